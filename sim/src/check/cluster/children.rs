@@ -11,7 +11,9 @@ use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ClusterEvidence, CoordinationEvidence, Evidence};
 use steadfast::store::LeaseId;
 
-use crate::check::framework::{Checker, ClockTolerance, Findings, remove_terminated};
+use crate::check::framework::{
+    Checker, ClockTolerance, Findings, checker_metadata, remove_terminated,
+};
 use crate::fault::Fault;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
@@ -175,13 +177,7 @@ impl Default for ClusterChildren {
 }
 
 impl Checker for ClusterChildren {
-    fn name(&self) -> &'static str {
-        "cluster_children"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "cluster_children", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if self.is_disabled {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::event::{Event, MembershipEvent, ProcessEvent};
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::fault::Fault;
 use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
@@ -224,13 +224,7 @@ impl View {
 }
 
 impl Checker for Membership {
-    fn name(&self) -> &'static str {
-        "membership"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "membership", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Membership(
@@ -263,16 +257,7 @@ impl Checker for Membership {
                     self.check_agreement(findings);
                 }
             }
-            (
-                TraceEvent::Core(_)
-                | TraceEvent::Run(_)
-                | TraceEvent::Node(_)
-                | TraceEvent::Task(_)
-                | TraceEvent::Net(_)
-                | TraceEvent::Disk(_)
-                | TraceEvent::Fault(_),
-                _,
-            ) => {}
+            _ => {}
         }
     }
 }

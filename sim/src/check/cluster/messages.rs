@@ -6,7 +6,7 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use crate::check::framework::{Checker, Findings, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
 use crate::trace::Record;
 
 /// The number of recent requests that are remembered for each sender.
@@ -56,13 +56,7 @@ impl RemoteMessages {
 }
 
 impl Checker for RemoteMessages {
-    fn name(&self) -> &'static str {
-        "remote_messages"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "remote_messages", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         remove_terminated(&mut self.last, record);

@@ -7,7 +7,9 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use crate::check::framework::{Checker, ClockTolerance, Findings, remove_terminated};
+use crate::check::framework::{
+    Checker, ClockTolerance, Findings, checker_metadata, remove_terminated,
+};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The documented time within which an abandoned task is killed.
@@ -65,13 +67,7 @@ impl Default for RemoteTasks {
 }
 
 impl Checker for RemoteTasks {
-    fn name(&self) -> &'static str {
-        "remote_tasks"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "remote_tasks", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (clocks, now) = (&self.clocks, record.time);

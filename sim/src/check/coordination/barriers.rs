@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 #[derive(Debug, Clone, Copy)]
@@ -125,13 +125,7 @@ impl Barriers {
 }
 
 impl Checker for Barriers {
-    fn name(&self) -> &'static str {
-        "gates"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "gates", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match Input::of(record) {

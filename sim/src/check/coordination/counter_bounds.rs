@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use steadfast::Label;
 
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
 
@@ -131,13 +131,7 @@ impl CounterBounds {
 }
 
 impl Checker for CounterBounds {
-    fn name(&self) -> &'static str {
-        "counter_bounds"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "counter_bounds", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let entry = note_text(record).and_then(|text| event_of_note(text, self.history));

@@ -7,7 +7,7 @@ use steadfast::event::{CoordinationEvent, CounterEvent};
 use steadfast::runtime::NodeId;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
 
@@ -127,13 +127,7 @@ impl CounterFacts {
 }
 
 impl Checker for CounterFacts {
-    fn name(&self) -> &'static str {
-        "counter_facts"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "counter_facts", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(Input::Event(node, CoordinationEvent::Counter(event))) = Input::of(record) {

@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// The result of a proposal, noted by a workload when the call returns:
@@ -139,13 +139,7 @@ impl Decisions {
 }
 
 impl Checker for Decisions {
-    fn name(&self) -> &'static str {
-        "decisions"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "decisions", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let (Some(node), Some(result)) =

@@ -12,7 +12,7 @@ use steadfast::store::{LeaseId, Revision};
 
 use super::generation::{Generation, Participant};
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// A note that a workload records before a participant starts to leave:
@@ -365,13 +365,7 @@ fn check_attendance(
 }
 
 impl Checker for DoubleBarriers {
-    fn name(&self) -> &'static str {
-        "assemblies"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "assemblies", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;

@@ -7,7 +7,7 @@ use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// An access to a guarded resource, noted by a workload: `used NAME with TOKEN`.
@@ -72,13 +72,7 @@ impl Fencing {
 }
 
 impl Checker for Fencing {
-    fn name(&self) -> &'static str {
-        "fencing"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "fencing", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(Input::Event(

@@ -3,7 +3,8 @@
 use steadfast::event::{CoordinationEvent, Event};
 use steadfast::runtime::NodeId;
 
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::check::framework::reset_node;
+use crate::trace::{Record, TraceEvent};
 
 /// A record that is relevant to coordination.
 pub(super) enum Input<'a> {
@@ -16,19 +17,9 @@ pub(super) enum Input<'a> {
 impl<'a> Input<'a> {
     /// Converts a record. Returns `None` if it is unrelated to coordination.
     pub(super) fn of(record: &'a Record) -> Option<Self> {
-        let node = record.node?;
-        match &record.event {
-            TraceEvent::Core(Event::Coordination(event)) => Some(Self::Event(node, event)),
-            TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Started { .. }) => {
-                Some(Self::NodeReset(node))
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => None,
+        if let TraceEvent::Core(Event::Coordination(event)) = &record.event {
+            return Some(Self::Event(record.node?, event));
         }
+        reset_node(record).map(Self::NodeReset)
     }
 }

@@ -10,7 +10,7 @@ use steadfast::store::LeaseId;
 
 use super::input::Input;
 use super::late_losses::LateLosses;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 #[derive(Debug, Clone, Copy)]
@@ -183,13 +183,7 @@ impl Leaderships {
 }
 
 impl Checker for Leaderships {
-    fn name(&self) -> &'static str {
-        "leaderships"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "leaderships", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(detail) = self.late.observe(record) {

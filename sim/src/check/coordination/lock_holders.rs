@@ -10,7 +10,7 @@ use steadfast::store::LeaseId;
 
 use super::input::Input;
 use super::late_losses::LateLosses;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 /// A group of lock kinds that exclude each other.
@@ -231,13 +231,7 @@ impl LockHolders {
 }
 
 impl Checker for LockHolders {
-    fn name(&self) -> &'static str {
-        "lock_holders"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "lock_holders", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(detail) = self.late.observe(record) {

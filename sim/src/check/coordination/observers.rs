@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 /// An observer's latest observation.
@@ -95,13 +95,7 @@ impl Observers {
 }
 
 impl Checker for Observers {
-    fn name(&self) -> &'static str {
-        "observers"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "observers", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match Input::of(record) {

@@ -12,7 +12,9 @@ use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, REAL_SLACK, begins_real_time, note_text};
+use crate::check::framework::{
+    Checker, Findings, REAL_SLACK, begins_real_time, checker_metadata, note_text,
+};
 use crate::trace::Record;
 
 /// The result of a request, noted by a workload when the call returns:
@@ -404,13 +406,7 @@ const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, EntryEve
 }
 
 impl Checker for RequestLifecycle {
-    fn name(&self) -> &'static str {
-        "places"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "places", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(result) = note_text(record).and_then(RequestAnswer::of) {

@@ -32,6 +32,21 @@ pub trait Checker: Send {
     fn finish(&mut self, _findings: &mut Findings) {}
 }
 
+/// Implements [`Checker::name`] and [`Checker::reads_traffic`] with constants.
+macro_rules! checker_metadata {
+    (name: $name:literal, reads_traffic: $reads_traffic:literal) => {
+        fn name(&self) -> &'static str {
+            $name
+        }
+
+        fn reads_traffic(&self) -> bool {
+            $reads_traffic
+        }
+    };
+}
+
+pub(crate) use checker_metadata;
+
 /// Collects the violations that checkers report.
 #[derive(Debug)]
 pub struct Findings {

@@ -10,7 +10,8 @@ mod clock_tolerance;
 mod deadlines;
 mod records;
 
+pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};
 pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
 pub(crate) use deadlines::Deadlines;
-pub(crate) use records::{note_text, remove_terminated};
+pub(crate) use records::{note_text, parse_note, remove_terminated, reset_node, write_note};

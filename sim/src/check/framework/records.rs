@@ -1,44 +1,63 @@
-//! Helpers for reading trace records.
+//! Helpers for reading trace records and notes.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
+use steadfast::runtime::NodeId;
 
 use crate::trace::{NodeEvent, Record, RunEvent, TraceEvent};
 
 /// Removes the processes that a record terminates: one that exits, or all processes of a
 /// node that crashed or stopped.
 pub(crate) fn remove_terminated<T>(processes: &mut BTreeMap<ProcessId, T>, record: &Record) {
-    match &record.event {
-        TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) => {
-            processes.remove(process);
-        }
-        TraceEvent::Node(
-            NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
-        ) => processes.retain(|process, _| {
+    if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) = &record.event {
+        processes.remove(process);
+    } else if let TraceEvent::Node(
+        NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
+    ) = &record.event
+    {
+        processes.retain(|process, _| {
             Some(process.node) != record.node || process.incarnation > *incarnation
-        }),
-        TraceEvent::Core(_)
-        | TraceEvent::Run(_)
-        | TraceEvent::Node(_)
-        | TraceEvent::Task(_)
-        | TraceEvent::Net(_)
-        | TraceEvent::Disk(_)
-        | TraceEvent::Fault(_) => {}
+        });
     }
+}
+
+/// Returns the node whose volatile state a record discards, because it crashes or starts.
+pub(crate) fn reset_node(record: &Record) -> Option<NodeId> {
+    let is_reset = matches!(
+        record.event,
+        TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. })
+    );
+    record.node.filter(|_| is_reset)
 }
 
 /// Returns the text of a note, or `None` for any other record.
 pub(crate) fn note_text(record: &Record) -> Option<&str> {
-    match &record.event {
-        TraceEvent::Run(RunEvent::Note { text }) => Some(text),
-        TraceEvent::Core(_)
-        | TraceEvent::Run(_)
-        | TraceEvent::Node(_)
-        | TraceEvent::Task(_)
-        | TraceEvent::Net(_)
-        | TraceEvent::Disk(_)
-        | TraceEvent::Fault(_) => None,
-    }
+    let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+        return None;
+    };
+    Some(text)
+}
+
+/// Parses a note that consists of `prefix` and JSON. Returns `None` if it lacks the prefix.
+pub(crate) fn parse_note<T: DeserializeOwned>(
+    prefix: &str,
+    note: &str,
+) -> Option<Result<T, String>> {
+    let json = note.strip_prefix(prefix)?;
+    Some(serde_json::from_str(json).map_err(|error| error.to_string()))
+}
+
+/// Writes a note that [`parse_note`] reads.
+pub(crate) fn write_note(
+    f: &mut fmt::Formatter<'_>,
+    prefix: &str,
+    value: &impl Serialize,
+) -> fmt::Result {
+    let json = serde_json::to_string(value).map_err(|_| fmt::Error)?;
+    write!(f, "{prefix}{json}")
 }

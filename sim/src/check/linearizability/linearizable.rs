@@ -6,9 +6,9 @@ use super::bounds::Bounds;
 use super::check::check;
 use super::model::Model;
 use super::verdict::Verdict;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::history::{History, HistoryOf, Moment, enter, event_of_note};
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::trace::Record;
 
 /// Maximum number of operations in a run.
 const OPERATIONS_MAX: usize = 100_000;
@@ -83,13 +83,10 @@ where
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            return;
-        };
-        if self.is_unreadable {
-            return;
-        }
-        if let Err(reason) = self.add_note(record, text) {
+        if let Some(text) = note_text(record)
+            && !self.is_unreadable
+            && let Err(reason) = self.add_note(record, text)
+        {
             self.is_unreadable = true;
             findings.violated("readable", format!("{text}: {reason}"));
         }

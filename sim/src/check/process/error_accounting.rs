@@ -10,7 +10,7 @@ use steadfast::runtime::audit::{Evidence, FailureEvidence};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::receipts::{Receipts, Settled};
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Checks the "no swallowed errors" guarantee.
@@ -183,13 +183,7 @@ impl ErrorAccounting {
 }
 
 impl Checker for ErrorAccounting {
-    fn name(&self) -> &'static str {
-        "books"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "books", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match (&record.event, record.node) {
@@ -217,16 +211,7 @@ impl Checker for ErrorAccounting {
             (TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }), _) => {
                 self.stopping = true;
             }
-            (
-                TraceEvent::Core(_)
-                | TraceEvent::Run(_)
-                | TraceEvent::Node(_)
-                | TraceEvent::Task(_)
-                | TraceEvent::Net(_)
-                | TraceEvent::Disk(_)
-                | TraceEvent::Fault(_),
-                _,
-            ) => {}
+            _ => {}
         }
     }
 

@@ -8,7 +8,7 @@ use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings};
+use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
@@ -175,13 +175,7 @@ impl Default for Exits {
 }
 
 impl Checker for Exits {
-    fn name(&self) -> &'static str {
-        "exits"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "exits", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {

@@ -11,7 +11,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::node_state::{NodeState, Process, Task};
 use super::owners::Owners;
-use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings};
+use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 
@@ -300,13 +300,7 @@ impl Default for Orphans {
 }
 
 impl Checker for Orphans {
-    fn name(&self) -> &'static str {
-        "orphans"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "orphans", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.owners.expire(record.time, &self.clocks, findings);

@@ -10,7 +10,9 @@ use steadfast::process::{ExitReason, MonitorRef, ProcessId, Signal};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ShutdownPolicy;
 
-use crate::check::framework::{Checker, ClockTolerance, Findings, note_text};
+use crate::check::framework::{
+    Checker, ClockTolerance, Findings, checker_metadata, note_text, parse_note, write_note,
+};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// A signal that a process received; mirrors [`Signal`].
@@ -167,16 +169,14 @@ impl SignalNote {
     ///
     /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
-        let text = note.strip_prefix(Self::PREFIX)?;
-        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+        parse_note(Self::PREFIX, note)
     }
 }
 
 impl fmt::Display for SignalNote {
     /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
-        write!(f, "{}{text}", Self::PREFIX)
+        write_note(f, Self::PREFIX, self)
     }
 }
 
@@ -423,11 +423,7 @@ impl Signals {
             let detail = format!("{id} received {signal:?} before {overtaken:?}");
             findings.violated("signals_come_in_order", detail);
         }
-        if record.time
-            > self
-                .clocks
-                .latest(id.node, since, record.time, Self::WITHIN)
-        {
+        if self.is_overdue(record, id, since) {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
             let detail = format!("{id} received {signal:?} after {after:?}");
             findings.violated("a_signal_comes_soon", detail);
@@ -492,6 +488,14 @@ impl Signals {
         }
     }
 
+    /// Returns whether more than [`WITHIN`](Self::WITHIN) has certainly elapsed for a process.
+    fn is_overdue(&self, record: &Record, id: ProcessId, since: u64) -> bool {
+        record.time
+            > self
+                .clocks
+                .latest(id.node, since, record.time, Self::WITHIN)
+    }
+
     /// Checks that a process that must exit does so in time.
     fn check_exit_deadline(
         &self,
@@ -506,11 +510,7 @@ impl Signals {
         let Some(since) = since.filter(|_| process.returned.is_none()) else {
             return;
         };
-        if record.time
-            > self
-                .clocks
-                .latest(id.node, since, record.time, Self::WITHIN)
-        {
+        if self.is_overdue(record, id, since) {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
             let detail = format!("{id} kept running for {after:?} although it must exit");
             findings.violated("who_must_end_does", detail);
@@ -524,12 +524,8 @@ impl Signals {
                 continue;
             }
             self.check_exit_deadline(record, *id, process, findings);
-            let late = process.signals.iter().find(|(_, since, _)| {
-                record.time
-                    > self
-                        .clocks
-                        .latest(id.node, *since, record.time, Self::WITHIN)
-            });
+            let mut signals = process.signals.iter();
+            let late = signals.find(|(_, since, _)| self.is_overdue(record, *id, *since));
             if let Some((_, _, signal)) = late {
                 let detail = format!("{id} did not receive {signal:?}");
                 findings.violated("a_signal_comes_soon", detail);
@@ -583,13 +579,7 @@ impl Default for Signals {
 }
 
 impl Checker for Signals {
-    fn name(&self) -> &'static str {
-        "signals"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "signals", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {

@@ -1,10 +1,16 @@
 //! The trace records that the Raft checkers use.
 
+use std::collections::BTreeSet;
+
+use steadfast::Label;
 use steadfast::event::{Event, StoreEvent};
 use steadfast::runtime::NodeId;
 
 use crate::fault::{Fault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
+
+/// The voter sets. A quorum requires a majority of each.
+pub(super) type Voters = Vec<BTreeSet<NodeId>>;
 
 /// A record that is relevant to Raft.
 pub(super) enum Input<'a> {
@@ -42,4 +48,17 @@ impl<'a> Input<'a> {
             | TraceEvent::Fault(_) => None,
         }
     }
+}
+
+/// Returns the store that an event refers to.
+pub(super) const fn store_name(event: &StoreEvent) -> &Label {
+    use StoreEvent as E;
+    let (E::Opened { store, .. }
+    | E::Voted { store, .. }
+    | E::Led { store, .. }
+    | E::Stored { store, .. }
+    | E::Truncated { store, .. }
+    | E::Installed { store, .. }
+    | E::Applied { store, .. }) = event;
+    store
 }

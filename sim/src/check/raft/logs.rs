@@ -7,12 +7,9 @@ use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 
 use super::disk::Disk;
-use super::input::Input;
-use crate::check::framework::{Checker, Findings};
+use super::input::{Input, Voters, store_name};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
-
-/// The voter sets. A quorum requires a majority of each.
-type Voters = Vec<BTreeSet<NodeId>>;
 
 /// The term and the leader of an entry.
 type Author = (u64, NodeId);
@@ -238,13 +235,7 @@ fn at(position: LogPosition) -> String {
 }
 
 impl Checker for RaftLogs {
-    fn name(&self) -> &'static str {
-        "raft_logs"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "raft_logs", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (node, event) = match Input::of(record) {
@@ -267,36 +258,21 @@ impl Checker for RaftLogs {
             }
             None => return,
         };
+        let log = self.logs.entry(store_name(event).clone()).or_default();
         match event {
             StoreEvent::Opened {
-                store,
-                snapshot,
-                entries,
-                ..
-            } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.opened(node, *snapshot, entries, findings);
-            }
-            StoreEvent::Stored { store, entries } => {
-                let log = self.logs.entry(store.clone()).or_default();
+                snapshot, entries, ..
+            } => log.opened(node, *snapshot, entries, findings),
+            StoreEvent::Stored { entries, .. } => {
                 log.check_truncation(node, findings);
                 for entry in entries {
                     log.proposed(node, entry, findings);
                     log.wrote(node, std::slice::from_ref(entry), findings);
                 }
             }
-            StoreEvent::Truncated { store, since } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.truncated(node, *since);
-            }
-            StoreEvent::Installed { store, last } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.installed(node, *last, findings);
-            }
-            StoreEvent::Applied { store, since, last } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.applied(node, *since, *last, findings);
-            }
+            StoreEvent::Truncated { since, .. } => log.truncated(node, *since),
+            StoreEvent::Installed { last, .. } => log.installed(node, *last, findings),
+            StoreEvent::Applied { since, last, .. } => log.applied(node, *since, *last, findings),
             StoreEvent::Voted { .. } | StoreEvent::Led { .. } => {}
         }
     }

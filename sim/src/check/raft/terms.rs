@@ -6,15 +6,12 @@ use steadfast::Label;
 use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use super::input::Input;
-use crate::check::framework::{Checker, Findings};
+use super::input::{Input, Voters, store_name};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 /// A term and a candidate in it. Later candidacies compare greater.
 type Candidacy = (u64, NodeId);
-
-/// The voter sets. A quorum requires a majority of each.
-type Voters = Vec<BTreeSet<NodeId>>;
 
 /// The state of one store across all nodes.
 #[derive(Debug, Default)]
@@ -133,13 +130,7 @@ impl Votes {
 }
 
 impl Checker for RaftTerms {
-    fn name(&self) -> &'static str {
-        "raft_terms"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "raft_terms", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (node, event) = match Input::of(record) {
@@ -159,14 +150,14 @@ impl Checker for RaftTerms {
             }
             None => return,
         };
+        let votes = self.stores.entry(store_name(event).clone()).or_default();
         match event {
             StoreEvent::Opened {
-                store,
                 term,
                 snapshot,
                 entries,
+                ..
             } => {
-                let votes = self.stores.entry(store.clone()).or_default();
                 votes.opened(node, *term, findings);
                 votes.changes.remove(&node);
                 if let Some(last) = snapshot {
@@ -175,33 +166,15 @@ impl Checker for RaftTerms {
                 votes.stored(node, entries);
             }
             StoreEvent::Voted {
-                store,
-                term,
-                candidate,
-            } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.voted(node, (*term, *candidate), findings);
-            }
-            StoreEvent::Led { store, term } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.led(node, *term, findings);
-            }
-            StoreEvent::Stored { store, entries } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.stored(node, entries);
-            }
-            StoreEvent::Truncated { store, since } => {
-                let votes = self.stores.entry(store.clone()).or_default();
+                term, candidate, ..
+            } => votes.voted(node, (*term, *candidate), findings),
+            StoreEvent::Led { term, .. } => votes.led(node, *term, findings),
+            StoreEvent::Stored { entries, .. } => votes.stored(node, entries),
+            StoreEvent::Truncated { since, .. } => {
                 votes.changes.entry(node).or_default().split_off(since);
             }
-            StoreEvent::Installed { store, last } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.covered(node, last.index);
-            }
-            StoreEvent::Applied { store, since, last } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.applied(node, *since, last.index);
-            }
+            StoreEvent::Installed { last, .. } => votes.covered(node, last.index),
+            StoreEvent::Applied { since, last, .. } => votes.applied(node, *since, last.index),
         }
     }
 }

@@ -11,7 +11,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Checks that a replicated registry has converged at the end of the liveness phase, when
@@ -137,13 +137,7 @@ impl Agreement {
 }
 
 impl Checker for Agreement {
-    fn name(&self) -> &'static str {
-        "registry_agreement"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_agreement", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.views.observe(record);

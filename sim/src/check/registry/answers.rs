@@ -8,7 +8,7 @@ use super::query::Asked;
 use super::reading::{Reading, Row};
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// Checks the results that workloads note as [`Reading`]s against a scan of the model.
@@ -96,13 +96,7 @@ impl Answers {
 }
 
 impl Checker for Answers {
-    fn name(&self) -> &'static str {
-        "registry_answers"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_answers", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.views.observe(record);

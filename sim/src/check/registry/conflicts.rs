@@ -10,7 +10,7 @@ use steadfast::registry::{Cause, RegistryKey};
 use steadfast::runtime::NodeId;
 
 use super::reading::Reading;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// A name in a registry.
@@ -220,13 +220,7 @@ impl Conflicts {
 }
 
 impl Checker for Conflicts {
-    fn name(&self) -> &'static str {
-        "registry_conflicts"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_conflicts", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {

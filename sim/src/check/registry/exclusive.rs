@@ -11,7 +11,7 @@ use steadfast::runtime::NodeId;
 use super::reading::Reading;
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The backend that provides this guarantee.
@@ -105,13 +105,7 @@ impl Exclusive {
 }
 
 impl Checker for Exclusive {
-    fn name(&self) -> &'static str {
-        "registry_exclusive"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_exclusive", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.views.observe(record);

@@ -7,8 +7,8 @@ use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings};
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::check::framework::{Checker, Findings, checker_metadata, reset_node};
+use crate::trace::{Record, TraceEvent};
 
 /// Checks that a supervisor never reports a restart while the child's previous process
 /// still holds a name.
@@ -48,75 +48,45 @@ impl Handover {
     }
 
     fn supervision(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
-        match event {
-            SupervisionEvent::ChildStarted {
-                supervisor,
-                child,
-                process,
-                ..
-            } => {
-                let key = (*supervisor, child.clone());
-                let Some(previous) = self.latest.insert(key, *process) else {
-                    return;
-                };
-                for (registry, view) in self.views.of(process.node) {
-                    if let Some(key) = view.keys_of(previous).first() {
-                        let detail = format!(
-                            "{child} was started as {process} while {previous} held {key} in {registry}"
-                        );
-                        findings.violated("a_successor_finds_no_predecessor", detail);
-                    }
+        if let SupervisionEvent::ChildStarted {
+            supervisor,
+            child,
+            process,
+            ..
+        } = event
+        {
+            let key = (*supervisor, child.clone());
+            let Some(previous) = self.latest.insert(key, *process) else {
+                return;
+            };
+            for (registry, view) in self.views.of(process.node) {
+                if let Some(key) = view.keys_of(previous).first() {
+                    let detail = format!(
+                        "{child} was started as {process} while {previous} held {key} in {registry}"
+                    );
+                    findings.violated("a_successor_finds_no_predecessor", detail);
                 }
             }
-            SupervisionEvent::ChildRemoved { supervisor, child } => {
-                self.latest.remove(&(*supervisor, child.clone()));
-            }
-            SupervisionEvent::SupervisorStarted { .. }
-            | SupervisionEvent::SupervisorReconfigured { .. }
-            | SupervisionEvent::SupervisorStopping { .. }
-            | SupervisionEvent::SupervisorStopped { .. }
-            | SupervisionEvent::ChildAdded { .. }
-            | SupervisionEvent::ChildStartFailed { .. }
-            | SupervisionEvent::ChildIgnored { .. }
-            | SupervisionEvent::ChildExited { .. }
-            | SupervisionEvent::RestartScheduled { .. }
-            | SupervisionEvent::RestartCancelled { .. }
-            | SupervisionEvent::ChildStopping { .. }
-            | SupervisionEvent::ChildKilled { .. }
-            | SupervisionEvent::ChildLimitExceeded { .. }
-            | SupervisionEvent::IntensityExceeded { .. }
-            | SupervisionEvent::AutoShutdown { .. } => {}
+        } else if let SupervisionEvent::ChildRemoved { supervisor, child } = event {
+            self.latest.remove(&(*supervisor, child.clone()));
         }
     }
 }
 
 impl Checker for Handover {
-    fn name(&self) -> &'static str {
-        "registry_handover"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_handover", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.views.observe(record);
-        match &record.event {
-            TraceEvent::Core(Event::Supervision(event)) => self.supervision(event, findings),
-            TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) => {
-                self.remove_supervisor(*process);
-            }
-            TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
-                self.latest
-                    .retain(|(supervisor, _), _| Some(supervisor.node) != record.node);
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => {}
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            self.supervision(event, findings);
+        } else if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) =
+            &record.event
+        {
+            self.remove_supervisor(*process);
+        } else if let Some(node) = reset_node(record) {
+            self.latest
+                .retain(|(supervisor, _), _| supervisor.node != node);
         }
     }
 }

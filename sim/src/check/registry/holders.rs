@@ -1,7 +1,7 @@
 //! Checks that a name has one holder at a time and that its events are consistent.
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 /// Checks that each node's registry events form a valid history.
@@ -33,13 +33,7 @@ impl Holders {
 }
 
 impl Checker for Holders {
-    fn name(&self) -> &'static str {
-        "registry_holders"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_holders", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         for inconsistency in self.views.observe(record) {

@@ -8,8 +8,8 @@ use steadfast::registry::Cause;
 use steadfast::runtime::NodeId;
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings};
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::check::framework::{Checker, Findings, checker_metadata, reset_node};
+use crate::trace::{Record, TraceEvent};
 
 /// Checks that an exited process holds no name on its node: its registrations are removed
 /// before its exit is published, and none is added afterwards.
@@ -46,21 +46,21 @@ impl NoDeadHolders {
     /// Checks that a process unregistered as exited does exit next.
     fn exiting(&mut self, record: &Record, findings: &mut Findings) {
         let Some(node) = record.node else { return };
-        let unregistered = match &record.event {
-            TraceEvent::Core(Event::Registry(RegistryEvent::NameUnregistered {
+        let unregistered = if let TraceEvent::Core(Event::Registry(event)) = &record.event {
+            if let RegistryEvent::NameUnregistered {
                 process,
                 cause: Cause::Exited,
                 ..
-            })) if process.node == node => Some(*process),
-            // Several registries may report the same exit.
-            TraceEvent::Core(Event::Registry(_)) => return,
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => None,
+            } = event
+                && process.node == node
+            {
+                Some(*process)
+            } else {
+                // Several registries may report the same exit.
+                return;
+            }
+        } else {
+            None
         };
         let before = match unregistered {
             Some(process) => self.exiting.insert(node, process),
@@ -111,36 +111,17 @@ impl NoDeadHolders {
 }
 
 impl Checker for NoDeadHolders {
-    fn name(&self) -> &'static str {
-        "registry_endings"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_endings", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.exiting(record, findings);
-        match &record.event {
-            TraceEvent::Core(Event::Process(event)) => self.process(event, findings),
-            TraceEvent::Core(Event::Registry(event)) => {
-                self.registry(record.node, event, findings);
-                self.views.observe(record);
-            }
-            TraceEvent::Node(event) => {
-                self.views.observe(record);
-                if let (NodeEvent::Started { .. } | NodeEvent::Crashed { .. }, Some(node)) =
-                    (event, record.node)
-                {
-                    self.alive.retain(|process| process.node != node);
-                }
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => {}
+        if let TraceEvent::Core(Event::Process(event)) = &record.event {
+            self.process(event, findings);
+        } else if let TraceEvent::Core(Event::Registry(event)) = &record.event {
+            self.registry(record.node, event, findings);
+        } else if let Some(node) = reset_node(record) {
+            self.alive.retain(|process| process.node != node);
         }
+        self.views.observe(record);
     }
 }

@@ -75,17 +75,6 @@ fn is_less(one: &MetadataValue, other: &MetadataValue) -> bool {
         (MetadataValue::Bool(one), MetadataValue::Bool(other)) => !one & other,
         (MetadataValue::Int(one), MetadataValue::Int(other)) => one < other,
         (MetadataValue::Text(one), MetadataValue::Text(other)) => one.as_bytes() < other.as_bytes(),
-        (
-            MetadataValue::Null
-            | MetadataValue::Bool(_)
-            | MetadataValue::Int(_)
-            | MetadataValue::Text(_)
-            | MetadataValue::List(_),
-            MetadataValue::Null
-            | MetadataValue::Bool(_)
-            | MetadataValue::Int(_)
-            | MetadataValue::Text(_)
-            | MetadataValue::List(_),
-        ) => false,
+        _ => false,
     }
 }

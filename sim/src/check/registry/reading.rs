@@ -8,6 +8,7 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Metadata, RegistryKey};
 
 use super::query::Asked;
+use crate::check::framework::{parse_note, write_note};
 
 /// A registration as the workload observed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,15 +136,13 @@ impl Reading {
     ///
     /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
-        let text = note.strip_prefix(Self::PREFIX)?;
-        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+        parse_note(Self::PREFIX, note)
     }
 }
 
 impl fmt::Display for Reading {
     /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
-        write!(f, "{}{text}", Self::PREFIX)
+        write_note(f, Self::PREFIX, self)
     }
 }

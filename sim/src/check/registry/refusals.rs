@@ -7,7 +7,7 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::{Record, TraceEvent};
 
 /// Checks that rejections of registrations are accurate.
@@ -66,13 +66,7 @@ impl Refusals {
 }
 
 impl Checker for Refusals {
-    fn name(&self) -> &'static str {
-        "registry_refusals"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_refusals", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Registry(event)) = &record.event {

@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// Checks a registry's summary events.
@@ -92,13 +92,7 @@ impl Reports {
 }
 
 impl Checker for Reports {
-    fn name(&self) -> &'static str {
-        "registry_reports"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_reports", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let (Some(node), TraceEvent::Core(Event::Registry(event))) = (record.node, &record.event)

@@ -7,7 +7,8 @@ use steadfast::event::{Event, RegistryEvent};
 use steadfast::runtime::NodeId;
 
 use super::view::{Inconsistency, View};
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::check::framework::reset_node;
+use crate::trace::{Record, TraceEvent};
 
 /// The views of the current incarnations. Memory is bounded by the number of visible
 /// registrations.
@@ -21,26 +22,15 @@ impl Views {
 
     /// Applies a record and returns its inconsistencies.
     pub(super) fn observe(&mut self, record: &Record) -> Vec<Inconsistency> {
-        let Some(node) = record.node else {
-            return Vec::new();
-        };
-        match &record.event {
-            TraceEvent::Core(Event::Registry(event)) => {
-                let view = (node, registry(event).clone());
-                self.0.entry(view).or_default().apply(event)
-            }
-            TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
-                self.remove_node(node);
-                Vec::new()
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => Vec::new(),
+        if let (Some(node), TraceEvent::Core(Event::Registry(event))) = (record.node, &record.event)
+        {
+            let view = (node, registry(event).clone());
+            return self.0.entry(view).or_default().apply(event);
         }
+        if let Some(node) = reset_node(record) {
+            self.0.retain(|(other, _), _| *other != node);
+        }
+        Vec::new()
     }
 
     pub(super) fn view(&self, node: NodeId, registry: &Label) -> Option<&View> {
@@ -59,10 +49,6 @@ impl Views {
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Label, &View)> {
         let views = self.0.iter();
         views.map(|((node, registry), view)| (*node, registry, view))
-    }
-
-    fn remove_node(&mut self, node: NodeId) {
-        self.0.retain(|(other, _), _| *other != node);
     }
 }
 

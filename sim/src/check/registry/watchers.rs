@@ -13,8 +13,8 @@ use super::query::Asked;
 use super::reading::{Heard, Reading, Row};
 use super::view::Registration;
 use super::views::{Views, registry};
-use crate::check::framework::{Checker, Findings, note_text};
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text, reset_node};
+use crate::trace::{Record, TraceEvent};
 
 /// Checks the subscription results that workloads note as [`Reading`]s against the node's
 /// events.
@@ -141,13 +141,7 @@ impl Watchers {
 }
 
 impl Checker for Watchers {
-    fn name(&self) -> &'static str {
-        "registry_watchers"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_watchers", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let (Some(node), TraceEvent::Core(Event::Registry(event))) = (record.node, &record.event)
@@ -155,26 +149,12 @@ impl Checker for Watchers {
             self.enqueue(node, event);
         }
         self.views.observe(record);
-        match (record.node, &record.event) {
-            (Some(node), TraceEvent::Run(_)) => {
-                if let Some(Ok(reading)) = note_text(record).and_then(Reading::parse) {
-                    self.reading(node, reading, findings);
-                }
-            }
-            (
-                Some(node),
-                TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }),
-            ) => self.watches.retain(|(of, _), _| *of != node),
-            (
-                _,
-                TraceEvent::Core(_)
-                | TraceEvent::Run(_)
-                | TraceEvent::Node(_)
-                | TraceEvent::Task(_)
-                | TraceEvent::Net(_)
-                | TraceEvent::Disk(_)
-                | TraceEvent::Fault(_),
-            ) => {}
+        if let (Some(node), Some(Ok(reading))) =
+            (record.node, note_text(record).and_then(Reading::parse))
+        {
+            self.reading(node, reading, findings);
+        } else if let Some(node) = reset_node(record) {
+            self.watches.retain(|(owner, _), _| *owner != node);
         }
     }
 }

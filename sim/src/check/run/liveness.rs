@@ -1,6 +1,6 @@
 //! Checks that a run progresses through its phases.
 
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 
 /// Checks that the phases of a run occur in order and once each, and that a finished run
@@ -27,13 +27,7 @@ impl Liveness {
 }
 
 impl Checker for Liveness {
-    fn name(&self) -> &'static str {
-        "liveness"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "liveness", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Run(RunEvent::PhaseStarted { phase }) = &record.event {

@@ -1,6 +1,6 @@
 //! Checkers for the notes that a workload records.
 
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// Lets a workload fail a run by recording a note.
@@ -23,13 +23,7 @@ impl Claims {
 }
 
 impl Checker for Claims {
-    fn name(&self) -> &'static str {
-        "claims"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "claims", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(claim) = note_text(record).and_then(|text| text.strip_prefix(Self::PREFIX)) {

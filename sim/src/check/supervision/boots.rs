@@ -9,7 +9,9 @@ use steadfast::event::{BootEvent, Event, HealthStatus, ProcessEvent, Supervision
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 
-use crate::check::framework::{Checker, Findings, note_text};
+use crate::check::framework::{
+    Checker, Findings, checker_metadata, note_text, parse_note, write_note,
+};
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
@@ -126,16 +128,14 @@ impl BootNote {
     ///
     /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
-        let text = note.strip_prefix(Self::PREFIX)?;
-        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+        parse_note(Self::PREFIX, note)
     }
 }
 
 impl fmt::Display for BootNote {
     /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
-        write!(f, "{}{text}", Self::PREFIX)
+        write_note(f, Self::PREFIX, self)
     }
 }
 
@@ -520,13 +520,7 @@ impl Boot {
 }
 
 impl Checker for Boots {
-    fn name(&self) -> &'static str {
-        "boots"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "boots", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match note_text(record).and_then(BootNote::parse) {

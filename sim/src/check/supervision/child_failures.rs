@@ -8,7 +8,7 @@ use steadfast::failure::{FailureId, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::ShutdownPolicy;
 
-use crate::check::framework::{Checker, Findings, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -179,42 +179,28 @@ impl Supervisor {
 }
 
 impl Checker for ChildFailures {
-    fn name(&self) -> &'static str {
-        "child_failures"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "child_failures", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match &record.event {
-            TraceEvent::Core(Event::Failure(event)) => self.failure(event),
-            TraceEvent::Core(Event::Supervision(event)) => {
-                let (id, _) = subject(event);
-                if let SupervisionEvent::SupervisorStarted { period, .. } = event {
-                    let supervisor = Supervisor {
-                        tasks: period.is_zero(),
-                        ..Supervisor::default()
-                    };
-                    self.supervisors.insert(id, supervisor);
-                }
-                if let Some(supervisor) = self.supervisors.get_mut(&id) {
-                    supervisor.apply(id, event, findings);
-                }
+        if let TraceEvent::Core(Event::Failure(event)) = &record.event {
+            self.failure(event);
+        } else if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            let (id, _) = subject(event);
+            if let SupervisionEvent::SupervisorStarted { period, .. } = event {
+                let supervisor = Supervisor {
+                    tasks: period.is_zero(),
+                    ..Supervisor::default()
+                };
+                self.supervisors.insert(id, supervisor);
             }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => {
-                remove_terminated(&mut self.supervisors, record);
-                let supervisors = &self.supervisors;
-                self.open
-                    .retain(|_, holder| supervisors.contains_key(holder));
+            if let Some(supervisor) = self.supervisors.get_mut(&id) {
+                supervisor.apply(id, event, findings);
             }
+        } else {
+            remove_terminated(&mut self.supervisors, record);
+            let supervisors = &self.supervisors;
+            self.open
+                .retain(|_, holder| supervisors.contains_key(holder));
         }
     }
 }

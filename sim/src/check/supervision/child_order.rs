@@ -7,7 +7,7 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 
 use super::child_list::ChildList;
-use crate::check::framework::{Checker, Findings, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -93,13 +93,7 @@ impl ChildOrder {
 }
 
 impl Checker for ChildOrder {
-    fn name(&self) -> &'static str {
-        "child_order"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "child_order", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Supervision(event)) = &record.event {

@@ -9,7 +9,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::ShutdownPolicy;
 
-use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings};
+use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Checks the graceful shutdown of children, supervisors and nodes.
@@ -140,10 +140,7 @@ impl Shutdown {
             shutdown,
             killed: (shutdown == ShutdownPolicy::Brutal).then_some(time),
         };
-        if let Some(until) = self.latest(process, &stop, time) {
-            self.due.set(until, process);
-        }
-        self.stops.insert(process, stop);
+        self.track(time, process, stop);
     }
 
     fn killed(
@@ -183,6 +180,11 @@ impl Shutdown {
             shutdown: ShutdownPolicy::Brutal,
             killed: Some(time),
         };
+        self.track(time, process, stop);
+    }
+
+    /// Records a stop and schedules the check of its deadline.
+    fn track(&mut self, time: u64, process: ProcessId, stop: Stop) {
         if let Some(until) = self.latest(process, &stop, time) {
             self.due.set(until, process);
         }
@@ -281,13 +283,7 @@ impl Default for Shutdown {
 }
 
 impl Checker for Shutdown {
-    fn name(&self) -> &'static str {
-        "shutdown"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "shutdown", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {

@@ -13,7 +13,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use super::problem::{NEVER, Operations};
+use super::problem::{NEVER, Operations, end_position};
 use super::stale_reads::{COMPARED_MAX, Changes, comparison};
 use crate::check::linearizability::{Fits, Model};
 use crate::history::Outcome;
@@ -60,7 +60,7 @@ impl<M: Model> Causes<'_, '_, M> {
     fn time(&self, index: usize) -> (u64, u64) {
         let operation = self.operations[index];
         let ended = match operation.outcome {
-            Outcome::Ok(_) => operation.completed.map_or(NEVER, |end| end.position),
+            Outcome::Ok(_) => end_position(operation),
             Outcome::Failed | Outcome::Unknown => NEVER,
         };
         (operation.invoked.position, ended)

@@ -31,6 +31,11 @@ pub(crate) type Operations<'a, M> = [&'a Operation<
     <M as crate::history::Vocabulary>::Answer,
 >];
 
+/// Returns the position of an operation's completion, or [`NEVER`] if it is pending.
+pub(crate) fn end_position<C, A>(operation: &Operation<C, A>) -> u64 {
+    operation.completed.map_or(NEVER, |moment| moment.position)
+}
+
 /// Returns the items for an object's whole history.
 pub(crate) fn all_items<'a, M: Model>(
     model: &M,
@@ -65,7 +70,7 @@ pub(crate) fn items_until<'a, M: Model>(
             required: false,
             source,
         };
-        let completed = operation.completed.map_or(NEVER, |moment| moment.position);
+        let completed = end_position(operation);
         let item = match &operation.outcome {
             Outcome::Failed => continue,
             Outcome::Ok(answer) if completed <= end && keep(source) => Item {

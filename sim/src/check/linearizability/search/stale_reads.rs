@@ -1,6 +1,6 @@
 //! Detection of stale reads: results that were overwritten before their invocation.
 
-use super::problem::{NEVER, Operations};
+use super::problem::{NEVER, Operations, end_position};
 use crate::check::linearizability::{Fits, Model};
 use crate::history::Outcome;
 
@@ -57,7 +57,7 @@ impl Changes {
                 Outcome::Unknown if model.observes_only(&operation.call, None) => {}
                 Outcome::Unknown => lasting.push(change),
                 Outcome::Ok(answer) => {
-                    change.ended = operation.completed.map_or(NEVER, |end| end.position);
+                    change.ended = end_position(operation);
                     change.effect = !model.observes_only(&operation.call, Some(answer));
                     if change.effect || !model.observes_only(&operation.call, None) {
                         ended.push(change);
@@ -125,7 +125,7 @@ impl Changes {
         let Fits::Only(wanted) = model.fits(&operation.call, Some(answer)) else {
             return None;
         };
-        let end = operation.completed.map_or(NEVER, |end| end.position);
+        let end = end_position(operation);
         let overwritten = self.overwritten(operation.invoked.position);
         if overwritten.is_none() && wanted == model.initial() {
             return None;

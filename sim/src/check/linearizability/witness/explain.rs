@@ -5,7 +5,7 @@ use steadfast::Label;
 use super::minimal_conflict::minimal_conflict;
 use super::{Fact, Placement, SHOWN_MAX, Witness, truncate, truncate_at};
 use crate::check::linearizability::search::{
-    NEVER, Operations, SEARCH_COST, Search, SearchResult, decide, items_until, refute,
+    NEVER, Operations, SEARCH_COST, Search, SearchResult, decide, end_position, items_until, refute,
 };
 use crate::check::linearizability::{Bounds, Model};
 use crate::history::Outcome;
@@ -37,9 +37,7 @@ pub(crate) fn explain<'a, M: Model>(
     bounds: Bounds,
 ) -> Witness {
     let (culprit, earliest) = culprit(model, operations, between, bounds);
-    let end = operations[culprit]
-        .completed
-        .map_or(NEVER, |moment| moment.position);
+    let end = end_position(operations[culprit]);
     let conflict = minimal_conflict(model, operations, end, bounds);
     let facts = conflict.facts.iter().map(|index| operations[*index]);
     let start = facts.map(|fact| fact.invoked.position).min().unwrap_or(end);
@@ -140,7 +138,7 @@ fn others<M: Model>(
             Outcome::Failed => return false,
             Outcome::Unknown => (None, NEVER),
             Outcome::Ok(answer) => {
-                let end = operation.completed.map_or(NEVER, |moment| moment.position);
+                let end = end_position(operation);
                 (Some(answer), end)
             }
         };

@@ -3,7 +3,7 @@
 use super::counts::RestartCounts;
 use super::pending::PendingRestarts;
 use super::rules::RestartRules;
-use crate::check::framework::{Checker, ClockTolerance, Findings};
+use crate::check::framework::{Checker, ClockTolerance, Findings, checker_metadata};
 use crate::trace::{Record, TraceEvent};
 
 /// Checks that supervisors perform the required restarts within their limits, by counting
@@ -52,13 +52,7 @@ impl Default for RestartBudget {
 }
 
 impl Checker for RestartBudget {
-    fn name(&self) -> &'static str {
-        "restart_budget"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "restart_budget", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {

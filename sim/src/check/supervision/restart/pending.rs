@@ -87,24 +87,18 @@ impl PendingRestarts {
         clocks: &ClockTolerance,
         findings: &mut Findings,
     ) {
-        match &record.event {
-            TraceEvent::Core(Event::Supervision(event)) => self.supervision(record, event, clocks),
-            TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
-                process,
-                parent: Some(parent),
-                ..
-            })) => {
-                if let Some(supervisor) = self.supervisors.get_mut(parent) {
-                    supervisor.busy.insert(*process);
-                }
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => remove_terminated(&mut self.supervisors, record),
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            self.supervision(record, event, clocks);
+        } else if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
+            process,
+            parent,
+            ..
+        })) = &record.event
+            && let Some(supervisor) = parent.and_then(|parent| self.supervisors.get_mut(&parent))
+        {
+            supervisor.busy.insert(*process);
+        } else {
+            remove_terminated(&mut self.supervisors, record);
         }
         self.expire(record.time, clocks, findings);
     }

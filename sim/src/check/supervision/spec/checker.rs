@@ -15,7 +15,7 @@ use super::note::{
 };
 use super::responses::{CompletedCall, Step};
 use super::view::View;
-use crate::check::framework::{Checker, ClockTolerance, Findings, note_text};
+use crate::check::framework::{Checker, ClockTolerance, Findings, checker_metadata, note_text};
 use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
@@ -202,13 +202,7 @@ impl Default for Supervisors {
 }
 
 impl Checker for Supervisors {
-    fn name(&self) -> &'static str {
-        "supervisors"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "supervisors", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {
@@ -231,14 +225,7 @@ impl Checker for Supervisors {
                     (NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }, Some(node)) => {
                         self.remove_node(node);
                     }
-                    (
-                        NodeEvent::Started { .. }
-                        | NodeEvent::Crashed { .. }
-                        | NodeEvent::Stopped { .. }
-                        | NodeEvent::Paused
-                        | NodeEvent::Resumed,
-                        _,
-                    ) => {}
+                    _ => {}
                 }
             }
             TraceEvent::Fault(_) => self.clocks.observe(record),

@@ -8,6 +8,8 @@ use steadfast::Label;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{AutoShutdown, ChildCount, ChildInfo, Strategy};
 
+use crate::check::framework::{parse_note, write_note};
+
 /// Backoff settings. The n-th consecutive restart waits `base * factor^(n - 1)`, at most
 /// `cap`, reduced by up to the fraction `jitter`.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -208,15 +210,13 @@ impl SupervisorNote {
     ///
     /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
-        let text = note.strip_prefix(Self::PREFIX)?;
-        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+        parse_note(Self::PREFIX, note)
     }
 }
 
 impl fmt::Display for SupervisorNote {
     /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
-        write!(f, "{}{text}", Self::PREFIX)
+        write_note(f, Self::PREFIX, self)
     }
 }

@@ -8,7 +8,7 @@ use steadfast::process::ProcessId;
 use steadfast::supervision::AutoShutdown;
 
 use super::view::{Outlook, View};
-use crate::check::framework::{Checker, Findings, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
 use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
@@ -168,35 +168,21 @@ impl Supervisor {
 }
 
 impl Checker for Significance {
-    fn name(&self) -> &'static str {
-        "significance"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "significance", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match &record.event {
-            TraceEvent::Core(Event::Supervision(event)) => {
-                self.supervision(record, event, findings);
-            }
-            TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
-                process,
-                parent: Some(parent),
-                ..
-            })) => {
-                if let Some(supervisor) = self.supervisors.get_mut(parent) {
-                    supervisor.busy.insert(*process);
-                }
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => remove_terminated(&mut self.supervisors, record),
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            self.supervision(record, event, findings);
+        } else if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
+            process,
+            parent,
+            ..
+        })) = &record.event
+            && let Some(supervisor) = parent.and_then(|parent| self.supervisors.get_mut(&parent))
+        {
+            supervisor.busy.insert(*process);
+        } else {
+            remove_terminated(&mut self.supervisors, record);
         }
     }
 }
