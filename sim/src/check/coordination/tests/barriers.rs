@@ -1,19 +1,17 @@
 //! Tests of the checkers of barriers.
 
-use std::time::Duration;
+use steadfast::event::{BarrierEvent, CoordinationEvent};
 
-use steadfast::event::{BarrierEvent, CoordinationEvent, Event, SessionEvent};
-use steadfast::process::ProcessId;
 use steadfast::store::{LeaseId, Revision};
 
-use crate::check::fixture::Trace;
+use crate::check::fixture::{NONE, Trace};
 use crate::check::{Barriers, DoubleBarriers, Leaving};
 
 const GENERATION: Revision = Revision(7);
 
 impl Trace {
     fn barrier(self, event: BarrierEvent) -> Self {
-        self.core(Event::Coordination(CoordinationEvent::Barrier(event)))
+        self.coordination(CoordinationEvent::Barrier(event))
     }
 
     fn holds(self, session: u64, generation: u64) -> Self {
@@ -94,20 +92,6 @@ impl Trace {
             generation,
         })
     }
-
-    fn opens(self, session: u64) -> Self {
-        let event = SessionEvent::Opened {
-            session: LeaseId(session),
-            process: ProcessId {
-                node: steadfast::runtime::NodeId(1),
-                incarnation: steadfast::runtime::Incarnation(1),
-                local: 1,
-            },
-            coordinator: "c".into(),
-            ttl: Duration::from_secs(1),
-        };
-        self.core(Event::Coordination(CoordinationEvent::Session(event)))
-    }
 }
 
 fn check_barriers(trace: Trace) -> Vec<String> {
@@ -117,8 +101,6 @@ fn check_barriers(trace: Trace) -> Vec<String> {
 fn check_double_barriers(trace: Trace) -> Vec<String> {
     trace.violated(&mut DoubleBarriers::new())
 }
-
-const NONE: [&str; 0] = [];
 
 #[test]
 fn successive_holders_and_released_waiters_pass() {
@@ -234,7 +216,7 @@ fn only_confirmed_withdrawal_is_excluded_from_count() {
 fn participant_that_only_saw_the_reset_may_have_been_counted() {
     let two = Trace::new().arrives(1).arrives(2).enters(1).enters(2);
     let notified = two.clone().resets().rejected(3).withdrawn(3, true);
-    assert_eq!(check_double_barriers(notified), [""; 0]);
+    assert_eq!(check_double_barriers(notified), NONE);
     // Without a reset, the rejection confirms that it was not counted.
     let early = two.rejected(3).withdrawn(3, true);
     assert_eq!(
@@ -245,10 +227,10 @@ fn participant_that_only_saw_the_reset_may_have_been_counted() {
 
 #[test]
 fn recently_crashed_participant_may_have_been_counted() {
-    let crashed = Trace::new().on(3, 1).opens(3).crashed().on(1, 1);
+    let crashed = Trace::new().on(3, 1).session_opened(3).crashed().on(1, 1);
     let passed = crashed.arrives(1).arrives(2).enters(1).enters(2);
     assert_eq!(check_double_barriers(passed), NONE);
-    let long_ago = Trace::new().on(3, 1).opens(3).crashed().on(1, 1);
+    let long_ago = Trace::new().on(3, 1).session_opened(3).crashed().on(1, 1);
     let passed = long_ago.after(11_000).arrives(1).arrives(2).enters(1);
     assert_eq!(
         check_double_barriers(passed),

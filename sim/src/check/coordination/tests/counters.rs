@@ -1,7 +1,7 @@
 //! Tests of the bounds of counters.
 
 use crate::check::CounterBounds;
-use crate::check::fixture::Trace;
+use crate::check::fixture::{NONE, Trace};
 
 /// Builds a history: `a+2` adds, `a=` succeeds, `a!` fails, `a?` is unknown, `a<` reads, and
 /// `a<3` completes a read.
@@ -30,7 +30,6 @@ fn violated(script: &str) -> Vec<String> {
     history(script).violated(&mut CounterBounds::new("hits"))
 }
 
-const NONE: [&str; 0] = [];
 const LOST: [&str; 1] = ["what_was_confirmed_is_there"];
 const TWICE: [&str; 1] = ["nothing_is_counted_twice"];
 

@@ -2,17 +2,13 @@
 
 use std::time::Duration;
 
-use steadfast::event::{ConsensusEvent, CoordinationEvent, Event};
+use steadfast::event::ConsensusEvent;
 use steadfast::store::Revision;
 
 use crate::check::Decisions;
-use crate::check::fixture::Trace;
+use crate::check::fixture::{NONE, Trace};
 
 impl Trace {
-    fn consensus(self, event: ConsensusEvent) -> Self {
-        self.core(Event::Coordination(CoordinationEvent::Consensus(event)))
-    }
-
     fn proposes(self, value: &str) -> Self {
         let (instance, value) = ("plan".into(), value.into());
         self.consensus(ConsensusEvent::Proposed { instance, value })
@@ -52,8 +48,6 @@ impl Trace {
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Decisions::new())
 }
-
-const NONE: [&str; 0] = [];
 
 #[test]
 fn single_decided_value_passes() {
@@ -101,4 +95,16 @@ fn two_instances_at_one_index_are_reported() {
     };
     let both = both.consensus(other).learns_of("other", "a", 5);
     assert_eq!(violated(both), ["instances_differ"]);
+}
+
+#[test]
+fn proposal_result_must_match_event() {
+    let decided = Trace::new().proposes("a").learns("a", 2);
+    let returned = |word| {
+        decided
+            .clone()
+            .node_note(&format!("proposal in plan: {word}"))
+    };
+    assert_eq!(violated(returned("decided")), NONE);
+    assert_eq!(violated(returned("open")), ["answers_are_announced"]);
 }

@@ -4,4 +4,5 @@ mod barriers;
 mod counters;
 mod decisions;
 mod events;
+mod fixture;
 mod mutual_exclusion;

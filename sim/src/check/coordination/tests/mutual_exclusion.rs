@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use steadfast::coordination::{FencingToken, LockKind, LossCause, SessionEnd};
-use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
+use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use steadfast::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use steadfast::store::{LeaseId, Revision};
 
-use crate::check::fixture::Trace;
+use crate::check::fixture::{NONE, Trace};
 use crate::check::{Leaderships, LockHolders, Observers, REAL_TIME, standard};
 use crate::fault::{Fault, Target};
 
@@ -21,10 +21,6 @@ const fn permits(permits: u64) -> LockKind {
 }
 
 impl Trace {
-    fn lock(self, event: LockEvent) -> Self {
-        self.core(Event::Coordination(CoordinationEvent::Lock(event)))
-    }
-
     fn granted(self, kind: LockKind, session: u64, number: u64) -> Self {
         self.lock(LockEvent::Granted {
             lock: "a".into(),
@@ -57,16 +53,8 @@ impl Trace {
         })
     }
 
-    fn lapsed(self, session: u64) -> Self {
-        let event = SessionEvent::Ended {
-            session: LeaseId(session),
-            end: SessionEnd::Lapsed,
-        };
-        self.core(Event::Coordination(CoordinationEvent::Session(event)))
-    }
-
     fn election(self, event: ElectionEvent) -> Self {
-        self.core(Event::Coordination(CoordinationEvent::Election(event)))
+        self.coordination(CoordinationEvent::Election(event))
     }
 
     fn elected(self, session: u64, term: u64) -> Self {
@@ -117,13 +105,19 @@ fn observers(trace: Trace) -> Vec<String> {
     trace.violated(&mut Observers::new())
 }
 
-const NONE: [&str; 0] = [];
-
 #[test]
 fn successive_and_compatible_holders_pass() {
     let mutex = LockKind::Mutex;
     let trace = Trace::new().granted(mutex, 1, 5).released(mutex, 1, 5);
-    assert_eq!(locks(trace.on(2, 1).granted(mutex, 2, 6).lapsed(1)), NONE);
+    assert_eq!(
+        locks(
+            trace
+                .on(2, 1)
+                .granted(mutex, 2, 6)
+                .session_ended(1, SessionEnd::Lapsed)
+        ),
+        NONE
+    );
     let readers = Trace::new().granted(LockKind::Read, 1, 5);
     assert_eq!(locks(readers.granted(LockKind::Read, 2, 4)), NONE);
     let shares = Trace::new().granted(permits(2), 1, 5);
@@ -172,7 +166,9 @@ fn stale_token_invalid_release_and_holding_ended_session_are_reported() {
     assert_eq!(locks(trace.granted(mutex, 2, 4)), ["tokens_grow"]);
     let nothing = Trace::new().released(mutex, 1, 5);
     assert_eq!(locks(nothing), ["only_what_is_held_ends"]);
-    let ended = Trace::new().granted(mutex, 1, 5).lapsed(1);
+    let ended = Trace::new()
+        .granted(mutex, 1, 5)
+        .session_ended(1, SessionEnd::Lapsed);
     assert_eq!(locks(ended), ["an_ended_session_holds_nothing"]);
 }
 
@@ -241,14 +237,8 @@ impl Trace {
 
     /// A new session acquires the mutex, with its own number as the token.
     fn acquires(self, store: Option<u128>, root: &str, session: u64) -> Self {
-        let opened = SessionEvent::Opened {
-            session: LeaseId(session),
-            process: self.process(1),
-            coordinator: "locks".into(),
-            ttl: Duration::from_secs(1),
-        };
         self.within(store, root)
-            .core(Event::Coordination(CoordinationEvent::Session(opened)))
+            .session_opened(session)
             .within(store, root)
             .granted(LockKind::Mutex, session, session)
     }

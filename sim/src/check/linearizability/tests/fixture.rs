@@ -1,6 +1,6 @@
 //! Helpers for writing histories compactly.
 
-use crate::check::linearizability::{Bounds, CheckResult, Model, check};
+use crate::check::linearizability::{Bounds, CheckResult, Model, Verdict, Witness, check};
 use crate::history::{Format, History, HistoryLimits, read};
 
 /// Parses Jepsen log lines separated by newlines or bars.
@@ -23,4 +23,12 @@ pub(super) fn checked<M: Model>(model: &M, text: &str) -> CheckResult {
 /// Returns the verdict as a short string.
 pub(super) fn verdict<M: Model>(model: &M, text: &str) -> &'static str {
     checked(model, text).verdict.word()
+}
+
+/// Returns the witness of a result that must be illegal.
+pub(super) fn witness_of(result: CheckResult) -> Witness {
+    let Verdict::Illegal(witness) = result.verdict else {
+        panic!("{result:?}");
+    };
+    *witness
 }

@@ -2,10 +2,9 @@
 
 use steadfast::Label;
 
+use super::fixture::witness_of;
 use super::large::{registers, with_a_wrong_read};
-use crate::check::linearizability::{
-    Bounds, CheckResult, Kv, KvAnswer, KvCall, Register, Verdict, Witness, check,
-};
+use crate::check::linearizability::{Bounds, Kv, KvAnswer, KvCall, Register, Verdict, check};
 use crate::history::{Completion, History, Moment, Value};
 use crate::keyed::Key;
 
@@ -64,13 +63,6 @@ fn texts(operations: usize, clients: u64) -> Texts {
     history
 }
 
-fn witness(result: CheckResult) -> Witness {
-    match result.verdict {
-        Verdict::Illegal(witness) => *witness,
-        verdict @ (Verdict::Linearizable | Verdict::Unknown(_)) => panic!("{verdict:?}"),
-    }
-}
-
 #[test]
 fn unique_writes_are_linearized_for_any_number_of_clients() {
     for unknown in [0, 20] {
@@ -96,13 +88,13 @@ fn wrong_read_after_thousands_of_operations_has_minimal_witness() {
             .unwrap();
         let missing = Completion::Ok(KvAnswer::Text(None));
         history.complete(&reader, missing, ended).unwrap();
-        let witness = witness(check(&Kv, &history, Bounds::default()));
+        let witness = witness_of(check(&Kv, &history, Bounds::default()));
         assert_eq!(witness.culprit.process, "reader");
         assert!(witness.minimal && witness.facts_count == 2, "{witness}");
         assert!(witness.facts[0].call.starts_with("put "), "{witness}");
     }
     let history = with_a_wrong_read(registers(5_000, 50, 5, 0), 1_000_000, Value::Int(-1));
-    let witness = witness(check(&Register, &history, Bounds::default()));
+    let witness = witness_of(check(&Register, &history, Bounds::default()));
     assert_eq!(witness.culprit.process, "reader");
     assert!(witness.minimal && witness.facts_count <= 2, "{witness}");
 }

@@ -5,14 +5,11 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 use steadfast::Label;
 
-use super::reference::has_order;
 use crate::check::linearizability::search::{
     Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, SearchResult, Sweep, all_items, first_stale,
     items_until, of_use, refute,
 };
-use crate::check::linearizability::witness::SHOWN_MAX;
-use crate::check::linearizability::witness::explain;
-use crate::check::linearizability::witness::minimal_conflict;
+use crate::check::linearizability::witness::{SHOWN_MAX, explain, minimal_conflict};
 use crate::check::linearizability::{
     Bounds, Counter, CounterAnswer, CounterCall, Kv, KvAnswer, KvCall, Lock, LockAnswer, LockCall,
     Model, Register, RegisterAnswer, RegisterCall,
@@ -132,6 +129,39 @@ fn lock() -> impl Strategy<Value = (LockCall, LockAnswer)> {
         (process(), acquired).prop_map(|(process, answer)| (LockCall::Acquire(process), answer)),
         (process(), released).prop_map(|(process, answer)| (LockCall::Release(process), answer)),
     ]
+}
+
+/// Returns whether some order of all required items and any of the others respects real
+/// time and is valid in the model. This is the reference: it tries every order.
+fn has_order<M: Model>(model: &M, items: &[Item<'_, M>]) -> bool {
+    extends(model, items, &mut Vec::new(), &model.initial())
+}
+
+fn extends<M: Model>(
+    model: &M,
+    items: &[Item<'_, M>],
+    order: &mut Vec<usize>,
+    state: &M::State,
+) -> bool {
+    let complete = (0..items.len()).all(|index| !items[index].required || order.contains(&index));
+    complete
+        || (0..items.len()).any(|index| {
+            let item = &items[index];
+            // An operation that had ended before another one began comes before it.
+            let late = order
+                .iter()
+                .any(|before| item.ended < items[*before].invoked);
+            if order.contains(&index) || late {
+                return false;
+            }
+            let Some(next) = model.step(state, item.call, item.answer) else {
+                return false;
+            };
+            order.push(index);
+            let found = extends(model, items, order, &next);
+            order.pop();
+            found
+        })
 }
 
 /// Asserts that the search and its explanation agree with the reference.

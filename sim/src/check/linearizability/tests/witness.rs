@@ -1,13 +1,10 @@
 //! Tests of witnesses for non-linearizable histories.
 
-use super::fixture::checked;
-use crate::check::linearizability::{Kv, Register, Verdict, Witness};
+use super::fixture::{checked, witness_of};
+use crate::check::linearizability::{Kv, Register, Witness};
 
 fn witness(text: &str) -> Witness {
-    match checked(&Register, text).verdict {
-        Verdict::Illegal(witness) => *witness,
-        verdict @ (Verdict::Linearizable | Verdict::Unknown(_)) => panic!("{verdict:?}"),
-    }
+    witness_of(checked(&Register, text))
 }
 
 const STALE: &str = "\
@@ -82,9 +79,7 @@ fn long_values_are_truncated_in_the_middle() {
     let text = format!(
         "1 :invoke :put [k {long}]|1 :ok :put [k {long}]|1 :invoke :get [k nil]|1 :ok :get [k no]"
     );
-    let Verdict::Illegal(witness) = checked(&Kv, &text).verdict else {
-        panic!("a wrong read");
-    };
+    let witness = witness_of(checked(&Kv, &text));
     let text = witness.to_string();
     assert!(
         text.contains("\"beginxxx") && text.contains("xxend\""),

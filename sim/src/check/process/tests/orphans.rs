@@ -15,6 +15,15 @@ fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Orphans::new())
 }
 
+/// A raw task, number 2, whose owner has exited.
+fn detached() -> Trace {
+    Trace::new()
+        .started()
+        .spawned(1, 0, "worker")
+        .task_spawned(2, 1, "pump")
+        .exited(1, NORMAL)
+}
+
 /// A tree that stops gracefully, with its supervisor last.
 fn valid() -> Trace {
     Trace::tree(Strategy::OneForOne, &["a", "b"])
@@ -49,11 +58,7 @@ fn child_outliving_its_parent_is_reported() {
 
 #[test]
 fn child_of_exited_or_unknown_parent_is_reported() {
-    let dead = Trace::new()
-        .started()
-        .spawned(1, 0, "top")
-        .exited(1, NORMAL)
-        .spawned(2, 1, "top/late");
+    let dead = Trace::top().exited(1, NORMAL).spawned(2, 1, "top/late");
     assert_eq!(violated(dead), ["born_under_the_living"]);
     let unknown = Trace::new().started().spawned(2, 9, "top/lost");
     assert_eq!(violated(unknown), ["born_under_the_living"]);
@@ -62,9 +67,7 @@ fn child_of_exited_or_unknown_parent_is_reported() {
 #[test]
 fn task_started_for_a_caller_belongs_to_its_supervisor() {
     // Process 3 runs below supervisor 1 although process 2 started it.
-    let trace = Trace::new()
-        .started()
-        .spawned(1, 0, "top")
+    let trace = Trace::top()
         .spawned(2, 0, "caller")
         .process_spawned(3, 1, "top/task#1")
         .task_spawned(3, 2, "top/task#1")
@@ -95,13 +98,6 @@ fn nested_starts_are_matched_to_their_tasks() {
 
 #[test]
 fn raw_task_outliving_its_owner_is_reported_after_grace_period() {
-    let detached = || {
-        Trace::new()
-            .started()
-            .spawned(1, 0, "worker")
-            .task_spawned(2, 1, "pump")
-            .exited(1, NORMAL)
-    };
     assert_eq!(
         violated(detached().after(51).note("")),
         ["no_task_outlives_its_owner"]
@@ -117,20 +113,13 @@ fn raw_task_outliving_its_owner_is_reported_after_grace_period() {
 
 #[test]
 fn pause_or_slowdown_extends_grace_period() {
-    let detached = || {
-        Trace::new()
-            .started()
-            .spawned(1, 0, "worker")
-            .task_spawned(2, 1, "pump")
-            .exited(1, NORMAL)
-            .paused(1)
-            .after(500)
-            .note("still paused")
-            .resumed(1)
+    let paused = || {
+        let paused = detached().paused(1).after(500);
+        paused.note("still paused").resumed(1)
     };
-    assert!(violated(detached().after(40).task_ended(2)).is_empty());
+    assert!(violated(paused().after(40).task_ended(2)).is_empty());
     assert_eq!(
-        violated(detached().after(60).note("")),
+        violated(paused().after(60).note("")),
         ["no_task_outlives_its_owner"]
     );
     let slow = Fault::Slow { factor: 10.0 };
@@ -141,9 +130,9 @@ fn pause_or_slowdown_extends_grace_period() {
 
 #[test]
 fn process_and_its_task_must_end_together() {
-    let trace = Trace::new().started().spawned(1, 0, "top").task_ended(1);
+    let trace = Trace::top().task_ended(1);
     assert_eq!(violated(trace), ["a_process_has_its_task"]);
-    let stays = Trace::new().started().spawned(1, 0, "top");
+    let stays = Trace::top();
     let stays = stays.process_exited(1, NORMAL).after(60).note("");
     assert_eq!(violated(stays), ["no_task_outlives_its_owner"]);
 }
@@ -164,7 +153,7 @@ fn crash_ends_everything_and_later_events_are_reported() {
 
 #[test]
 fn process_or_task_alive_after_stop_is_reported() {
-    let process = Trace::new().started().spawned(1, 0, "top").stopped(true);
+    let process = Trace::top().stopped(true);
     assert_eq!(violated(process), ["nothing_lives_after_a_stop"]);
     let task = Trace::new().started().task_spawned(1, 0, "stray");
     assert_eq!(violated(task.stopped(true)), ["nothing_lives_after_a_stop"]);
@@ -174,14 +163,7 @@ fn process_or_task_alive_after_stop_is_reported() {
 
 #[test]
 fn aborted_task_may_end_shortly_after_stop() {
-    let trace = || {
-        Trace::new()
-            .started()
-            .spawned(1, 0, "worker")
-            .task_spawned(2, 1, "pump")
-            .exited(1, NORMAL)
-            .stopped(true)
-    };
+    let trace = || detached().stopped(true);
     assert!(violated(trace().after(1).task_ended(2)).is_empty());
     assert_eq!(
         violated(trace().after(60).note("")),

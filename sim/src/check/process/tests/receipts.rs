@@ -19,7 +19,7 @@ fn reason() -> ExitReason {
 
 /// Process 1 and its children 2 and 3.
 fn parent_and_children() -> Trace {
-    let top = Trace::new().started().spawned(1, 0, "top");
+    let top = Trace::top();
     top.spawned(2, 1, "top/a").spawned(3, 1, "top/b")
 }
 

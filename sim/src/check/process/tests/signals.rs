@@ -16,7 +16,7 @@ fn with_note(trace: Trace, note: &SignalNote) -> Trace {
 
 /// Processes 2 and 3, of which 2 traps exits and 3 does not, linked to each other.
 fn linked() -> (Trace, ProcessId, ProcessId) {
-    let mut trace = Trace::new().started().spawned(1, 0, "top");
+    let mut trace = Trace::top();
     for process in [2, 3] {
         let id = trace.process(process);
         trace = trace.spawned(process, 1, "top/it");

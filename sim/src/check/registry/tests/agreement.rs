@@ -14,15 +14,7 @@ fn violated(trace: Trace) -> Vec<String> {
 
 /// Three nodes with a process each; the first two are healed.
 fn cluster() -> Trace {
-    (1..=3)
-        .fold(Trace::new(), |trace, node| {
-            trace
-                .on(node, 1)
-                .started()
-                .serves("replicated")
-                .spawned(1, 0, "w")
-        })
-        .core_healed(&[1, 2])
+    Trace::three_replicas().core_healed(&[1, 2])
 }
 
 /// The first two nodes see the process of the first one.

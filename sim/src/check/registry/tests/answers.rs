@@ -2,16 +2,12 @@
 
 use steadfast::registry::{Condition, Metadata, RegistryKey};
 
-use super::fixture::{NAMES, key, pid};
+use super::fixture::{NAMES, key, pid, tier};
 use crate::check::fixture::Trace;
 use crate::check::{Answers, Asked, Reading, Row};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Answers::new())
-}
-
-fn tier(tier: i64) -> Metadata {
-    Metadata::new().with("tier", tier)
 }
 
 fn row(name: &str, local: u64, metadata: Metadata) -> Row {

@@ -13,14 +13,7 @@ fn violated(trace: Trace) -> Vec<String> {
 
 /// Three nodes with a process each, and the first two of them hold `a`.
 fn split() -> Trace {
-    (1..=3)
-        .fold(Trace::new(), |trace, node| {
-            trace
-                .on(node, 1)
-                .started()
-                .serves("replicated")
-                .spawned(1, 0, "w")
-        })
+    Trace::three_replicas()
         .on(1, 1)
         .registered("a", pid(1, 1), 1)
         .on(2, 1)

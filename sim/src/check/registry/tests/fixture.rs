@@ -26,12 +26,27 @@ pub(super) fn key(name: &str) -> RegistryKey {
     RegistryKey::new("s", name)
 }
 
+pub(super) fn tier(tier: i64) -> Metadata {
+    Metadata::new().with("tier", tier)
+}
+
 pub(super) fn lost_to(winner: ProcessId) -> Cause {
     let rule = Rule::Earlier;
     Cause::Conflict { winner, rule }
 }
 
 impl Trace {
+    /// Creates three nodes with a replicated registry and one process each.
+    pub(super) fn three_replicas() -> Self {
+        (1..=3).fold(Self::new(), |trace, node| {
+            trace
+                .on(node, 1)
+                .started()
+                .serves("replicated")
+                .spawned(1, 0, "w")
+        })
+    }
+
     pub(super) fn registry(self, event: RegistryEvent) -> Self {
         self.core(Event::Registry(event))
     }

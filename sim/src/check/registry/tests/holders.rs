@@ -2,7 +2,7 @@
 
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey};
 
-use super::fixture::pid;
+use super::fixture::{pid, tier};
 use crate::check::Holders;
 use crate::check::fixture::Trace;
 
@@ -12,10 +12,6 @@ fn violated(trace: Trace) -> Vec<String> {
 
 fn serving() -> Trace {
     Trace::new().started().serves("memory")
-}
-
-fn tier(tier: i64) -> Metadata {
-    Metadata::new().with("tier", tier)
 }
 
 fn valid() -> Trace {

@@ -3,16 +3,12 @@
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Condition, Metadata};
 
-use super::fixture::{NAMES, pid};
+use super::fixture::{NAMES, pid, tier};
 use crate::check::fixture::Trace;
 use crate::check::{Asked, Heard, Reading, Row, Watchers};
 
 fn violated(trace: Trace) -> Vec<String> {
     trace.violated(&mut Watchers::new())
-}
-
-fn tier(tier: i64) -> Metadata {
-    Metadata::new().with("tier", tier)
 }
 
 fn row(name: &str, process: ProcessId, metadata: Metadata) -> Row {

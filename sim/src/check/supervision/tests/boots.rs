@@ -96,10 +96,7 @@ fn services_must_start_in_dependency_order() {
 #[test]
 fn boot_event_must_directly_follow_service_exit() {
     let reason = || ExitReason::failed("boom");
-    let ended = || {
-        up().exited(2, reason())
-            .child_exited(1, "store", 2, reason(), false)
-    };
+    let ended = || up().exit_child(1, "store", 2, reason());
     let service = "store".into();
     let reported = ended().boots(BootEvent::ServiceStopped { service });
     assert!(violated(reported).is_empty());

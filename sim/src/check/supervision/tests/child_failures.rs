@@ -12,12 +12,7 @@ fn violated(trace: Trace) -> Vec<String> {
 }
 
 fn tree() -> Trace {
-    Trace::new()
-        .started()
-        .spawned(1, 0, "top")
-        .supervisor(1, Strategy::OneForOne, 1, 1_000)
-        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
-        .start_child(1, "a", 2)
+    Trace::single_child(Restart::Permanent, 1)
 }
 
 fn reported(trace: Trace, failure: u64, severity: Severity) -> Trace {

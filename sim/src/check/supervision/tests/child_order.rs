@@ -70,9 +70,7 @@ fn shuffled_records_cause_no_panic() {
 #[test]
 fn initial_start_out_of_order_is_reported() {
     let empty = || {
-        Trace::new()
-            .started()
-            .spawned(1, 0, "top")
+        Trace::top()
             .supervisor(1, Strategy::OneForOne, 1, 1_000)
             .child(1, "a", 0, Restart::Permanent, GRACEFUL)
             .child(1, "b", 1, Restart::Permanent, GRACEFUL)
@@ -128,9 +126,7 @@ fn shutdown_in_wrong_order_is_reported() {
 
 #[test]
 fn dynamic_supervisor_is_unordered() {
-    let trace = Trace::new()
-        .started()
-        .spawned(1, 0, "top")
+    let trace = Trace::top()
         .supervisor_of_kind(1, Strategy::OneForOne, (1, 1_000), true)
         .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .child(1, "b", 1, Restart::Permanent, GRACEFUL)
@@ -236,9 +232,7 @@ fn cancelled_start_is_exempt_from_ordering() {
 
 #[test]
 fn temporary_sibling_need_not_restart() {
-    let trace = Trace::new()
-        .started()
-        .spawned(1, 0, "top")
+    let trace = Trace::top()
         .supervisor(1, Strategy::OneForAll, 3, 5_000)
         .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .child(1, "t", 1, Restart::Temporary, GRACEFUL)

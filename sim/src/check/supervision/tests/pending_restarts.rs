@@ -81,8 +81,7 @@ fn failed_start_keeps_restart_pending() {
             .fail_child(1, "b", 3)
             .scheduled(1, "b", 0, 1)
             .spawned(6, 1, "top/b")
-            .exited(6, ExitReason::Normal)
-            .child_exited(1, "b", 6, ExitReason::Normal, false)
+            .exit_child(1, "b", 6, ExitReason::Normal)
             .start_failed(1, "b")
     };
     assert_eq!(later(failing()), [LOST]);
@@ -113,23 +112,8 @@ fn every_way_of_resolving_a_restart_passes() {
 
 #[test]
 fn exit_that_requires_no_restart_leaves_none_pending() {
-    let child = |restart| {
-        Trace::new()
-            .started()
-            .spawned(1, 0, "top")
-            .supervisor(1, Strategy::OneForOne, 1, 1_000)
-            .child(1, "a", 0, restart, GRACEFUL)
-            .start_child(1, "a", 2)
-    };
-    let normal = |restart| {
-        child(restart).exited(2, ExitReason::Normal).child_exited(
-            1,
-            "a",
-            2,
-            ExitReason::Normal,
-            false,
-        )
-    };
+    let child = |restart| Trace::single_child(restart, 1);
+    let normal = |restart| child(restart).exit_child(1, "a", 2, ExitReason::Normal);
     assert!(later(normal(Restart::Transient)).is_empty());
     assert_eq!(later(normal(Restart::Permanent)), [LOST]);
     assert!(later(child(Restart::Temporary).fail_child(1, "a", 2)).is_empty());
@@ -211,9 +195,7 @@ fn busy_supervisor_may_restart_later() {
 
 #[test]
 fn busy_dynamic_supervisor_gets_no_extension() {
-    let trace = Trace::new()
-        .started()
-        .spawned(1, 0, "top")
+    let trace = Trace::top()
         .supervisor_of_kind(1, Strategy::OneForOne, (3, 5_000), true)
         .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .start_child(1, "a", 2)

@@ -13,12 +13,7 @@ fn violated(trace: Trace) -> Vec<String> {
 
 /// One permanent child a, process 2, that may be restarted twice in a second.
 fn tree() -> Trace {
-    Trace::new()
-        .started()
-        .spawned(1, 0, "top")
-        .supervisor(1, Strategy::OneForOne, 2, 1_000)
-        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
-        .start_child(1, "a", 2)
+    Trace::single_child(Restart::Permanent, 2)
 }
 
 /// The child, now this process, fails and is restarted as the next.
@@ -132,18 +127,10 @@ fn reconfigured_limits_apply_from_then_on() {
 
 #[test]
 fn unnecessary_restart_is_reported() {
-    let child = |restart| {
-        Trace::new()
-            .started()
-            .spawned(1, 0, "top")
-            .supervisor(1, Strategy::OneForOne, 2, 1_000)
-            .child(1, "a", 0, restart, GRACEFUL)
-            .start_child(1, "a", 2)
-    };
+    let child = |restart| Trace::single_child(restart, 2);
     let normal = |restart| {
         child(restart)
-            .exited(2, ExitReason::Normal)
-            .child_exited(1, "a", 2, ExitReason::Normal, false)
+            .exit_child(1, "a", 2, ExitReason::Normal)
             .scheduled(1, "a", 0, 1)
             .start_child(1, "a", 3)
     };
@@ -155,8 +142,7 @@ fn unnecessary_restart_is_reported() {
     let stopped = stopped.scheduled(1, "a", 0, 1).start_child(1, "a", 3);
     assert_eq!(violated(stopped), [invariant]);
     let failing = child(Restart::Transient)
-        .exited(2, ExitReason::Normal)
-        .child_exited(1, "a", 2, ExitReason::Normal, false)
+        .exit_child(1, "a", 2, ExitReason::Normal)
         .start_failed(1, "a")
         .scheduled(1, "a", 0, 1)
         .start_child(1, "a", 3);

@@ -164,7 +164,7 @@ fn forced_or_unfinished_node_stop_is_reported() {
 
 #[test]
 fn many_late_children_yield_a_bounded_number_of_violations() {
-    let mut trace = Trace::new().started().spawned(1, 0, "top");
+    let mut trace = Trace::top();
     for child in 2..2_000 {
         trace = trace.spawned(child, 1, "top/a");
         trace = trace.child_stopping(1, "a", child, GRACEFUL);

@@ -18,7 +18,7 @@ fn violated(trace: Trace) -> Vec<String> {
 
 /// Transient children, the first two of which are significant.
 fn tree(auto_shutdown: AutoShutdown) -> Trace {
-    let mut trace = Trace::new().started().spawned(1, 0, "top");
+    let mut trace = Trace::top();
     let supervisor = trace.process(1);
     trace = trace.core(Event::Supervision(SupervisionEvent::SupervisorStarted {
         supervisor,
@@ -45,13 +45,7 @@ fn tree(auto_shutdown: AutoShutdown) -> Trace {
 }
 
 fn ended(trace: Trace, child: &str, process: u64) -> Trace {
-    trace.exited(process, ExitReason::Normal).child_exited(
-        1,
-        child,
-        process,
-        ExitReason::Normal,
-        false,
-    )
+    trace.exit_child(1, child, process, ExitReason::Normal)
 }
 
 fn shut_down(trace: Trace, child: &str) -> Trace {

@@ -46,12 +46,9 @@ fn tree(strategy: Strategy) -> Trace {
             ..SupervisorRules::default()
         },
     };
-    let trace = Trace::new().started();
-    let node = trace.process(1).node;
-    let text = spec.to_string().into();
-    let note = crate::trace::TraceEvent::Run(crate::trace::RunEvent::Note { text });
-    let trace = trace
-        .push(Some(node), note)
+    let trace = Trace::new()
+        .started()
+        .node_note(&spec.to_string())
         .spawned(1, 0, "top")
         .supervisor(1, strategy, 9, 9_000)
         .child(1, "a", 0, Restart::Permanent, GRACEFUL)
