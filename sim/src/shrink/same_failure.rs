@@ -68,17 +68,10 @@ fn wording(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::plan::Plan;
-    use crate::run_report::{Run, RunReport};
+    use crate::shrink::tests::lost_run;
 
     fn failure(outcome: Outcome) -> Option<Failure> {
-        Failure::of(&PlannedRun {
-            plan: Plan::new("any", 1, 3),
-            run: Run {
-                report: RunReport::lost(outcome),
-                trace: Vec::new(),
-                prefix_digests: Vec::new(),
-            },
-        })
+        Failure::of(&lost_run(Plan::new("any", 1, 3), outcome))
     }
 
     fn violated(checker: &str, detail: &str) -> Option<Failure> {

@@ -90,7 +90,7 @@ fn count(number: u64, noun: &str) -> String {
 mod tests {
     use super::*;
     use crate::outcome::Outcome;
-    use crate::run_report::{Run, RunReport};
+    use crate::shrink::tests::lost_run;
 
     fn text(before: [u64; 2], after: [u64; 2], runs: u64) -> String {
         let size = |[episodes, operations]: [u64; 2]| PlanSize {
@@ -98,16 +98,9 @@ mod tests {
             operations,
             nodes: 3,
         };
-        let run = Run {
-            report: RunReport::lost(Outcome::Passed),
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        };
+
         let shrunk = Shrunk {
-            planned: PlannedRun {
-                plan: Plan::new("any", 1, 3),
-                run,
-            },
+            planned: lost_run(Plan::new("any", 1, 3), Outcome::Passed),
             before: size(before),
             after: size(after),
             runs,

@@ -76,14 +76,17 @@ fn failed(plan: Plan) -> PlannedRun {
         index: 0,
         time: u64::MAX,
     };
-    PlannedRun {
-        plan,
-        run: Run {
-            report: RunReport::lost(Outcome::Violated(violation)),
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        },
-    }
+    lost_run(plan, Outcome::Violated(violation))
+}
+
+/// Returns a run that has an outcome but no trace.
+pub(super) fn lost_run(plan: Plan, outcome: Outcome) -> PlannedRun {
+    let run = Run {
+        report: RunReport::lost(outcome),
+        trace: Vec::new(),
+        prefix_digests: Vec::new(),
+    };
+    PlannedRun { plan, run }
 }
 
 /// Returns the shrunk plan, whether shrinking finished, and the number of runs.

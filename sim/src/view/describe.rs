@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use steadfast::Label;
 
-use super::chart::call;
-use crate::history::{Entry, Kind, event_of_note, history_of};
+use super::chart::{call, history_entry};
+use crate::history::{Entry, Kind};
+use crate::trace::Record;
 use crate::trace::render::{Marks, Name, Options, Renderer};
-use crate::trace::{Record, RunEvent, TraceEvent};
 
 /// Renders events like trace lines, but spells out client operations and labels session IDs
 /// with the word `session`.
@@ -53,11 +53,7 @@ impl Describer {
     /// Describes a client's invocation or completion, or returns `None` for any other
     /// record.
     fn operation(&mut self, record: &Record) -> Option<String> {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            return None;
-        };
-        let history = history_of(text)?;
-        let entry = event_of_note(text, history)?.ok()?;
+        let (history, entry) = history_entry(record)?;
         let client = format!("{history}: {}", Name(&entry.process));
         let key = (Label::from(history), entry.process.clone());
         let result = match entry.kind {

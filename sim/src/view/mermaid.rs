@@ -45,10 +45,7 @@ pub fn mermaid(
 
 pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()> {
     let chart = Chart::new(diagram.plan, diagram.records, diagram.outcome);
-    let focus = chart
-        .failure
-        .as_ref()
-        .map_or(chart.end, |failure| failure.at);
+    let focus = chart.focus();
     let mut positions = match &diagram.selected {
         Some(positions) => positions.clone(),
         None => relevant_positions(diagram, &chart, focus),

@@ -29,3 +29,4 @@ pub(crate) use fault::{describe_parameters, describe_target};
 pub(crate) use names::{Marks, Name, OneLine};
 pub use options::{Domain, Domains, Options};
 pub use renderer::{Renderer, domain, render};
+pub(crate) use world::phase_name;

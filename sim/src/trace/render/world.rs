@@ -7,7 +7,7 @@ use crate::trace::{DiskEvent, DropCause, NetEvent, NodeEvent, Phase, RunEvent, T
 
 pub(super) fn run(event: &RunEvent) -> String {
     match event {
-        RunEvent::PhaseStarted { phase } => format!("run phase {}", phase_word(*phase)),
+        RunEvent::PhaseStarted { phase } => format!("run phase {}", phase_name(*phase)),
         RunEvent::CoreHealed { core } => {
             let core: Vec<String> = core.iter().map(NodeId::to_string).collect();
             format!("run healed the core: {}", core.join(", "))
@@ -82,7 +82,7 @@ pub(super) fn net(event: &NetEvent) -> String {
             format!("message {message} delivered again, copy {copy}")
         }
         NetEvent::Dropped { message, cause } => {
-            format!("message {message} dropped: {}", cause_words(*cause))
+            format!("message {message} dropped: {}", describe_drop(*cause))
         }
         NetEvent::Refused { message } => format!("message {message} refused"),
     }
@@ -115,7 +115,7 @@ pub(super) fn disk(event: &DiskEvent) -> String {
     }
 }
 
-const fn phase_word(phase: Phase) -> &'static str {
+pub(crate) const fn phase_name(phase: Phase) -> &'static str {
     match phase {
         Phase::Boot => "boot",
         Phase::Safety => "safety",
@@ -124,7 +124,7 @@ const fn phase_word(phase: Phase) -> &'static str {
     }
 }
 
-const fn cause_words(cause: DropCause) -> &'static str {
+const fn describe_drop(cause: DropCause) -> &'static str {
     match cause {
         DropCause::Lost => "lost",
         DropCause::Cut => "the link was cut",

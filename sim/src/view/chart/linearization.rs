@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::Label;
 
+use super::operations::history_entry;
 use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, check_every_key};
-use crate::history::{Entry, History, HistoryOf, Moment, enter, event_of_note, history_of};
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::history::{Entry, History, HistoryOf, Moment, enter};
+use crate::trace::Record;
 
 /// Maximum number of operations in a history for which a linearization is computed.
 const OPERATIONS_MAX: usize = 20_000;
@@ -20,12 +21,7 @@ const STEPS_MAX: u64 = 300_000;
 pub(super) fn ranks(records: &[Record], culprits: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
     let mut histories: BTreeMap<&str, Vec<(Moment, Entry)>> = BTreeMap::new();
     for record in records {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            continue;
-        };
-        if let Some(history) = history_of(text)
-            && let Some(Ok(entry)) = event_of_note(text, history)
-        {
+        if let Some((history, entry)) = history_entry(record) {
             let moment = Moment::at(record.index);
             histories.entry(history).or_default().push((moment, entry));
         }

@@ -15,7 +15,7 @@ use steadfast::runtime::NodeId;
 
 pub(super) use failure::Failure;
 pub(super) use messages::{Delivery, Message};
-pub(super) use operations::call;
+pub(super) use operations::{call, history_entry};
 pub(super) use rows::{Bar, Group, Point, Row, Rows, Style};
 
 use crate::outcome::Outcome;
@@ -52,5 +52,10 @@ impl Chart {
             failure,
             end: records.last().map_or(Point::START, Point::of),
         }
+    }
+
+    /// Returns the point of the failure, or the end of a passing run.
+    pub(super) fn focus(&self) -> Point {
+        self.failure.as_ref().map_or(self.end, |failure| failure.at)
     }
 }

@@ -20,13 +20,7 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
     let culprits: BTreeSet<u64> = culprits.map(|(invoked, _)| *invoked).collect();
     let ranks = linearization::ranks(records, &culprits);
     for record in records {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            continue;
-        };
-        let Some(history) = history_of(text) else {
-            continue;
-        };
-        let Some(Ok(entry)) = event_of_note(text, history) else {
+        let Some((history, entry)) = history_entry(record) else {
             continue;
         };
         let at = Point::of(record);
@@ -60,6 +54,15 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
         open.end(rows, &key, at, &end, style);
     }
     open.finish(rows);
+}
+
+/// Returns the history name and the event of a record that a client noted.
+pub(crate) fn history_entry(record: &Record) -> Option<(&str, Entry)> {
+    let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+        return None;
+    };
+    let history = history_of(text)?;
+    Some((history, event_of_note(text, history)?.ok()?))
 }
 
 /// Formats an invocation, such as `write x 3`.

@@ -1,7 +1,8 @@
 //! The row for the phases of a run.
 
 use super::rows::{Bar, Group, Point, Row, Rows, Style};
-use crate::trace::{Phase, Record, RunEvent, TraceEvent};
+use crate::trace::render::phase_name;
+use crate::trace::{Record, RunEvent, TraceEvent};
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
     let row = || Row::new(Group::Phases, "phase");
@@ -11,7 +12,9 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
             continue;
         };
         let next = match event {
-            RunEvent::PhaseStarted { phase } => Some(Bar::new(Point::of(record), word(*phase))),
+            RunEvent::PhaseStarted { phase } => {
+                Some(Bar::new(Point::of(record), phase_name(*phase)))
+            }
             RunEvent::Finished => None,
             RunEvent::CoreHealed { .. } | RunEvent::Note { .. } => continue,
         };
@@ -23,14 +26,5 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
     }
     if let Some(bar) = open {
         rows.add(row(), bar);
-    }
-}
-
-const fn word(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Boot => "boot",
-        Phase::Safety => "safety",
-        Phase::Liveness => "liveness",
-        Phase::Stop => "stop",
     }
 }

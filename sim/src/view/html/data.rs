@@ -150,10 +150,7 @@ pub(crate) fn omit_traffic(
     if too_many == 0 {
         return 0;
     }
-    let focus = chart
-        .failure
-        .as_ref()
-        .map_or(chart.end, |failure| failure.at);
+    let focus = chart.focus();
     let mut distances: Vec<u64> = positions
         .iter()
         .map(|position| &records[*position])

@@ -118,18 +118,9 @@ impl Events {
 /// Removes the payload hash from a message's text. It is of no use to readers and would
 /// make every template unique.
 fn without_hash<'a>(text: &'a str, event: &TraceEvent) -> &'a str {
-    match event {
-        TraceEvent::Net(NetEvent::Sent { .. }) => {
-            text.split_once(", hash ").map_or(text, |(text, _)| text)
-        }
-        TraceEvent::Core(_)
-        | TraceEvent::Run(_)
-        | TraceEvent::Node(_)
-        | TraceEvent::Task(_)
-        | TraceEvent::Net(_)
-        | TraceEvent::Disk(_)
-        | TraceEvent::Fault(_) => text,
-    }
+    let is_sent = matches!(event, TraceEvent::Net(NetEvent::Sent { .. }));
+    let split = text.split_once(", hash ").filter(|_| is_sent);
+    split.map_or(text, |(text, _)| text)
 }
 
 /// The name delimiters and the number placeholder, for the scripts.
