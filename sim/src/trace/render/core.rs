@@ -1,12 +1,14 @@
 //! Renders the events that the `steadfast` library emits.
 
-use steadfast::event::{BootEvent, Event, FailureEvent, HealthStatus, ProcessEvent};
+use steadfast::event::{
+    BootEvent, Event, FailureEvent, HealthStatus, MembershipEvent, ProcessEvent,
+};
 use steadfast::failure::{Settlement, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 
-use super::membership;
 use super::names::{Name, Names, OneLine};
-use super::supervision;
+use super::template::{join, optional, templates};
+use super::{coordination, registry, store, supervision};
 
 /// A renderer for library events.
 pub(super) struct CoreRenderer<'a> {
@@ -20,11 +22,11 @@ impl CoreRenderer<'_> {
             Event::Process(event) => self.process_event(event),
             Event::Supervision(event) => supervision::event(self, event),
             Event::Boot(event) => self.boot_event(event),
-            Event::Registry(event) => super::registry::event(self, event),
-            Event::Coordination(event) => super::coordination::event(self, event),
-            Event::Store(event) => super::store::event(event),
+            Event::Registry(event) => registry::event(self, event),
+            Event::Coordination(event) => coordination::event(self, event),
+            Event::Store(event) => store::event(event),
             Event::Failure(event) => self.failure_event(event),
-            Event::Membership(event) => membership::event(event),
+            Event::Membership(event) => membership_event(event),
         }
     }
 
@@ -33,114 +35,73 @@ impl CoreRenderer<'_> {
     }
 
     fn process_event(&self, event: &ProcessEvent) -> String {
-        match event {
-            ProcessEvent::Spawned {
-                process, parent, ..
-            } => {
-                let process = self.process(*process);
-                match parent {
-                    None => format!("process {process} spawned, a root"),
-                    Some(parent) => {
-                        format!("process {process} spawned under {}", self.process(*parent))
-                    }
-                }
-            }
-            ProcessEvent::Exited { process, reason } => {
-                format!(
-                    "process {} exited: {}",
-                    self.process(*process),
-                    exit(reason)
-                )
-            }
-            ProcessEvent::MessageDiscarded { process, discarded } => format!(
-                "process {} discarded a message, {discarded} so far",
-                self.process(*process)
-            ),
+        use ProcessEvent as E;
+        templates! { event;
+            E::Spawned { process, parent: None, .. } =>
+                "process {} spawned, a root", self.process(*process);
+            E::Spawned { process, parent: Some(parent), .. } =>
+                "process {} spawned under {}", self.process(*process), self.process(*parent);
+            E::Exited { process, reason } =>
+                "process {} exited: {}", self.process(*process), exit(reason);
+            E::MessageDiscarded { process, discarded } =>
+                "process {} discarded a message, {discarded} so far", self.process(*process);
         }
     }
 
     fn boot_event(&self, event: &BootEvent) -> String {
-        match event {
-            BootEvent::Planned { order } => {
-                let order: Vec<String> = order.iter().map(|name| Name(name).to_string()).collect();
-                format!("boot planned: {}", order.join(", "))
-            }
-            BootEvent::PhaseStarted { phase } => {
-                format!("boot phase {} started", Name(phase))
-            }
-            BootEvent::ServiceStarted { service, process } => format!(
-                "boot service {} started as {}",
-                Name(service),
-                self.process(*process)
-            ),
-            BootEvent::ServiceStopped { service } => {
-                format!("boot service {} stopped", Name(service))
-            }
-            BootEvent::DependentRestarted {
-                service,
-                dependency,
-            } => format!(
-                "boot service {} restarted with its dependency {}",
-                Name(service),
-                Name(dependency)
-            ),
-            BootEvent::HealthChanged {
-                service,
-                from,
-                to,
-                detail,
-            } => format!(
+        use BootEvent as E;
+        templates! { event;
+            E::Planned { order } => "boot planned: {}", join(order.iter().map(|it| Name(it)), ", ");
+            E::PhaseStarted { phase } => "boot phase {} started", Name(phase);
+            E::ServiceStarted { service, process } =>
+                "boot service {} started as {}", Name(service), self.process(*process);
+            E::ServiceStopped { service } => "boot service {} stopped", Name(service);
+            E::DependentRestarted { service, dependency } =>
+                "boot service {} restarted with its dependency {}", Name(service), Name(dependency);
+            E::HealthChanged { service, from, to, detail } =>
                 "boot service {} went from {} to {}: {}",
-                Name(service),
-                health(*from),
-                health(*to),
-                OneLine(detail)
-            ),
-            BootEvent::Completed => "boot completed".to_owned(),
-            BootEvent::Failed { service, reason } => {
-                format!("boot failed at {}: {}", Name(service), exit(reason))
-            }
+                Name(service), health(*from), health(*to), OneLine(detail);
+            E::Completed => "boot completed";
+            E::Failed { service, reason } => "boot failed at {}: {}", Name(service), exit(reason);
         }
     }
 
     fn failure_event(&self, event: &FailureEvent) -> String {
-        match event {
-            FailureEvent::Delivered {
-                failure,
-                process,
-                what,
-            } => {
-                let what = OneLine(what);
-                match process {
-                    None => format!("failure {failure} delivered: {what}"),
-                    Some(process) => format!(
-                        "failure {failure} delivered to {}: {what}",
-                        self.process(*process)
-                    ),
-                }
-            }
-            FailureEvent::Settled { failure, how } => {
-                format!("failure {failure} settled: {}", settlement(*how))
-            }
-            FailureEvent::Dropped { failure, what } => {
-                format!("failure {failure} dropped: {}", OneLine(what))
-            }
-            FailureEvent::Incident {
-                severity,
-                failure,
-                what,
-            } => {
-                let severity = match severity {
-                    Severity::Warning => "warning",
-                    Severity::Error => "error",
-                };
-                let what = OneLine(what);
-                match failure {
-                    None => format!("incident {severity}: {what}"),
-                    Some(failure) => format!("incident {severity} of failure {failure}: {what}"),
-                }
-            }
+        use FailureEvent as E;
+        templates! { event;
+            E::Delivered { failure, process, what } =>
+                "failure {failure} delivered{}: {}",
+                optional(" to ", process.map(|process| self.process(process))), OneLine(what);
+            E::Settled { failure, how } => "failure {failure} settled: {}", settlement(*how);
+            E::Dropped { failure, what } => "failure {failure} dropped: {}", OneLine(what);
+            E::Incident { severity, failure, what } =>
+                "incident {}{}: {}",
+                severity_name(*severity), optional(" of failure ", *failure), OneLine(what);
         }
+    }
+}
+
+/// Renders an event as `member M ...`, or as `membership ...` for the node's own actions.
+fn membership_event(event: &MembershipEvent) -> String {
+    use MembershipEvent as E;
+    templates! { event;
+        E::MemberUp { member } => "member {member} is up";
+        E::MemberSuspected { member } => "member {member} is suspected";
+        E::MemberRefuted { member } => "member {member} is suspected no more";
+        E::MemberDown { member } => "member {member} is down";
+        E::MemberLeft { member } => "member {member} has left";
+        E::IdentityRenewed { member, generation } =>
+            "membership of {member} renewed, generation {generation}";
+        E::Departed { member } => "membership of {member} given up";
+        E::ForeignCluster { peer } =>
+            "membership refused a message of {peer}, which is of another cluster";
+    }
+}
+
+const fn severity_name(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Warning => "warning",
+        Severity::Error => "error",
     }
 }
 

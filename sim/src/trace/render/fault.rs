@@ -3,29 +3,19 @@
 use steadfast::runtime::NodeId;
 
 use super::names::Names;
+use super::template::{join, optional, templates};
 use crate::fault::{Delay, Fault, Target, node_words};
 use crate::trace::FaultEvent;
 
 pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
-    match event {
-        FaultEvent::Armed { episode } => format!("fault {} armed", names.fault(*episode)),
-        FaultEvent::Fired {
-            episode,
-            fault,
-            target,
-        } => {
-            let (name, target) = (names.fault(*episode), describe_target(target));
-            match describe_parameters(fault) {
-                None => format!("fault {name} fired {target}"),
-                Some(parameters) => format!("fault {name} fired {target}: {parameters}"),
-            }
-        }
-        FaultEvent::Effective { episode } => {
-            format!("fault {} was effective", names.fault(*episode))
-        }
-        FaultEvent::Healed { episode, after } => {
-            format!("fault {} healed after {after:?}", names.fault(*episode))
-        }
+    templates! { event;
+        FaultEvent::Armed { episode } => "fault {} armed", names.fault(*episode);
+        FaultEvent::Fired { episode, fault, target } =>
+            "fault {} fired {}{}", names.fault(*episode), describe_target(target),
+            optional(": ", describe_parameters(fault));
+        FaultEvent::Effective { episode } => "fault {} was effective", names.fault(*episode);
+        FaultEvent::Healed { episode, after } =>
+            "fault {} healed after {after:?}", names.fault(*episode);
     }
 }
 
@@ -48,8 +38,7 @@ pub(crate) fn describe_target(target: &Target) -> String {
 }
 
 fn group(nodes: &[NodeId]) -> String {
-    let nodes: Vec<String> = nodes.iter().copied().map(node_words).collect();
-    nodes.join(", ")
+    join(nodes.iter().copied().map(node_words), ", ")
 }
 
 /// Describes the parameters of a fault, if it has any.

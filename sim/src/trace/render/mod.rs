@@ -8,7 +8,7 @@ mod coordination;
 mod coordination_samples;
 mod core;
 mod fault;
-mod membership;
+
 mod names;
 mod options;
 mod registry;
@@ -21,6 +21,7 @@ mod store;
 #[cfg(test)]
 mod store_samples;
 mod supervision;
+mod template;
 #[cfg(test)]
 mod tests;
 mod world;

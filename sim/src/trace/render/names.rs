@@ -31,8 +31,8 @@ impl Names {
     pub(super) fn learn(&mut self, record: &Record) {
         match &record.event {
             TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) => {
-                let place = (process.node, process.incarnation, path.clone());
-                let occurrences = self.occurrences.entry(place).or_default();
+                let key = (process.node, process.incarnation, path.clone());
+                let occurrences = self.occurrences.entry(key).or_default();
                 *occurrences += 1;
                 let (path, occurrence) = (path.clone(), *occurrences);
                 self.processes
@@ -135,9 +135,9 @@ impl fmt::Display for Name<'_> {
 }
 
 /// Displays a session ID, which is a bare number unless the renderer quotes names.
-pub(super) struct Session(pub(super) LeaseId);
+pub(super) struct Session<'a>(pub(super) &'a LeaseId);
 
-impl fmt::Display for Session {
+impl fmt::Display for Session<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", Marks::SESSION, self.0.0)
     }

@@ -51,11 +51,11 @@ impl Renderer {
             return None;
         }
         let place = self.names.place(record.node);
-        let words = unmark(self.words(&record.event), self.quoted);
+        let text = unmark(self.text(&record.event), self.quoted);
         Some(if self.options.times {
-            format!("{} {place} {words}", time(record.time))
+            format!("{} {place} {text}", time(record.time))
         } else {
-            format!("{place} {words}")
+            format!("{place} {text}")
         })
     }
 
@@ -63,7 +63,7 @@ impl Renderer {
     /// domain. Names are enclosed in [`Marks`](super::names::Marks).
     pub(crate) fn marked_words(&mut self, record: &Record) -> String {
         self.names.learn(record);
-        self.words(&record.event)
+        self.text(&record.event)
     }
 
     /// Returns `n1.2`, `n1` before the node's first start, or `world`.
@@ -71,7 +71,7 @@ impl Renderer {
         self.names.place(record.node)
     }
 
-    fn words(&self, event: &TraceEvent) -> String {
+    fn text(&self, event: &TraceEvent) -> String {
         match event {
             TraceEvent::Core(event) => CoreRenderer {
                 names: &self.names,

@@ -7,95 +7,52 @@ use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
 
 use super::core::{CoreRenderer, exit};
 use super::names::Name;
+use super::template::{flag, templates};
 use crate::trace::subject::subject;
 
 /// Renders an event as `supervisor S ...` or `supervisor S child c ...`.
-pub(super) fn event(words: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
+pub(super) fn event(renderer: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
     let (supervisor, child) = subject(event);
-    let supervisor = words.process(supervisor);
-    let predicate = predicate(words, event);
+    let supervisor = renderer.process(supervisor);
+    let predicate = predicate(renderer, event);
     match child {
         None => format!("supervisor {supervisor} {predicate}"),
         Some(child) => format!("supervisor {supervisor} child {} {predicate}", Name(child)),
     }
 }
 
-#[expect(
-    clippy::too_many_lines,
-    reason = "one short arm for each event of a closed vocabulary"
-)]
-fn predicate(words: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
+fn predicate(renderer: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
     use SupervisionEvent as E;
-    match event {
-        E::SupervisorStarted {
-            strategy,
-            intensity,
-            period,
-            auto_shutdown,
-            dynamic,
-            ..
-        } => {
-            let limits = limits(*strategy, *intensity, *period, *auto_shutdown);
-            let dynamic = if *dynamic { ", dynamic" } else { "" };
-            format!("started: {limits}{dynamic}")
-        }
-        E::SupervisorReconfigured {
-            strategy,
-            intensity,
-            period,
-            auto_shutdown,
-            ..
-        } => {
-            let limits = limits(*strategy, *intensity, *period, *auto_shutdown);
-            format!("reconfigured: {limits}")
-        }
-        E::ChildAdded {
-            index,
-            restart,
-            shutdown,
-            significant,
-            ..
-        } => {
-            let significant = if *significant { ", significant" } else { "" };
-            let (restart, shutdown) = (restart_word(*restart), shutdown_words(*shutdown));
-            format!("added at {index}: {restart}, shutdown {shutdown}{significant}")
-        }
-        E::ChildRemoved { .. } => "removed".to_owned(),
-        E::ChildStarted {
-            process, starts, ..
-        } => format!("started as {}, start {starts}", words.process(*process)),
-        E::ChildStartFailed { reason, .. } => format!("failed to start: {}", exit(reason)),
-        E::ChildIgnored { .. } => "declined to start".to_owned(),
-        E::ChildExited {
-            process,
-            reason,
-            expected,
-            ..
-        } => {
-            let expected = if *expected { "as asked" } else { "unasked" };
-            let (process, reason) = (words.process(*process), exit(reason));
-            format!("exited {expected}, was {process}: {reason}")
-        }
-        E::RestartScheduled {
-            delay, in_window, ..
-        } => format!("to be restarted in {delay:?}, {in_window} in the window"),
-        E::RestartCancelled { .. } => "will not be restarted, as asked".to_owned(),
-        E::ChildStopping {
-            process, shutdown, ..
-        } => {
-            let (process, shutdown) = (words.process(*process), shutdown_words(*shutdown));
-            format!("asked to stop, is {process}: {shutdown}")
-        }
-        E::ChildKilled { process, .. } => format!("killed, was {}", words.process(*process)),
-        E::ChildLimitExceeded { in_window, .. } => {
-            format!("given up alone, {in_window} in its own window")
-        }
-        E::IntensityExceeded { in_window, .. } => {
-            format!("exceeded the intensity, {in_window} in the window")
-        }
-        E::AutoShutdown { .. } => "decided the auto-shutdown".to_owned(),
-        E::SupervisorStopping { reason, .. } => format!("stopping: {}", exit(reason)),
-        E::SupervisorStopped { .. } => "stopped".to_owned(),
+    templates! { event;
+        E::SupervisorStarted { strategy, intensity, period, auto_shutdown, dynamic, .. } =>
+            "started: {}{}",
+            limits(*strategy, *intensity, *period, *auto_shutdown), flag(*dynamic, ", dynamic");
+        E::SupervisorReconfigured { strategy, intensity, period, auto_shutdown, .. } =>
+            "reconfigured: {}", limits(*strategy, *intensity, *period, *auto_shutdown);
+        E::ChildAdded { index, restart, shutdown, significant, .. } =>
+            "added at {index}: {}, shutdown {}{}", restart_name(*restart),
+            describe_shutdown(*shutdown), flag(*significant, ", significant");
+        E::ChildRemoved { .. } => "removed";
+        E::ChildStarted { process, starts, .. } =>
+            "started as {}, start {starts}", renderer.process(*process);
+        E::ChildStartFailed { reason, .. } => "failed to start: {}", exit(reason);
+        E::ChildIgnored { .. } => "declined to start";
+        E::ChildExited { process, reason, expected: true, .. } =>
+            "exited as asked, was {}: {}", renderer.process(*process), exit(reason);
+        E::ChildExited { process, reason, expected: false, .. } =>
+            "exited unasked, was {}: {}", renderer.process(*process), exit(reason);
+        E::RestartScheduled { delay, in_window, .. } =>
+            "to be restarted in {delay:?}, {in_window} in the window";
+        E::RestartCancelled { .. } => "will not be restarted, as asked";
+        E::ChildStopping { process, shutdown, .. } =>
+            "asked to stop, is {}: {}", renderer.process(*process), describe_shutdown(*shutdown);
+        E::ChildKilled { process, .. } => "killed, was {}", renderer.process(*process);
+        E::ChildLimitExceeded { in_window, .. } => "given up alone, {in_window} in its own window";
+        E::IntensityExceeded { in_window, .. } =>
+            "exceeded the intensity, {in_window} in the window";
+        E::AutoShutdown { .. } => "decided the auto-shutdown";
+        E::SupervisorStopping { reason, .. } => "stopping: {}", exit(reason);
+        E::SupervisorStopped { .. } => "stopped";
     }
 }
 
@@ -119,7 +76,7 @@ fn limits(
     format!("{strategy}, intensity {intensity} in {period:?}{auto_shutdown}")
 }
 
-const fn restart_word(restart: Restart) -> &'static str {
+const fn restart_name(restart: Restart) -> &'static str {
     match restart {
         Restart::Permanent => "permanent",
         Restart::Transient => "transient",
@@ -127,7 +84,7 @@ const fn restart_word(restart: Restart) -> &'static str {
     }
 }
 
-fn shutdown_words(shutdown: ShutdownPolicy) -> String {
+fn describe_shutdown(shutdown: ShutdownPolicy) -> String {
     match shutdown {
         ShutdownPolicy::Brutal => "brutal".to_owned(),
         ShutdownPolicy::Timeout(limit) => format!("within {limit:?}"),
