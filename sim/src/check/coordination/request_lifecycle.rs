@@ -291,116 +291,48 @@ impl RequestLifecycle {
 }
 
 /// Converts a lock event to its name, session and `EntryEvent`.
+#[rustfmt::skip]
 const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, EntryEvent) {
     use LockEvent as E;
     match event {
         E::Requested { lock, session, .. } => (lock, *session, EntryEvent::Requested),
-        E::Queued {
-            lock,
-            session,
-            token,
-            ..
-        } => (lock, *session, EntryEvent::Queued(*token)),
-        E::Granted {
-            lock,
-            session,
-            token,
-            waited,
-            ..
-        } => (lock, *session, EntryEvent::Granted(*token, *waited)),
+        E::Queued { lock, session, token, .. } => (lock, *session, EntryEvent::Queued(*token)),
+        E::Granted { lock, session, token, waited, .. } =>
+            (lock, *session, EntryEvent::Granted(*token, *waited)),
         E::Refused { lock, session, .. } => (lock, *session, EntryEvent::Refused),
-        E::Withdrawn {
-            lock,
-            session,
-            token,
-            ..
-        } => (lock, *session, EntryEvent::Withdrawn(*token)),
-        E::Downgraded {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::RevocationRequested {
-            lock,
-            session,
-            token,
-            ..
-        } => (lock, *session, EntryEvent::Holding(*token)),
-        E::Released {
-            lock,
-            session,
-            token,
-            held,
-            ..
-        }
-        | E::Lost {
-            lock,
-            session,
-            token,
-            held,
-            ..
-        } => (lock, *session, EntryEvent::Ended(*token, *held)),
-        E::Removed {
-            lock,
-            session,
-            token,
-        } => (lock, *session, EntryEvent::Removed(*token)),
+        E::Withdrawn { lock, session, token, .. } =>
+            (lock, *session, EntryEvent::Withdrawn(*token)),
+        E::Downgraded { lock, session, token, .. }
+        | E::RevocationRequested { lock, session, token, .. } =>
+     (lock, *session, EntryEvent::Holding(*token)),
+        E::Released { lock, session, token, held, .. }
+        | E::Lost { lock, session, token, held, .. } =>
+            (lock, *session, EntryEvent::Ended(*token, *held)),
+        E::Removed { lock, session, token } => (lock, *session, EntryEvent::Removed(*token)),
     }
 }
 
 /// Converts an election event to its name, session and `EntryEvent`. Returns `None` for
 /// observations.
+#[rustfmt::skip]
 const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, EntryEvent)> {
     use ElectionEvent as E;
     Some(match event {
-        E::Campaigned {
-            election,
-            session,
-            term,
-            ..
-        } => (election, *session, EntryEvent::Queued(*term)),
-        E::Elected {
-            election,
-            session,
-            term,
-            waited,
-        } => (election, *session, EntryEvent::Granted(*term, *waited)),
-        E::Resumed {
-            election,
-            session,
-            term,
-        } => (election, *session, EntryEvent::Resumed(*term)),
-        E::Proclaimed {
-            election,
-            session,
-            term,
-        } => (election, *session, EntryEvent::Holding(*term)),
-        E::Refused {
-            election, session, ..
-        } => (election, *session, EntryEvent::Refused),
-        E::Withdrawn {
-            election,
-            session,
-            term,
-        } => (election, *session, EntryEvent::Withdrawn(*term)),
-        E::Resigned {
-            election,
-            session,
-            term,
-            led,
-        }
-        | E::Lost {
-            election,
-            session,
-            term,
-            led,
-            ..
-        } => (election, *session, EntryEvent::Ended(*term, *led)),
+        E::Campaigned { election, session, term, .. } =>
+            (election, *session, EntryEvent::Queued(*term)),
+        E::Elected { election, session, term, waited } =>
+            (election, *session, EntryEvent::Granted(*term, *waited)),
+        E::Resumed { election, session, term } => (election, *session, EntryEvent::Resumed(*term)),
+        E::Proclaimed { election, session, term } =>
+            (election, *session, EntryEvent::Holding(*term)),
+        E::Refused { election, session, .. } => (election, *session, EntryEvent::Refused),
+        E::Withdrawn { election, session, term } =>
+            (election, *session, EntryEvent::Withdrawn(*term)),
+        E::Resigned { election, session, term, led }
+        | E::Lost { election, session, term, led, .. } =>
+            (election, *session, EntryEvent::Ended(*term, *led)),
         // Several sessions may have tried to lead with the same term, and each removes it.
-        E::Removed {
-            election, session, ..
-        } => (election, *session, EntryEvent::Removed(None)),
+        E::Removed { election, session, .. } => (election, *session, EntryEvent::Removed(None)),
         E::Observed { .. } => return None,
     })
 }

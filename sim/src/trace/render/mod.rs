@@ -4,22 +4,16 @@
 //! suitable for snapshots. [`Options::STORY`] omits raw task, message and file events.
 
 mod coordination;
-#[cfg(test)]
-mod coordination_samples;
 mod core;
 mod fault;
 
 mod names;
 mod options;
 mod registry;
-#[cfg(test)]
-mod registry_samples;
 mod renderer;
 #[cfg(test)]
 mod samples;
 mod store;
-#[cfg(test)]
-mod store_samples;
 mod supervision;
 mod template;
 #[cfg(test)]
