@@ -120,7 +120,7 @@ impl Search {
     }
 
     /// Returns the next candidate given the smallest plan so far, or `None` if there are no
-    /// more. Call [`accepted`](Self::accepted) or [`rejected`](Self::refused) before calling
+    /// more. Call [`accepted`](Self::accepted) or [`rejected`](Self::rejected) before calling
     /// this again.
     pub(super) fn candidate(&mut self, smallest: &PlannedRun) -> Option<Candidate> {
         loop {

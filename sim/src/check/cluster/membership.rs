@@ -252,10 +252,10 @@ impl Checker for Membership {
                 self.started.insert(node, *incarnation);
             }
             (TraceEvent::Run(RunEvent::CoreHealed { core }), _) => self.core.clone_from(core),
-            (TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }), _) => {
-                if self.agreeing {
-                    self.check_agreement(findings);
-                }
+            (TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }), _)
+                if self.agreeing =>
+            {
+                self.check_agreement(findings);
             }
             _ => {}
         }

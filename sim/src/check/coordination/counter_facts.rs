@@ -39,23 +39,23 @@ const fn counter(event: &CounterEvent) -> &Label {
 }
 
 /// Returns whether an event matches the result of a call.
-fn is_consistent(event: Option<&CounterEvent>, call: &Entry, completion: &Entry) -> bool {
+fn is_consistent(event: Option<&CounterEvent>, call: &Entry, result: &Entry) -> bool {
     use CounterEvent as E;
     let refused = matches!(event, Some(E::Refused { .. }));
-    match (completion.kind, call.op.as_deref(), &call.value) {
+    match (result.kind, call.op.as_deref(), &call.value) {
         (Kind::Fail, ..) => refused,
         (Kind::Ok, Some("add"), Value::Int(added)) => matches!(
             event,
-            Some(E::Added { by, value, .. }) if by == added && completion.value == Value::Int(*value)
+            Some(E::Added { by, value, .. }) if by == added && result.value == Value::Int(*value)
         ),
         (Kind::Ok, Some("read"), _) => matches!(
             event,
-            Some(E::Loaded { value, .. }) if completion.value == Value::Int(*value)
+            Some(E::Loaded { value, .. }) if result.value == Value::Int(*value)
         ),
         (Kind::Ok, Some("write"), Value::Int(written)) => {
             matches!(event, Some(E::Stored { to, .. }) if to == written)
         }
-        (Kind::Ok, Some("cas"), _) if completion.value == Value::Bool(false) => refused,
+        (Kind::Ok, Some("cas"), _) if result.value == Value::Bool(false) => refused,
         (Kind::Ok, Some("cas"), Value::List(change)) => matches!(
             event,
             Some(E::Stored { from, to, .. })

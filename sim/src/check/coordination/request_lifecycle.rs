@@ -57,7 +57,7 @@ impl<'a> RequestAnswer<'a> {
 
 /// The state of an entry in the queue of a lock or an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum EntryState {
+enum State {
     /// Waiting since the given time.
     Waits(u64),
     /// Held since the given time.
@@ -104,7 +104,7 @@ pub struct RequestLifecycle {
     sessions: BTreeMap<LeaseId, (NodeId, SessionState)>,
     /// The time of each session's last request for a name.
     requested: BTreeMap<(Label, LeaseId), u64>,
-    entries: BTreeMap<(Label, LeaseId, FencingToken), EntryState>,
+    entries: BTreeMap<(Label, LeaseId, FencingToken), State>,
     /// The last event for each name and session.
     last: BTreeMap<(Label, LeaseId), &'static str>,
     /// Whether events may be recorded later than the time that they report.
@@ -175,7 +175,7 @@ impl RequestLifecycle {
         let key = (name.clone(), session);
         let since = |then: u64| Duration::from_nanos(now.saturating_sub(then));
         let entry_key = |token: &FencingToken| (name.clone(), session, *token);
-        let mut invalid = |what: &str, token: FencingToken, was: Option<EntryState>| {
+        let mut invalid = |what: &str, token: FencingToken, was: Option<State>| {
             let detail = format!("{name} of {session} with {token} {what}, after {was:?}");
             findings.violated("a_place_has_one_story", detail);
         };
@@ -185,41 +185,36 @@ impl RequestLifecycle {
                 ("asked", None)
             }
             EntryEvent::Queued(token) => {
-                let was = self
-                    .entries
-                    .insert(entry_key(token), EntryState::Waits(now));
+                let was = self.entries.insert(entry_key(token), State::Waits(now));
                 if was.is_some() {
                     invalid("waits", *token, was);
                 }
                 ("queued", None)
             }
             EntryEvent::Granted(token, waited) => {
-                let was = self.entries.insert(entry_key(token), EntryState::Held(now));
-                if !matches!(was, Some(EntryState::Waits(_))) {
+                let was = self.entries.insert(entry_key(token), State::Held(now));
+                if !matches!(was, Some(State::Waits(_))) {
                     invalid("is granted", *token, was);
                 }
-                let requested = self
-                    .requested
-                    .get(&key)
-                    .map(|requested| (since(*requested), *waited));
-                ("granted", requested)
+                let requested = self.requested.get(&key);
+                ("granted", requested.map(|at| (since(*at), *waited)))
             }
             EntryEvent::Resumed(token) => {
-                self.entries.insert(entry_key(token), EntryState::Held(now));
+                self.entries.insert(entry_key(token), State::Held(now));
                 ("granted", None)
             }
             EntryEvent::Holding(token) => {
                 let was = self.entries.get(&entry_key(token)).copied();
-                if !matches!(was, Some(EntryState::Held(_))) {
+                if !matches!(was, Some(State::Held(_))) {
                     invalid("is reported as held", *token, was);
                 }
                 ("held", None)
             }
             EntryEvent::Ended(token, held) => {
-                let was = self.entries.insert(entry_key(token), EntryState::Over);
+                let was = self.entries.insert(entry_key(token), State::Over);
                 match was {
-                    Some(EntryState::Held(then)) => ("ended", Some((since(then), *held))),
-                    Some(EntryState::Waits(_) | EntryState::Over | EntryState::Removed) | None => {
+                    Some(State::Held(then)) => ("ended", Some((since(then), *held))),
+                    Some(State::Waits(_) | State::Over | State::Removed) | None => {
                         invalid("ends", *token, was);
                         ("ended", None)
                     }
@@ -228,19 +223,17 @@ impl RequestLifecycle {
             EntryEvent::Refused => ("refused", None),
             EntryEvent::Withdrawn(token) => {
                 if let Some(token) = token {
-                    self.entries.insert(entry_key(token), EntryState::Over);
+                    self.entries.insert(entry_key(token), State::Over);
                 }
                 ("withdrawn", None)
             }
             EntryEvent::Removed(token) => {
                 let was = token.and_then(|token| {
                     let key = (name.clone(), session, token);
-                    self.entries.insert(key, EntryState::Removed)
+                    self.entries.insert(key, State::Removed)
                 });
-                if let (
-                    Some(token),
-                    Some(EntryState::Held(_) | EntryState::Waits(_) | EntryState::Removed),
-                ) = (token, was)
+                if let (Some(token), Some(State::Held(_) | State::Waits(_) | State::Removed)) =
+                    (token, was)
                 {
                     invalid("is removed", *token, was);
                 }
@@ -304,7 +297,7 @@ const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, EntryEvent) {
             (lock, *session, EntryEvent::Withdrawn(*token)),
         E::Downgraded { lock, session, token, .. }
         | E::RevocationRequested { lock, session, token, .. } =>
-     (lock, *session, EntryEvent::Holding(*token)),
+            (lock, *session, EntryEvent::Holding(*token)),
         E::Released { lock, session, token, held, .. }
         | E::Lost { lock, session, token, held, .. } =>
             (lock, *session, EntryEvent::Ended(*token, *held)),
@@ -347,19 +340,19 @@ impl Checker for RequestLifecycle {
         self.is_real |= begins_real_time(record);
         let now = record.time;
         match Input::of(record) {
-            Some(Input::EntryEvent(_, CoordinationEvent::Lock(event))) => {
+            Some(Input::Event(_, CoordinationEvent::Lock(event))) => {
                 let (name, session, event) = of_lock(event);
                 self.check_event((name, session), &event, now, findings);
             }
-            Some(Input::EntryEvent(_, CoordinationEvent::Election(event))) => {
+            Some(Input::Event(_, CoordinationEvent::Election(event))) => {
                 if let Some((name, session, event)) = of_election(event) {
                     self.check_event((name, session), &event, now, findings);
                 }
             }
-            Some(Input::EntryEvent(node, CoordinationEvent::Session(event))) => {
+            Some(Input::Event(node, CoordinationEvent::Session(event))) => {
                 self.session(node, event, findings);
             }
-            Some(Input::EntryEvent(
+            Some(Input::Event(
                 _,
                 CoordinationEvent::Barrier(_)
                 | CoordinationEvent::Counter(_)

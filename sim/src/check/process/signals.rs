@@ -604,7 +604,7 @@ impl Checker for Signals {
                 match event {
                     RunEvent::CoreHealed { core } => self.core.clone_from(core),
                     RunEvent::PhaseStarted { phase: Phase::Stop } => {
-                        self.check_quiescent(record, findings)
+                        self.check_quiescent(record, findings);
                     }
                     RunEvent::PhaseStarted { .. } | RunEvent::Note { .. } | RunEvent::Finished => {}
                 }

@@ -166,7 +166,7 @@ impl Checker for Agreement {
             }
             TraceEvent::Run(RunEvent::CoreHealed { core }) => self.core.clone_from(core),
             TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => {
-                self.check_convergence(findings)
+                self.check_convergence(findings);
             }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)

@@ -243,7 +243,7 @@ impl Checker for Conflicts {
                     .for_each(|process| self.remove_process(process));
             }
             TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => {
-                self.check_resolved(findings)
+                self.check_resolved(findings);
             }
             TraceEvent::Run(_) => {
                 if let Some(Ok(Reading::Wants {

@@ -43,7 +43,7 @@ impl Chart {
         operations::draw(records, failure.as_ref(), &mut rows);
         processes::draw(records, &mut rows);
         if let Some(failure) = &failure {
-            rows.mark(|row, bar| failure.concerns(row, bar));
+            rows.mark(|row, bar| failure.mentions(row, bar));
         }
         Self {
             nodes: plan.topology.ids().collect(),

@@ -2,7 +2,7 @@
 
 use super::SearchResult;
 use super::decide;
-use super::problem::{Operations, items_until, of_use};
+use super::problem::{Operations, items_until, prune_optional};
 use super::stale_reads::stale;
 use crate::check::linearizability::{Bounds, Model};
 use crate::history::Outcome;

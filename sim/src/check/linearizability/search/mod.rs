@@ -20,9 +20,11 @@ mod states;
 mod sweep;
 
 pub(super) use causal_order::has_caused_order;
-pub(super) use contradiction::{REFUTE_STEPS_MAX, answered, refute};
+pub(super) use contradiction::{REFUTE_STEPS_MAX, refute, succeeded};
 pub(super) use depth_first::Search;
-pub(super) use problem::{Item, NEVER, Operations, all_items, end_position, items_until, of_use};
+pub(super) use problem::{
+    Item, NEVER, Operations, all_items, end_position, items_until, prune_optional,
+};
 pub(super) use stale_reads::first_stale;
 pub(super) use sweep::Sweep;
 

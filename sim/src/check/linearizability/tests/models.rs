@@ -1,6 +1,6 @@
 //! Tests of each model's semantics.
 
-use super::fixture::{checked, word};
+use super::fixture::{checked, verdict};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
 
 const YES: &str = "linearizable";

@@ -7,7 +7,7 @@ use steadfast::Label;
 
 use crate::check::linearizability::search::{
     Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, SearchResult, Sweep, all_items, first_stale,
-    items_until, of_use, refute,
+    items_until, prune_optional, refute,
 };
 use crate::check::linearizability::witness::{SHOWN_MAX, explain, minimal_conflict};
 use crate::check::linearizability::{

@@ -1,7 +1,7 @@
 //! Shrinks a contradiction to a minimal set of results.
 
 use crate::check::linearizability::search::{
-    Operations, SearchResult, answered, decide, items_until, of_use, refute,
+    Operations, SearchResult, decide, items_until, prune_optional, refute, succeeded,
 };
 use crate::check::linearizability::{Bounds, Model};
 

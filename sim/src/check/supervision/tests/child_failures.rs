@@ -2,7 +2,7 @@
 
 use steadfast::failure::Severity;
 use steadfast::process::ExitReason;
-use steadfast::supervision::{Restart, Strategy};
+use steadfast::supervision::Restart;
 
 use crate::check::ChildFailures;
 use crate::check::fixture::{GRACEFUL, Trace};

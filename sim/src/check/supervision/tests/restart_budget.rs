@@ -1,10 +1,10 @@
 //! Tests of the checker of restart limits.
 
 use steadfast::process::ExitReason;
-use steadfast::supervision::{Restart, Strategy};
+use steadfast::supervision::Restart;
 
 use crate::check::RestartBudget;
-use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 
 fn violated(trace: Trace) -> Vec<String> {
