@@ -1,5 +1,12 @@
 //! Checkers for coordination. Each builds its own model of ownership from the events that
 //! nodes emit.
+//!
+//! - Locks and elections: `lock_holders`, `leaderships` (both with `late_losses`),
+//!   `observers`, `fencing` and `request_lifecycle`.
+//! - Barriers: `barriers`, and `double_barriers` with `generation`.
+//! - Counters and consensus: `counter_bounds`, `counter_facts` and `decisions`.
+//! - `input` selects the relevant records, and `namespaces` runs one checker per store and
+//!   key prefix.
 
 mod barriers;
 mod counter_bounds;

@@ -42,6 +42,8 @@
 //! keeps every configuration consistent with the completions so far, except those that used
 //! more operations of unknown outcome than another. The long search runs last.
 
+// `check` combines the algorithms in `search`, and `witness` explains an illegal history.
+// `models` has the built-in implementations of `model`.
 mod bounds;
 mod check;
 mod initial_state;

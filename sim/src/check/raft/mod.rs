@@ -1,4 +1,7 @@
 //! Checks Raft's invariants against the log events of every node.
+//!
+//! `logs`, with `disk`, checks replication, and `terms` checks elections. `input` selects
+//! the records for both.
 
 mod disk;
 mod input;

@@ -1,5 +1,8 @@
 //! Checkers for registries. Each builds its own model of every node's view from the events
 //! that the node emits.
+//!
+//! `view` and `views` are that model, `query` evaluates queries on it, and `reading` defines
+//! the notes of workloads. Every other file is one checker.
 
 mod agreement;
 mod answers;

@@ -1,4 +1,7 @@
 //! A format-independent model of a run: rows of bars, and messages between nodes.
+//!
+//! `rows` defines rows and bars. `failure`, `linearization` and `messages` compute
+//! annotations, and every other file draws one kind of row.
 
 mod failure;
 mod faults;
