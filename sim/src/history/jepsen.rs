@@ -1,6 +1,6 @@
 //! Parses Jepsen log lines.
 
-use super::edn_value::read_value;
+use super::edn::read_value;
 use super::entry::{Entry, Kind};
 use super::format::{Line, SyntaxError};
 use super::value::Value;

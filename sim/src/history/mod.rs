@@ -46,7 +46,6 @@
 //! invocation's value unless there is a result.
 
 mod edn;
-mod edn_value;
 mod entry;
 mod error;
 mod fields;
@@ -68,7 +67,7 @@ pub use error::{EventError, HistoryError};
 pub use format::Format;
 pub use log::{Completion, History};
 pub use operation::{Moment, Operation, Outcome};
-pub(crate) use read::enter;
+pub(crate) use read::add_event;
 pub use read::{HistoryFile, HistoryLimits, read};
 pub use recorder::{HistoryRecorder, RecordedCall};
 pub(crate) use recorder::{event_of_note, history_of};

@@ -211,7 +211,9 @@ impl<V: Vocabulary> Reader<'_, V> {
         let result = match entry.kind {
             Kind::Invoke => self.invoke(entry, moment),
             Kind::Ok => self.complete(&entry, moment),
-            Kind::Fail | Kind::Info => enter(&entry, moment, self.vocabulary, &mut self.history),
+            Kind::Fail | Kind::Info => {
+                add_event(&entry, moment, self.vocabulary, &mut self.history)
+            }
         };
         match result {
             Err(EventError::StillOpen { process, since }) => {
@@ -224,16 +226,16 @@ impl<V: Vocabulary> Reader<'_, V> {
 
     /// Adds an invocation. In a completed history, it may already contain the result.
     fn invoke(&mut self, mut entry: Entry, moment: Moment) -> Result<(), EventError> {
-        let entered = enter(&entry, moment, self.vocabulary, &mut self.history);
+        let added = add_event(&entry, moment, self.vocabulary, &mut self.history);
         let value = std::mem::take(&mut entry.value);
-        let error_message = match entered {
+        let error_message = match added {
             Err(EventError::Meaning(error_message)) if !value.is_null() => {
-                let bare = enter(&entry, moment, self.vocabulary, &mut self.history);
+                let bare = add_event(&entry, moment, self.vocabulary, &mut self.history);
                 bare.map_err(|_| EventError::Meaning(error_message.clone()))?;
                 Some(error_message)
             }
-            entered => {
-                entered?;
+            added => {
+                added?;
                 None
             }
         };
@@ -263,7 +265,7 @@ impl<V: Vocabulary> Reader<'_, V> {
                 Some(_) | None => {}
             }
         }
-        enter(entry, moment, self.vocabulary, &mut self.history)
+        add_event(entry, moment, self.vocabulary, &mut self.history)
     }
 
     /// Records whether a result that could be an echo of the argument is one.
@@ -346,7 +348,7 @@ impl TimestampCheck {
 }
 
 /// Adds an event to a history.
-pub(crate) fn enter<V: Vocabulary>(
+pub(crate) fn add_event<V: Vocabulary>(
     entry: &Entry,
     moment: Moment,
     vocabulary: &V,

@@ -7,7 +7,7 @@ use super::check::check;
 use super::model::Model;
 use super::verdict::Verdict;
 use crate::check::framework::{Checker, Findings, note_text};
-use crate::history::{History, HistoryOf, Moment, enter, event_of_note};
+use crate::history::{History, HistoryOf, Moment, add_event, event_of_note};
 use crate::trace::Record;
 
 /// Maximum number of operations in a run.
@@ -65,7 +65,7 @@ impl<M: Model> Linearizable<M> {
         if entry.is_invocation() {
             self.history.abandon(&entry.process);
         }
-        enter(&entry, moment, &self.model, &mut self.history).map_err(|error| error.to_string())
+        add_event(&entry, moment, &self.model, &mut self.history).map_err(|error| error.to_string())
     }
 }
 

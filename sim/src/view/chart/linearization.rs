@@ -6,7 +6,7 @@ use steadfast::Label;
 
 use super::operations::history_entry;
 use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, check_every_key};
-use crate::history::{Entry, History, HistoryOf, Moment, enter};
+use crate::history::{Entry, History, HistoryOf, Moment, add_event};
 use crate::trace::Record;
 
 /// Maximum number of operations in a history for which a linearization is computed.
@@ -69,7 +69,7 @@ fn orders<M: Model>(model: &M, entries: &[(Moment, Entry)]) -> Option<Vec<Vec<u6
         if entry.is_invocation() {
             history.abandon(&entry.process);
         }
-        enter(entry, *moment, model, &mut history).ok()?;
+        add_event(entry, *moment, model, &mut history).ok()?;
     }
     let bounds = Bounds {
         steps: STEPS_MAX,
