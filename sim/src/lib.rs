@@ -182,7 +182,7 @@ pub mod history {
         Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits,
         HistoryOf, Invocation, Moment, Operation, Outcome, Value, Vocabulary, read,
     };
-    pub(crate) use crate::record::history::{Entry, Kind, enter, event_of_note, history_of};
+    pub(crate) use crate::record::history::{Entry, Kind, add_event, event_of_note, history_of};
     pub use crate::run::{HistoryRecorder, RecordedCall};
 
     /// Renamed to [`Invocation`].

@@ -6,12 +6,11 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use super::super::checker::{Checker, Findings};
-use super::super::ended::remove_ended;
+use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
 use crate::trace::Record;
 
 /// The number of recent requests that are remembered for each sender.
-const REMEMBERED: usize = 8_192;
+const HISTORY_MAX: usize = 8_192;
 
 /// Checks the messages that mailboxes accept from other nodes. Needs evidence, so it checks
 /// nothing on real processes.
@@ -46,7 +45,7 @@ impl RemoteMessages {
             }
             (Some(false), false) | (None, _) => None,
         };
-        if requests.len() > REMEMBERED {
+        if requests.len() > HISTORY_MAX {
             requests.pop_first();
         }
         if let Some(problem) = problem {
@@ -57,16 +56,10 @@ impl RemoteMessages {
 }
 
 impl Checker for RemoteMessages {
-    fn name(&self) -> &'static str {
-        "remote_messages"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "remote_messages", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        remove_ended(&mut self.last, record);
+        remove_terminated(&mut self.last, record);
         self.finish(findings);
     }
 

@@ -7,15 +7,15 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use super::super::checker::{Checker, Findings};
-use super::super::clock_tolerance::ClockTolerance;
-use super::super::ended::remove_ended;
+use crate::check::framework::{
+    Checker, ClockTolerance, Findings, checker_metadata, remove_terminated,
+};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The documented time within which an abandoned task is killed.
 const BOUND: Duration = Duration::from_secs(7);
 /// The number of released requests that are remembered, in case their tasks start late.
-const REMEMBERED: usize = 8_192;
+const HISTORY_MAX: usize = 8_192;
 
 #[derive(Debug)]
 struct Running {
@@ -53,8 +53,8 @@ impl RemoteTasks {
         }
     }
 
-    fn abandon(&mut self, time: u64, is_meant: impl Fn(&Running) -> bool) {
-        for task in self.running.values_mut().filter(|task| is_meant(task)) {
+    fn abandon(&mut self, time: u64, is_affected: impl Fn(&Running) -> bool) {
+        for task in self.running.values_mut().filter(|task| is_affected(task)) {
             task.abandoned.get_or_insert(time);
         }
     }
@@ -67,13 +67,7 @@ impl Default for RemoteTasks {
 }
 
 impl Checker for RemoteTasks {
-    fn name(&self) -> &'static str {
-        "remote_tasks"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "remote_tasks", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (clocks, now) = (&self.clocks, record.time);
@@ -92,7 +86,7 @@ impl Checker for RemoteTasks {
             !is_late
         });
         self.clocks.observe(record);
-        remove_ended(&mut self.running, record);
+        remove_terminated(&mut self.running, record);
         if let TraceEvent::Node(
             NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
         ) = record.event
@@ -119,7 +113,7 @@ impl Checker for RemoteTasks {
         } else if let ClusterEvidence::TaskReleased { from, id } = *evidence {
             self.abandon(time, |task| (task.caller, task.id) == (from, id));
             self.released.insert((id, from));
-            if self.released.len() > REMEMBERED {
+            if self.released.len() > HISTORY_MAX {
                 self.released.pop_first();
             }
         }

@@ -6,9 +6,8 @@ use std::fmt;
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
-use super::super::checker::{Checker, Findings};
-use super::super::note;
-use super::step::Step;
+use super::input::Input;
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// An access to a guarded resource, noted by a workload: `used NAME with TOKEN`.
@@ -64,7 +63,7 @@ impl Fencing {
 
     /// Creates a checker for resources that are named after a lock or an election, so that
     /// an unrelated note is not taken for a [`Use`].
-    pub(in crate::check) const fn of_granted_names() -> Self {
+    pub(crate) const fn of_granted_names() -> Self {
         Self {
             highest: BTreeMap::new(),
             granted: Some(BTreeSet::new()),
@@ -73,20 +72,14 @@ impl Fencing {
 }
 
 impl Checker for Fencing {
-    fn name(&self) -> &'static str {
-        "fencing"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "fencing", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(Step::Fact(
+        if let Some(Input::Event(
             _,
             CoordinationEvent::Lock(LockEvent::Granted { lock: name, .. })
             | CoordinationEvent::Election(ElectionEvent::Elected { election: name, .. }),
-        )) = Step::of(record)
+        )) = Input::of(record)
             && let Some(granted) = &mut self.granted
         {
             granted.insert(name.clone());
@@ -96,7 +89,7 @@ impl Checker for Fencing {
                 .as_ref()
                 .is_none_or(|it| it.contains(used.name))
         };
-        let Some(used) = note::text(record).and_then(Use::of).filter(is_checked) else {
+        let Some(used) = note_text(record).and_then(Use::of).filter(is_checked) else {
             return;
         };
         let highest = self.highest.entry(used.name.to_owned()).or_default();

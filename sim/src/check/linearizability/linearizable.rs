@@ -6,9 +6,9 @@ use super::bounds::Bounds;
 use super::check::check;
 use super::model::Model;
 use super::verdict::Verdict;
-use crate::check::checker::{Checker, Findings};
-use crate::history::{History, HistoryOf, Moment, enter, event_of_note};
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::check::framework::{Checker, Findings, note_text};
+use crate::history::{History, HistoryOf, Moment, add_event, event_of_note};
+use crate::trace::Record;
 
 /// Maximum number of operations in a run.
 const OPERATIONS_MAX: usize = 100_000;
@@ -29,7 +29,7 @@ pub struct Linearizable<M: Model> {
     history: HistoryOf<M>,
     model: M,
     bounds: Bounds,
-    broken: bool,
+    is_unreadable: bool,
 }
 
 impl<M: Model> Linearizable<M> {
@@ -42,7 +42,7 @@ impl<M: Model> Linearizable<M> {
             history: History::new(OPERATIONS_MAX),
             model,
             bounds: Bounds::default(),
-            broken: false,
+            is_unreadable: false,
         }
     }
 
@@ -53,7 +53,7 @@ impl<M: Model> Linearizable<M> {
         self
     }
 
-    fn take(&mut self, record: &Record, note: &str) -> Result<(), String> {
+    fn add_note(&mut self, record: &Record, note: &str) -> Result<(), String> {
         let Some(entry) = event_of_note(note, self.name) else {
             return Ok(());
         };
@@ -65,7 +65,7 @@ impl<M: Model> Linearizable<M> {
         if entry.is_invocation() {
             self.history.abandon(&entry.process);
         }
-        enter(&entry, moment, &self.model, &mut self.history).map_err(|error| error.to_string())
+        add_event(&entry, moment, &self.model, &mut self.history).map_err(|error| error.to_string())
     }
 }
 
@@ -83,20 +83,17 @@ where
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            return;
-        };
-        if self.broken {
-            return;
-        }
-        if let Err(reason) = self.take(record, text) {
-            self.broken = true;
+        if let Some(text) = note_text(record)
+            && !self.is_unreadable
+            && let Err(reason) = self.add_note(record, text)
+        {
+            self.is_unreadable = true;
             findings.violated("readable", format!("{text}: {reason}"));
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if self.broken {
+        if self.is_unreadable {
             return;
         }
         if self.history.operations().is_empty() {

@@ -6,13 +6,10 @@ use steadfast::Label;
 use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
 use super::disk::Disk;
-use super::step::Step;
+use super::input::{Input, Voters, store_name};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
-
-/// The voter sets. A quorum requires a majority of each.
-type Voters = Vec<BTreeSet<NodeId>>;
 
 /// The term and the leader of an entry.
 type Author = (u64, NodeId);
@@ -31,7 +28,7 @@ struct Log {
     /// The entries that some node has treated as committed, without gaps.
     committed: BTreeMap<u64, LogEntry>,
     /// Nodes that truncated a committed entry and must install a snapshot next.
-    cut: BTreeMap<NodeId, LogEntry>,
+    truncated_committed: BTreeMap<NodeId, LogEntry>,
     /// The voters of the last committed configuration entry.
     voters: Voters,
 }
@@ -87,14 +84,14 @@ impl Log {
             .since(since)
             .find(|entry| self.committed.get(&entry.at.index) == Some(entry));
         if let Some(entry) = committed {
-            self.cut.insert(node, entry.clone());
+            self.truncated_committed.insert(node, entry.clone());
         }
         disk.truncate(since);
     }
 
     /// Reports a node that continues without a committed entry that it truncated.
-    fn went_on(&mut self, node: NodeId, findings: &mut Findings) {
-        if let Some(entry) = self.cut.remove(&node) {
+    fn check_truncation(&mut self, node: NodeId, findings: &mut Findings) {
+        if let Some(entry) = self.truncated_committed.remove(&node) {
             let detail = format!("{node} truncates {}, which was committed", at(entry.at));
             findings.violated("committed_stays", detail);
         }
@@ -109,7 +106,7 @@ impl Log {
             );
             findings.violated("committed_stays", detail);
         }
-        self.cut.remove(&node);
+        self.truncated_committed.remove(&node);
         self.disks.entry(node).or_default().install(last);
     }
 
@@ -181,11 +178,11 @@ impl Log {
         if let Some(voters) = &entry.voters {
             self.voters.clone_from(voters);
         }
-        let decided = |voters: &Voters| self.is_held(&entry, voters);
+        let has_quorum = |voters: &Voters| self.is_held(&entry, voters);
         // A leader uses the latest configuration in its log, whether committed or not.
         let later = self.disks[&node].since(entry.at.index + 1);
         let mut later = later.filter_map(|entry| entry.voters.as_ref());
-        if !decided(&self.voters) && !later.any(decided) {
+        if !has_quorum(&self.voters) && !later.any(has_quorum) {
             let holders = self.disks.iter().filter(|(_, disk)| disk.holds(&entry));
             let holders: Vec<String> = holders.map(|(node, _)| node.to_string()).collect();
             let detail = format!(
@@ -209,7 +206,7 @@ impl Log {
         entries: &[LogEntry],
         findings: &mut Findings,
     ) {
-        self.cut.remove(&node);
+        self.truncated_committed.remove(&node);
         let disk = self.disks.entry(node).or_default();
         let before = self.corrupted.contains(&node).then(|| disk.clone());
         let lost = disk.open(snapshot, entries);
@@ -238,18 +235,12 @@ fn at(position: LogPosition) -> String {
 }
 
 impl Checker for RaftLogs {
-    fn name(&self) -> &'static str {
-        "raft_logs"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "raft_logs", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (node, event) = match Step::of(record) {
-            Some(Step::Fact(node, event)) => (node, event),
-            Some(Step::Wiped(target)) => {
+        let (node, event) = match Input::of(record) {
+            Some(Input::Event(node, event)) => (node, event),
+            Some(Input::Wiped(target)) => {
                 for log in self.logs.values_mut() {
                     log.lost.extend(
                         log.disks
@@ -258,7 +249,7 @@ impl Checker for RaftLogs {
                 }
                 return;
             }
-            Some(Step::Corrupted(target)) => {
+            Some(Input::Corrupted(target)) => {
                 for log in self.logs.values_mut() {
                     let nodes = log.disks.keys().filter(|node| target.covers_node(**node));
                     log.corrupted.extend(nodes);
@@ -267,36 +258,21 @@ impl Checker for RaftLogs {
             }
             None => return,
         };
+        let log = self.logs.entry(store_name(event).clone()).or_default();
         match event {
             StoreEvent::Opened {
-                store,
-                snapshot,
-                entries,
-                ..
-            } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.opened(node, *snapshot, entries, findings);
-            }
-            StoreEvent::Stored { store, entries } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.went_on(node, findings);
+                snapshot, entries, ..
+            } => log.opened(node, *snapshot, entries, findings),
+            StoreEvent::Stored { entries, .. } => {
+                log.check_truncation(node, findings);
                 for entry in entries {
                     log.proposed(node, entry, findings);
                     log.wrote(node, std::slice::from_ref(entry), findings);
                 }
             }
-            StoreEvent::Truncated { store, since } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.truncated(node, *since);
-            }
-            StoreEvent::Installed { store, last } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.installed(node, *last, findings);
-            }
-            StoreEvent::Applied { store, since, last } => {
-                let log = self.logs.entry(store.clone()).or_default();
-                log.applied(node, *since, *last, findings);
-            }
+            StoreEvent::Truncated { since, .. } => log.truncated(node, *since),
+            StoreEvent::Installed { last, .. } => log.installed(node, *last, findings),
+            StoreEvent::Applied { since, last, .. } => log.applied(node, *since, *last, findings),
             StoreEvent::Voted { .. } | StoreEvent::Led { .. } => {}
         }
     }

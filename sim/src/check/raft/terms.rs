@@ -6,15 +6,12 @@ use steadfast::Label;
 use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
-use super::step::Step;
+use super::input::{Input, Voters, store_name};
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::Record;
 
 /// A term and a candidate in it. Later candidacies compare greater.
 type Candidacy = (u64, NodeId);
-
-/// The voter sets. A quorum requires a majority of each.
-type Voters = Vec<BTreeSet<NodeId>>;
 
 /// The state of one store across all nodes.
 #[derive(Debug, Default)]
@@ -67,8 +64,8 @@ impl Votes {
             let detail = format!("{node} becomes leader twice in term {term}");
             findings.violated("a_lead_begins_once", detail);
         }
-        let nobody = BTreeSet::new();
-        let voted = self.voted.get(&(term, node)).unwrap_or(&nobody);
+        let no_votes = BTreeSet::new();
+        let voted = self.voted.get(&(term, node)).unwrap_or(&no_votes);
         let mut sets = self.needed.get(&(term, node)).into_iter().flatten();
         if sets.any(|set| set.intersection(voted).count() * 2 <= set.len()) {
             let voted: Vec<String> = voted.iter().map(ToString::to_string).collect();
@@ -90,8 +87,8 @@ impl Votes {
         }
         self.last.insert(node, vote);
         self.voted.entry(vote).or_default().insert(node);
-        let decides = self.changes.get(&node).and_then(|all| all.values().last());
-        if let Some(voters) = decides.filter(|_| candidate == node) {
+        let configuration = self.changes.get(&node).and_then(|all| all.values().last());
+        if let Some(voters) = configuration.filter(|_| candidate == node) {
             self.needed.insert(vote, voters.clone());
         }
     }
@@ -133,24 +130,18 @@ impl Votes {
 }
 
 impl Checker for RaftTerms {
-    fn name(&self) -> &'static str {
-        "raft_terms"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "raft_terms", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (node, event) = match Step::of(record) {
-            Some(Step::Fact(node, event)) => (node, event),
-            Some(Step::Wiped(target)) => {
+        let (node, event) = match Input::of(record) {
+            Some(Input::Event(node, event)) => (node, event),
+            Some(Input::Wiped(target)) => {
                 for votes in self.stores.values_mut() {
                     votes.last.retain(|node, _| !target.covers_node(*node));
                 }
                 return;
             }
-            Some(Step::Corrupted(target)) => {
+            Some(Input::Corrupted(target)) => {
                 for votes in self.stores.values_mut() {
                     let nodes = votes.last.keys().filter(|node| target.covers_node(**node));
                     votes.corrupted.extend(nodes);
@@ -159,14 +150,14 @@ impl Checker for RaftTerms {
             }
             None => return,
         };
+        let votes = self.stores.entry(store_name(event).clone()).or_default();
         match event {
             StoreEvent::Opened {
-                store,
                 term,
                 snapshot,
                 entries,
+                ..
             } => {
-                let votes = self.stores.entry(store.clone()).or_default();
                 votes.opened(node, *term, findings);
                 votes.changes.remove(&node);
                 if let Some(last) = snapshot {
@@ -175,33 +166,15 @@ impl Checker for RaftTerms {
                 votes.stored(node, entries);
             }
             StoreEvent::Voted {
-                store,
-                term,
-                candidate,
-            } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.voted(node, (*term, *candidate), findings);
-            }
-            StoreEvent::Led { store, term } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.led(node, *term, findings);
-            }
-            StoreEvent::Stored { store, entries } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.stored(node, entries);
-            }
-            StoreEvent::Truncated { store, since } => {
-                let votes = self.stores.entry(store.clone()).or_default();
+                term, candidate, ..
+            } => votes.voted(node, (*term, *candidate), findings),
+            StoreEvent::Led { term, .. } => votes.led(node, *term, findings),
+            StoreEvent::Stored { entries, .. } => votes.stored(node, entries),
+            StoreEvent::Truncated { since, .. } => {
                 votes.changes.entry(node).or_default().split_off(since);
             }
-            StoreEvent::Installed { store, last } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.covered(node, last.index);
-            }
-            StoreEvent::Applied { store, since, last } => {
-                let votes = self.stores.entry(store.clone()).or_default();
-                votes.applied(node, *since, last.index);
-            }
+            StoreEvent::Installed { last, .. } => votes.covered(node, last.index),
+            StoreEvent::Applied { since, last, .. } => votes.applied(node, *since, last.index),
         }
     }
 }

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use steadfast::registry::{Metadata, RegistryKey};
 
-use super::super::checker::{Checker, Findings};
-use super::super::note::text;
-use super::asked::Asked;
+use super::query::Asked;
 use super::reading::{Reading, Row};
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::trace::Record;
 
 /// Checks the results that workloads note as [`Reading`]s against a scan of the model.
@@ -97,17 +96,11 @@ impl Answers {
 }
 
 impl Checker for Answers {
-    fn name(&self) -> &'static str {
-        "registry_answers"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_answers", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.views.observe(record);
-        match text(record).and_then(Reading::parse) {
+        match note_text(record).and_then(Reading::parse) {
             Some(Ok(reading)) => self.reading(record, &reading, findings),
             Some(Err(error)) => findings.violated("a_reading_can_be_read", error),
             None => {}
@@ -141,8 +134,8 @@ pub(super) fn list(rows: &[Row]) -> String {
         texts.push(format!("{more} more"));
     }
     // Include a count, or results that differ only after the cutoff would look the same.
-    let different: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
-    format!("{} [{}]", different.len(), texts.join(", "))
+    let distinct: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
+    format!("{} [{}]", distinct.len(), texts.join(", "))
 }
 
 fn row(row: &Row) -> String {

@@ -6,8 +6,8 @@ use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 
-use super::super::checker::{Checker, Findings};
 use super::views::Views;
+use crate::check::framework::{Checker, Findings, checker_metadata};
 use crate::trace::{Record, TraceEvent};
 
 /// Checks that rejections of registrations are accurate.
@@ -51,8 +51,9 @@ impl Refusals {
         }
         let view = record.node.and_then(|node| self.views.view(node, registry));
         let held = view.map_or(&[][..], |view| view.held(key));
-        let comes = Some(holder.node) != record.node && self.held.contains(&(*holder, key.clone()));
-        if !comes && held.iter().all(|held| held.process != *holder) {
+        let is_in_flight =
+            Some(holder.node) != record.node && self.held.contains(&(*holder, key.clone()));
+        if !is_in_flight && held.iter().all(|held| held.process != *holder) {
             let seen: Vec<_> = held.iter().map(|held| held.process.to_string()).collect();
             let seen = match seen.as_slice() {
                 [] => "it has no holder".to_owned(),
@@ -65,13 +66,7 @@ impl Refusals {
 }
 
 impl Checker for Refusals {
-    fn name(&self) -> &'static str {
-        "registry_refusals"
-    }
-
-    fn reads_traffic(&self) -> bool {
-        false
-    }
+    checker_metadata!(name: "registry_refusals", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Registry(event)) = &record.event {

@@ -2,7 +2,6 @@
 //! both.
 
 mod edn;
-mod edn_value;
 mod entry;
 mod error;
 mod fields;
@@ -25,7 +24,7 @@ pub use format::Format;
 pub use log::{Completion, History};
 pub(crate) use note::{event_of_note, history_of, note_of};
 pub use operation::{Moment, Operation, Outcome};
-pub(crate) use read::enter;
+pub(crate) use read::add_event;
 pub use read::{HistoryFile, HistoryLimits, read};
 pub use value::Value;
 pub use vocabulary::{HistoryOf, Invocation, Vocabulary};

@@ -28,7 +28,7 @@ impl Deletion {
     }
 
     /// Advances after the range turned out to be needed. `len` is the length of the list.
-    pub(super) const fn refused(self, len: usize) -> Self {
+    pub(super) const fn rejected(self, len: usize) -> Self {
         let end = self.end.saturating_sub(self.size);
         match (end, self.size) {
             (0, 0 | 1) => Self { size: 0, end: 0 },
@@ -71,14 +71,14 @@ mod tests {
                 list = fewer;
                 deletion = deletion.accepted(list.len());
             } else {
-                deletion = deletion.refused(list.len());
+                deletion = deletion.rejected(list.len());
             }
         }
         (list, attempts)
     }
 
     #[test]
-    fn exactly_what_is_needed_is_left() {
+    fn only_required_items_remain() {
         for len in 0..40 {
             for (one, other) in [(0, 0), (0, len / 2), (len / 3, len), (len, len)] {
                 let needed = |list: &[u32]| list.contains(&one) && list.contains(&other);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_need_goes_at_once() {
+    fn unneeded_list_is_deleted_in_one_attempt() {
         assert_eq!(reduce((0..50).collect(), |_| true), (Vec::new(), 1));
         assert_eq!(reduce(Vec::new(), |_| true), (Vec::new(), 0));
     }

@@ -8,7 +8,7 @@ use crate::sweep::{PlannedRun, WALL_CLOCK};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     key: String,
-    more: String,
+    detail: String,
     diverges: bool,
 }
 
@@ -16,9 +16,9 @@ impl Failure {
     /// Returns the failure of a run, or `None` if it passed.
     pub(super) fn of(planned: &PlannedRun) -> Option<Self> {
         let outcome = &planned.run.report.outcome;
-        let more = match outcome {
+        let detail = match outcome {
             Outcome::Passed => return None,
-            Outcome::Violated(violation) if is_told_by_scenario(violation) => {
+            Outcome::Violated(violation) if is_scenario_error(violation) => {
                 wording(&violation.detail)
             }
             Outcome::Stalled { bound, .. } => bound.clone(),
@@ -29,14 +29,14 @@ impl Failure {
         };
         Some(Self {
             key: outcome.key(),
-            more,
+            detail,
             diverges: matches!(outcome, Outcome::Diverged { .. }),
         })
     }
 
     /// Returns whether the run hung and its process was killed.
     pub(super) fn is_hang(&self) -> bool {
-        self.more == WALL_CLOCK
+        self.detail == WALL_CLOCK
     }
 
     /// Returns whether the failure is a divergence, which takes two runs to detect.
@@ -47,7 +47,7 @@ impl Failure {
 
 /// Returns whether the violation is an error returned by the scenario. All errors of one
 /// scenario function share the same checker and invariant.
-fn is_told_by_scenario(violation: &Violation) -> bool {
+fn is_scenario_error(violation: &Violation) -> bool {
     matches!(
         violation.checker.as_str(),
         "workload" | "liveness" | "boot" | "host"
@@ -68,17 +68,10 @@ fn wording(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::plan::Plan;
-    use crate::run_report::{Run, RunReport};
+    use crate::shrink::tests::lost_run;
 
     fn failure(outcome: Outcome) -> Option<Failure> {
-        Failure::of(&PlannedRun {
-            plan: Plan::new("any", 1, 3),
-            run: Run {
-                report: RunReport::lost(outcome),
-                trace: Vec::new(),
-                prefix_digests: Vec::new(),
-            },
-        })
+        Failure::of(&lost_run(Plan::new("any", 1, 3), outcome))
     }
 
     fn violated(checker: &str, detail: &str) -> Option<Failure> {
@@ -92,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_of_a_workload_are_the_same_if_their_words_are() {
+    fn workload_errors_are_equal_if_only_numbers_differ() {
         let lost = violated("workload", "n1 lost [3, 4, 5]\nat 2s");
         assert_eq!(lost, violated("workload", "n2 lost [7]"));
         assert_ne!(lost, violated("workload", "n1 is down"));
@@ -101,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_stalls_elsewhere_is_another_failure() {
+    fn stalls_on_different_bounds_are_different_failures() {
         let stalled = |bound: &str| {
             failure(Outcome::Stalled {
                 bound: bound.to_owned(),

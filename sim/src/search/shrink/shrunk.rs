@@ -79,10 +79,10 @@ impl fmt::Display for Shrunk {
     }
 }
 
-fn count(number: u64, thing: &str) -> String {
+fn count(number: u64, noun: &str) -> String {
     match number {
-        1 => format!("1 {thing}"),
-        _ => format!("{number} {thing}s"),
+        1 => format!("1 {noun}"),
+        _ => format!("{number} {noun}s"),
     }
 }
 
@@ -90,7 +90,7 @@ fn count(number: u64, thing: &str) -> String {
 mod tests {
     use super::*;
     use crate::outcome::Outcome;
-    use crate::run_report::{Run, RunReport};
+    use crate::shrink::tests::lost_run;
 
     fn text(before: [u64; 2], after: [u64; 2], runs: u64) -> String {
         let size = |[episodes, operations]: [u64; 2]| PlanSize {
@@ -98,16 +98,9 @@ mod tests {
             operations,
             nodes: 3,
         };
-        let run = Run {
-            report: RunReport::lost(Outcome::Passed),
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        };
+
         let shrunk = Shrunk {
-            planned: PlannedRun {
-                plan: Plan::new("any", 1, 3),
-                run,
-            },
+            planned: lost_run(Plan::new("any", 1, 3), Outcome::Passed),
             before: size(before),
             after: size(after),
             runs,
@@ -118,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_told_in_one_line() {
+    fn sizes_are_displayed_on_one_line() {
         let line = "7 faults and 20 operations became 1 and 1 after 22 runs";
         assert_eq!(text([7, 20], [1, 1], 22), line);
         assert_eq!(text([7, 0], [1, 0], 1), "7 faults became 1 after 1 run");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::smallest::{Attempts, smallest};
+use super::minimize::{Oracle, minimize};
 use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
@@ -30,32 +30,32 @@ fn runs(runs: u64) -> ShrinkLimits {
 }
 
 /// Decides from the plan alone whether a run fails.
-struct Judge<F> {
+struct FakeOracle<F> {
     fails: F,
     runs: u64,
     runs_max: u64,
 }
 
-impl<F: Fn(&Plan) -> bool> Attempts for Judge<F> {
+impl<F: Fn(&Plan) -> bool> Oracle for FakeOracle<F> {
     type Error = Infallible;
 
-    fn are_over(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.runs >= self.runs_max
     }
 
-    fn fail_each(
+    fn run_each(
         &mut self,
         plans: &mut dyn Iterator<Item = Plan>,
-        take: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
+        on_result: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
     ) -> Result<(), Infallible> {
         let mut plans = plans.peekable();
-        while !self.are_over()
+        while !self.is_exhausted()
             && let Some(plan) = plans.next()
         {
             // Request one more candidate than is evaluated.
             plans.peek();
             let Ok(run) = self.fails(&plan);
-            if take(run).is_break() {
+            if on_result(run).is_break() {
                 break;
             }
         }
@@ -76,25 +76,28 @@ fn failed(plan: Plan) -> PlannedRun {
         index: 0,
         time: u64::MAX,
     };
-    PlannedRun {
-        plan,
-        run: Run {
-            report: RunReport::lost(Outcome::Violated(violation)),
-            trace: Vec::new(),
-            prefix_digests: Vec::new(),
-        },
-    }
+    lost_run(plan, Outcome::Violated(violation))
+}
+
+/// Returns a run that has an outcome but no trace.
+pub(super) fn lost_run(plan: Plan, outcome: Outcome) -> PlannedRun {
+    let run = Run {
+        report: RunReport::lost(outcome),
+        trace: Vec::new(),
+        prefix_digests: Vec::new(),
+    };
+    PlannedRun { plan, run }
 }
 
 /// Returns the shrunk plan, whether shrinking finished, and the number of runs.
 fn reduced(plan: Plan, runs_max: u64, fails: impl Fn(&Plan) -> bool) -> (Plan, bool, u64) {
-    let mut judge = Judge {
+    let mut oracle = FakeOracle {
         fails,
         runs: 0,
         runs_max,
     };
-    let Ok((smallest, finished)) = smallest(failed(plan), &mut judge);
-    (smallest.plan, finished, judge.runs)
+    let Ok((smallest, finished)) = minimize(failed(plan), &mut oracle);
+    (smallest.plan, finished, oracle.runs)
 }
 
 fn crash(node: u32, at: Duration) -> Episode {
@@ -118,7 +121,7 @@ fn busy_plan() -> Plan {
 }
 
 #[test]
-fn what_a_failure_needs_is_left_and_made_simple() {
+fn required_faults_and_operations_are_kept_and_simplified() {
     let (plan, finished, runs) = reduced(busy_plan(), u64::MAX, |plan| {
         let on = |node| {
             let target = Target::Node(NodeId(node));
@@ -160,7 +163,7 @@ fn rate_shrinks_to_the_mildest_round_one_that_fails() {
 }
 
 #[test]
-fn a_stall_is_not_tried_with_fewer_nodes() {
+fn stall_is_not_tried_with_fewer_nodes() {
     let mut planned = failed(busy_plan());
     assert!(!with_fewer_nodes(&planned).is_empty());
     planned.run.report.outcome = Outcome::Stalled {
@@ -171,7 +174,7 @@ fn a_stall_is_not_tried_with_fewer_nodes() {
 }
 
 #[test]
-fn a_plan_that_does_not_fail_is_never_the_answer() {
+fn result_always_fails() {
     let fails = |plan: &Plan| {
         let sum: u64 = plan
             .operations
@@ -189,7 +192,7 @@ fn a_plan_that_does_not_fail_is_never_the_answer() {
 }
 
 #[test]
-fn a_failure_that_takes_luck_gets_some() {
+fn schedule_dependent_failure_is_tried_with_other_scheduler_seeds() {
     // The reduced plan fails for only one scheduler seed in ten, and only with a single
     // fault.
     let (plan, finished, _) = reduced(busy_plan(), u64::MAX, |plan| {
@@ -200,7 +203,7 @@ fn a_failure_that_takes_luck_gets_some() {
 }
 
 #[test]
-fn values_that_are_names_stay() {
+fn values_that_identify_operations_are_kept() {
     let mut named = busy_plan();
     for (operation, name) in named.operations.iter_mut().zip(1_000..) {
         operation.value = name;
@@ -213,7 +216,7 @@ fn values_that_are_names_stay() {
 }
 
 #[test]
-fn a_smaller_cluster_that_fails_by_itself_shows_nothing() {
+fn smaller_cluster_that_fails_without_faults_is_rejected() {
     let (plan, ..) = reduced(busy_plan(), u64::MAX, |plan| {
         plan.topology.nodes < 3
             || plan
@@ -235,11 +238,11 @@ fn brittle() -> Arc<dyn Scenario> {
         .drive(|world| async move {
             for operation in &world.plan().operations {
                 world.sleep_until(operation.at).await;
-                let fell = |node| world.incarnation(NodeId(node)).is_some_and(|it| it.0 > 1);
-                if &*operation.action == "write" && fell(2) && fell(4) {
+                let has_crashed = |node| world.incarnation(NodeId(node)).is_some_and(|it| it.0 > 1);
+                if &*operation.action == "write" && has_crashed(2) && has_crashed(4) {
                     return Err(format!("{} was written", operation.value).into());
                 }
-                if &*operation.action == "clear" && fell(5) {
+                if &*operation.action == "clear" && has_crashed(5) {
                     return Err("cleared".into());
                 }
             }
@@ -259,7 +262,7 @@ fn shrunk(seed: u64, limits: ShrinkLimits) -> Shrunk {
 }
 
 #[test]
-fn a_run_becomes_small_and_fails_for_the_same_reason() {
+fn shrunk_run_fails_for_the_same_reason() {
     let shrunk = shrunk(3, runs(300));
     let PlannedRun { plan, run } = &shrunk.planned;
     let Outcome::Violated(violation) = &run.report.outcome else {
@@ -281,7 +284,7 @@ fn a_run_becomes_small_and_fails_for_the_same_reason() {
 }
 
 #[test]
-fn runs_alone_decide_if_time_does_not() {
+fn result_without_time_limit_is_independent_of_jobs() {
     let [one, other] = [1, 3].map(|jobs| shrunk(3, runs(25).jobs(jobs)));
     assert_eq!((&one.planned, one.runs), (&other.planned, other.runs));
     // One extra run explains the shrunk plan.
@@ -289,7 +292,7 @@ fn runs_alone_decide_if_time_does_not() {
 }
 
 #[test]
-fn a_run_that_passed_is_answered_as_it_is() {
+fn passing_run_is_returned_unchanged() {
     let shrunk = relay(|_| {
         let scenario = ScenarioBuilder::new("calm", "nothing happens").build();
         let passed = run_isolated(&*scenario, Source::Seed(1), Keep::Report, WATCHDOG).unwrap();

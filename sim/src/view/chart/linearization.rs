@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::Label;
 
+use super::operations::history_entry;
 use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, check_every_key};
-use crate::history::{Entry, History, HistoryOf, Moment, enter, event_of_note, history_of};
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::history::{Entry, History, HistoryOf, Moment, add_event};
+use crate::trace::Record;
 
 /// Maximum number of operations in a history for which a linearization is computed.
 const OPERATIONS_MAX: usize = 20_000;
@@ -16,22 +17,17 @@ const STEPS_MAX: u64 = 300_000;
 
 /// Returns each operation's position in the linearization of its key, starting at 1 and
 /// keyed by its invocation record. Omits histories that no built-in model can parse, and
-/// the keys of the operations in `wrong`.
-pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
+/// the keys of the operations in `culprits`.
+pub(super) fn ranks(records: &[Record], culprits: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
     let mut histories: BTreeMap<&str, Vec<(Moment, Entry)>> = BTreeMap::new();
     for record in records {
-        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-            continue;
-        };
-        if let Some(history) = history_of(text)
-            && let Some(Ok(entry)) = event_of_note(text, history)
-        {
+        if let Some((history, entry)) = history_entry(record) {
             let moment = Moment::at(record.index);
             histories.entry(history).or_default().push((moment, entry));
         }
     }
     let orders = histories.into_values().flat_map(|entries| {
-        let entries = without_wrong_keys(entries, wrong);
+        let entries = without_illegal_keys(entries, culprits);
         orders(&Register, &entries)
             .or_else(|| orders(&Kv, &entries))
             .or_else(|| orders(&Counter, &entries))
@@ -44,24 +40,24 @@ pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64,
 }
 
 /// Removes the keys that are known to be non-linearizable, to avoid searching them again.
-fn without_wrong_keys(
+fn without_illegal_keys(
     mut entries: Vec<(Moment, Entry)>,
-    wrong: &BTreeSet<u64>,
+    culprits: &BTreeSet<u64>,
 ) -> Vec<(Moment, Entry)> {
-    let is_wrong = |(moment, _): &&(Moment, Entry)| wrong.contains(&moment.position);
-    let keys = entries.iter().filter(is_wrong);
+    let is_culprit = |(moment, _): &&(Moment, Entry)| culprits.contains(&moment.position);
+    let keys = entries.iter().filter(is_culprit);
     let keys: BTreeSet<Option<Label>> = keys.map(|(_, entry)| entry.key.clone()).collect();
     // A completion belongs to the client's most recent invocation.
-    let mut left_out = BTreeSet::new();
+    let mut omitted = BTreeSet::new();
     entries.retain(|(_, entry)| {
         if entry.is_invocation() {
             if keys.contains(&entry.key) {
-                left_out.insert(entry.process.clone());
+                omitted.insert(entry.process.clone());
             } else {
-                left_out.remove(&entry.process);
+                omitted.remove(&entry.process);
             }
         }
-        !left_out.contains(&entry.process)
+        !omitted.contains(&entry.process)
     });
     entries
 }
@@ -73,7 +69,7 @@ fn orders<M: Model>(model: &M, entries: &[(Moment, Entry)]) -> Option<Vec<Vec<u6
         if entry.is_invocation() {
             history.abandon(&entry.process);
         }
-        enter(entry, *moment, model, &mut history).ok()?;
+        add_event(entry, *moment, model, &mut history).ok()?;
     }
     let bounds = Bounds {
         steps: STEPS_MAX,

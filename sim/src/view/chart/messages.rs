@@ -7,7 +7,7 @@ use crate::trace::{DropCause, MessageId, NetEvent, Record, TraceEvent};
 
 /// The delivery status of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::view) enum Delivery {
+pub(crate) enum Delivery {
     Delivered,
     /// Delivered after more than the longest healthy delay.
     Late,
@@ -21,14 +21,14 @@ pub(in crate::view) enum Delivery {
 
 /// One message arrow. Duplicates have their own arrows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::view) struct Message {
-    pub(in crate::view) id: MessageId,
+pub(crate) struct Message {
+    pub(crate) id: MessageId,
     /// The position of the send record.
-    pub(in crate::view) sent: usize,
+    pub(crate) sent: usize,
     /// The position of the delivery or drop record, which is on the sender if the message
     /// was lost in transit.
-    pub(in crate::view) ended: usize,
-    pub(in crate::view) delivery: Delivery,
+    pub(crate) ended: usize,
+    pub(crate) delivery: Delivery,
 }
 
 /// Returns the messages whose send and end records are both in `records`, ordered by end
@@ -37,13 +37,13 @@ pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
     let healthy = u64::try_from(plan.topology.delay_max.as_nanos()).unwrap_or(u64::MAX);
     let mut sent: BTreeMap<MessageId, usize> = BTreeMap::new();
     let mut messages = Vec::new();
-    for (place, record) in records.iter().enumerate() {
+    for (position, record) in records.iter().enumerate() {
         let TraceEvent::Net(event) = &record.event else {
             continue;
         };
         let (id, delivery) = match *event {
             NetEvent::Sent { message, .. } => {
-                sent.insert(message, place);
+                sent.insert(message, position);
                 continue;
             }
             NetEvent::Delivered { message, copy: 0 } => (message, Delivery::Delivered),
@@ -59,7 +59,7 @@ pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
         messages.push(Message {
             id,
             sent,
-            ended: place,
+            ended: position,
             delivery: if is_late { Delivery::Late } else { delivery },
         });
     }

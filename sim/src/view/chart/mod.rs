@@ -1,4 +1,7 @@
 //! A format-independent model of a run: rows of bars, and messages between nodes.
+//!
+//! `rows` defines rows and bars. `failure`, `linearization` and `messages` compute
+//! annotations, and every other file draws one kind of row.
 
 mod failure;
 mod faults;
@@ -15,8 +18,8 @@ use steadfast::runtime::NodeId;
 
 pub(super) use failure::Failure;
 pub(super) use messages::{Delivery, Message};
-pub(super) use operations::call;
-pub(super) use rows::{At, Bar, Group, Row, Rows, Style};
+pub(super) use operations::{call, history_entry};
+pub(super) use rows::{Bar, Group, Point, Row, Rows, Style};
 
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -29,7 +32,7 @@ pub(super) struct Chart {
     pub(super) messages: Vec<Message>,
     pub(super) failure: Option<Failure>,
     /// The last record.
-    pub(super) end: At,
+    pub(super) end: Point,
 }
 
 impl Chart {
@@ -43,14 +46,19 @@ impl Chart {
         operations::draw(records, failure.as_ref(), &mut rows);
         processes::draw(records, &mut rows);
         if let Some(failure) = &failure {
-            rows.mark(|row, bar| failure.concerns(row, bar));
+            rows.mark(|row, bar| failure.mentions(row, bar));
         }
         Self {
             nodes: plan.topology.ids().collect(),
             rows,
             messages: messages::of(plan, records),
             failure,
-            end: records.last().map_or(At::START, At::of),
+            end: records.last().map_or(Point::START, Point::of),
         }
+    }
+
+    /// Returns the point of the failure, or the end of a passing run.
+    pub(super) fn focus(&self) -> Point {
+        self.failure.as_ref().map_or(self.end, |failure| failure.at)
     }
 }

@@ -1,7 +1,8 @@
 //! The row for the phases of a run.
 
-use super::rows::{At, Bar, Group, Row, Rows, Style};
-use crate::trace::{Phase, Record, RunEvent, TraceEvent};
+use super::rows::{Bar, Group, Point, Row, Rows, Style};
+use crate::trace::render::phase_name;
+use crate::trace::{Record, RunEvent, TraceEvent};
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
     let row = || Row::new(Group::Phases, "phase");
@@ -11,26 +12,19 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
             continue;
         };
         let next = match event {
-            RunEvent::PhaseStarted { phase } => Some(Bar::new(At::of(record), word(*phase))),
+            RunEvent::PhaseStarted { phase } => {
+                Some(Bar::new(Point::of(record), phase_name(*phase)))
+            }
             RunEvent::Finished => None,
             RunEvent::CoreHealed { .. } | RunEvent::Note { .. } => continue,
         };
         if let Some(mut bar) = open.take() {
-            bar.end(At::of(record), "", Style::Usual);
+            bar.end(Point::of(record), "", Style::Normal);
             rows.add(row(), bar);
         }
         open = next;
     }
     if let Some(bar) = open {
         rows.add(row(), bar);
-    }
-}
-
-const fn word(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Boot => "boot",
-        Phase::Safety => "safety",
-        Phase::Liveness => "liveness",
-        Phase::Stop => "stop",
     }
 }

@@ -1,6 +1,6 @@
 //! Helpers for writing histories compactly.
 
-use crate::check::linearizability::{Bounds, CheckResult, Model, check};
+use crate::check::linearizability::{Bounds, CheckResult, Model, Verdict, Witness, check};
 use crate::history::{Format, History, HistoryLimits, read};
 
 /// Parses Jepsen log lines separated by newlines or bars.
@@ -16,11 +16,19 @@ pub(super) fn history<M: Model>(model: &M, text: &str) -> History<M::Call, M::An
     .0
 }
 
-pub(super) fn judged<M: Model>(model: &M, text: &str) -> CheckResult {
+pub(super) fn checked<M: Model>(model: &M, text: &str) -> CheckResult {
     check(model, &history(model, text), Bounds::default())
 }
 
 /// Returns the verdict as a short string.
-pub(super) fn word<M: Model>(model: &M, text: &str) -> &'static str {
-    judged(model, text).verdict.word()
+pub(super) fn verdict<M: Model>(model: &M, text: &str) -> &'static str {
+    checked(model, text).verdict.word()
+}
+
+/// Returns the witness of a result that must be illegal.
+pub(super) fn witness_of(result: CheckResult) -> Witness {
+    let Verdict::Illegal(witness) = result.verdict else {
+        panic!("{result:?}");
+    };
+    *witness
 }

@@ -2,10 +2,9 @@
 
 use steadfast::Label;
 
+use super::fixture::witness_of;
 use super::large::{registers, with_a_wrong_read};
-use crate::check::linearizability::{
-    Bounds, CheckResult, Kv, KvAnswer, KvCall, Register, Verdict, Witness, check,
-};
+use crate::check::linearizability::{Bounds, Kv, KvAnswer, KvCall, Register, Verdict, check};
 use crate::history::{Completion, History, Moment, Value};
 use crate::keyed::Key;
 
@@ -64,29 +63,22 @@ fn texts(operations: usize, clients: u64) -> Texts {
     history
 }
 
-fn witness(judgement: CheckResult) -> Witness {
-    match judgement.verdict {
-        Verdict::Illegal(witness) => *witness,
-        verdict @ (Verdict::Linearizable | Verdict::Unknown(_)) => panic!("{verdict:?}"),
-    }
-}
-
 #[test]
-fn answers_with_one_cause_each_tell_the_order_for_any_number_of_clients() {
+fn unique_writes_are_linearized_for_any_number_of_clients() {
     for unknown in [0, 20] {
         let history = registers(5_000, 50, 1_000_000, unknown);
-        let judgement = check(&Register, &history, Bounds::default());
-        assert_eq!(judgement.verdict, Verdict::Linearizable, "{unknown}");
-        assert!(judgement.steps < 500_000, "{judgement:?}");
+        let result = check(&Register, &history, Bounds::default());
+        assert_eq!(result.verdict, Verdict::Linearizable, "{unknown}");
+        assert!(result.steps < 500_000, "{result:?}");
     }
-    let judgement = check(&Kv, &texts(5_000, 50), Bounds::default());
-    assert_eq!(judgement.verdict, Verdict::Linearizable);
-    assert!(judgement.steps < 500_000, "{judgement:?}");
+    let result = check(&Kv, &texts(5_000, 50), Bounds::default());
+    assert_eq!(result.verdict, Verdict::Linearizable);
+    assert!(result.steps < 500_000, "{result:?}");
 }
 
 /// The last of thousands of responses reports no value, which any earlier put contradicts.
 #[test]
-fn a_wrong_answer_after_thousands_of_operations_has_a_witness_of_two() {
+fn wrong_read_after_thousands_of_operations_has_minimal_witness() {
     for clients in [3, 50] {
         let mut history = texts(5_000, clients);
         let reader = Label::from("reader");
@@ -96,30 +88,27 @@ fn a_wrong_answer_after_thousands_of_operations_has_a_witness_of_two() {
             .unwrap();
         let missing = Completion::Ok(KvAnswer::Text(None));
         history.complete(&reader, missing, ended).unwrap();
-        let witness = witness(check(&Kv, &history, Bounds::default()));
+        let witness = witness_of(check(&Kv, &history, Bounds::default()));
         assert_eq!(witness.culprit.process, "reader");
         assert!(witness.minimal && witness.facts_count == 2, "{witness}");
         assert!(witness.facts[0].call.starts_with("put "), "{witness}");
     }
     let history = with_a_wrong_read(registers(5_000, 50, 5, 0), 1_000_000, Value::Int(-1));
-    let witness = witness(check(&Register, &history, Bounds::default()));
+    let witness = witness_of(check(&Register, &history, Bounds::default()));
     assert_eq!(witness.culprit.process, "reader");
     assert!(witness.minimal && witness.facts_count <= 2, "{witness}");
 }
 
 #[test]
-fn what_cannot_be_decided_ends_as_unknown_within_its_steps() {
+fn undecidable_history_respects_step_limit() {
     let history = registers(20_000, 50, 5, 0);
     let steps = 100_000;
     let bounds = Bounds {
         steps,
         ..Bounds::default()
     };
-    let judgement = check(&Register, &history, bounds);
+    let result = check(&Register, &history, bounds);
     // Each of the four searches respects the bound separately.
-    assert!(judgement.steps <= 4 * steps, "{judgement:?}");
-    assert!(
-        !matches!(judgement.verdict, Verdict::Illegal(_)),
-        "{judgement:?}"
-    );
+    assert!(result.steps <= 4 * steps, "{result:?}");
+    assert!(!matches!(result.verdict, Verdict::Illegal(_)), "{result:?}");
 }

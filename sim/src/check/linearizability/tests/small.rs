@@ -5,15 +5,11 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 use steadfast::Label;
 
-use super::reference::has_order;
-use crate::check::linearizability::contradiction::{STEPS_MAX, refute};
-use crate::check::linearizability::explain::explain;
-use crate::check::linearizability::minimal_conflict::core;
-use crate::check::linearizability::problem::{Item, NEVER, Operations, of_use, until, whole};
-use crate::check::linearizability::search::{Found, Search};
-use crate::check::linearizability::stale_answers::first_stale;
-use crate::check::linearizability::sweep::Sweep;
-use crate::check::linearizability::witness::SHOWN_MAX;
+use crate::check::linearizability::search::{
+    Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, SearchResult, Sweep, all_items, first_stale,
+    items_until, prune_optional, refute,
+};
+use crate::check::linearizability::witness::{SHOWN_MAX, explain, minimal_conflict};
 use crate::check::linearizability::{
     Bounds, Counter, CounterAnswer, CounterCall, Kv, KvAnswer, KvCall, Lock, LockAnswer, LockCall,
     Model, Register, RegisterAnswer, RegisterCall,
@@ -36,7 +32,7 @@ type Small<M> = Vec<(
 )>;
 
 /// Up to eight operations that overlap a little, most of them ok.
-fn small<M>(said: impl Strategy<Value = (M::Call, M::Answer)>) -> impl Strategy<Value = Small<M>>
+fn small<M>(calls: impl Strategy<Value = (M::Call, M::Answer)>) -> impl Strategy<Value = Small<M>>
 where
     M: Model,
     M::Call: std::fmt::Debug,
@@ -48,7 +44,7 @@ where
         2 => Just(End::Unknown),
         2 => Just(End::Weakened),
     ];
-    let operation = (said, 0_u64..6, 1_u64..7, end);
+    let operation = (calls, 0_u64..6, 1_u64..7, end);
     prop::collection::vec(operation, 1..8).prop_map(|drawn| {
         let numbered = (0_u64..).zip(drawn);
         let operations = numbered.map(|(number, ((call, answer), late, long, end))| {
@@ -135,40 +131,75 @@ fn lock() -> impl Strategy<Value = (LockCall, LockAnswer)> {
     ]
 }
 
+/// Returns whether some order of all required items and any of the others respects real
+/// time and is valid in the model. This is the reference: it tries every order.
+fn has_order<M: Model>(model: &M, items: &[Item<'_, M>]) -> bool {
+    extends(model, items, &mut Vec::new(), &model.initial())
+}
+
+fn extends<M: Model>(
+    model: &M,
+    items: &[Item<'_, M>],
+    order: &mut Vec<usize>,
+    state: &M::State,
+) -> bool {
+    let complete = (0..items.len()).all(|index| !items[index].required || order.contains(&index));
+    complete
+        || (0..items.len()).any(|index| {
+            let item = &items[index];
+            // An operation that had ended before another one began comes before it.
+            let late = order
+                .iter()
+                .any(|before| item.ended < items[*before].invoked);
+            if order.contains(&index) || late {
+                return false;
+            }
+            let Some(next) = model.step(state, item.call, item.answer) else {
+                return false;
+            };
+            order.push(index);
+            let found = extends(model, items, order, &next);
+            order.pop();
+            found
+        })
+}
+
 /// Asserts that the search and its explanation agree with the reference.
 fn agrees<M: Model>(model: &M, small: &Small<M>) {
     let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
     let weakened = |index: usize| small[index].1 != End::Weakened;
     for items in [
-        whole(model, &operations),
-        until(model, &operations, NEVER, weakened),
+        all_items(model, &operations),
+        items_until(model, &operations, NEVER, weakened),
     ] {
         let expected = if has_order(model, &items) {
-            Found::Order
+            SearchResult::Linearizable
         } else {
-            Found::NoOrder
+            SearchResult::Illegal
         };
         let mut search = Search::new(model, &items, Bounds::default());
         assert_eq!(search.run(), expected);
-        let mut hasty = Search::new(model, &items, Bounds::default());
-        hasty.hasten();
-        assert!(hasty.run() != Found::Order || expected == Found::Order);
+        let mut greedy = Search::new(model, &items, Bounds::default());
+        greedy.set_greedy();
+        assert!(
+            greedy.run() != SearchResult::Linearizable || expected == SearchResult::Linearizable
+        );
         let mut sweep = Sweep::new(model, &items, Bounds::default());
         assert_eq!(sweep.run(), expected);
-        let found = if has_order(model, &of_use(model, items)) {
-            Found::Order
+        let found = if has_order(model, &prune_optional(model, items)) {
+            SearchResult::Linearizable
         } else {
-            Found::NoOrder
+            SearchResult::Illegal
         };
-        assert_eq!(found, expected, "what is of no use makes no difference");
+        assert_eq!(found, expected, "pruning must not change the verdict");
     }
-    let order = has_order(model, &whole(model, &operations));
+    let order = has_order(model, &all_items(model, &operations));
     let last = operations
         .iter()
         .filter_map(|operation| operation.completed);
     if let Some(end) = last.map(|moment| moment.position).max() {
         let refuted = refute(model, &operations, end, Bounds::default(), &mut {
-            STEPS_MAX
+            REFUTE_STEPS_MAX
         });
         assert!(refuted.is_none() || !order);
     }
@@ -178,9 +209,9 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
 
 /// Asserts that the witness of a non-linearizable history is accurate.
 fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
-    let items = whole(model, operations);
+    let items = all_items(model, operations);
     let mut search = Search::new(model, &items, Bounds::default());
-    if search.run() == Found::Order {
+    if search.run() == SearchResult::Linearizable {
         return;
     }
     let farthest = search.farthest();
@@ -190,21 +221,26 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     let history = |end, keep: &[usize]| -> bool {
         has_order(
             model,
-            &until(model, operations, end, |index| keep.contains(&index)),
+            &items_until(model, operations, end, |index| keep.contains(&index)),
         )
     };
     let all: Vec<usize> = (0..operations.len()).collect();
     assert!(witness.earliest);
     assert!(!history(end, &all), "there is no order up to the culprit");
     assert!(history(end - 1, &all), "there is one up to just before");
-    let core = core(model, operations, end, Bounds::default());
-    assert!(core.minimal);
+    let conflict = minimal_conflict(model, operations, end, Bounds::default());
+    assert!(conflict.minimal);
     assert!(
-        !history(end, &core.facts),
+        !history(end, &conflict.facts),
         "the facts contradict each other"
     );
-    for fact in &core.facts {
-        let others: Vec<usize> = core.facts.iter().copied().filter(|f| f != fact).collect();
+    for fact in &conflict.facts {
+        let others: Vec<usize> = conflict
+            .facts
+            .iter()
+            .copied()
+            .filter(|f| f != fact)
+            .collect();
         assert!(history(end, &others), "without {fact} they do not");
     }
     let shown = witness.possible_count.map(|count| count.min(SHOWN_MAX));
@@ -216,8 +252,8 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
 /// of the search.
 fn weakening_is_sound<M: Model>(model: &M, small: &Small<M>, end: u64, kept: usize) {
     let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
-    let weaker = until(model, &operations, end, |index| kept >> index & 1 == 1);
-    let strong = whole(model, &operations);
+    let weaker = items_until(model, &operations, end, |index| kept >> index & 1 == 1);
+    let strong = all_items(model, &operations);
     assert!(has_order(model, &weaker) || !has_order(model, &strong));
 }
 
@@ -225,27 +261,27 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn registers_are_judged_as_by_the_definition(small in small::<Register>(register())) {
+    fn register_verdicts_match_reference(small in small::<Register>(register())) {
         agrees(&Register, &small);
     }
 
     #[test]
-    fn counters_are_judged_as_by_the_definition(small in small::<Counter>(counter())) {
+    fn counter_verdicts_match_reference(small in small::<Counter>(counter())) {
         agrees(&Counter, &small);
     }
 
     #[test]
-    fn stores_are_judged_as_by_the_definition(small in small::<Kv>(kv())) {
+    fn kv_verdicts_match_reference(small in small::<Kv>(kv())) {
         agrees(&Kv, &small);
     }
 
     #[test]
-    fn locks_are_judged_as_by_the_definition(small in small::<Lock>(lock())) {
+    fn lock_verdicts_match_reference(small in small::<Lock>(lock())) {
         agrees(&Lock, &small);
     }
 
     #[test]
-    fn to_know_less_rules_out_nothing_more(
+    fn weakening_preserves_linearizability(
         register in small::<Register>(register()),
         counter in small::<Counter>(counter()),
         kv in small::<Kv>(kv()),
@@ -260,7 +296,7 @@ proptest! {
     }
 
     #[test]
-    fn what_only_observes_changes_nothing(
+    fn read_only_operations_leave_state_unchanged(
         (call, answer) in register(),
         (count_call, count_answer) in counter(),
         (kv_call, kv_answer) in kv(),
@@ -294,14 +330,14 @@ fn observes<M: Model>(model: &M, state: &M::State, call: &M::Call, answer: &M::A
 }
 
 #[test]
-fn small_histories_are_of_both_kinds() {
+fn generator_yields_legal_and_illegal_histories() {
     let mut runner = TestRunner::deterministic();
     let strategy = small::<Register>(register());
     let (mut with, mut without) = (0, 0);
     for _ in 0..400 {
         let small = strategy.new_tree(&mut runner).unwrap().current();
         let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
-        let items: Vec<Item<'_, Register>> = whole(&Register, &operations);
+        let items: Vec<Item<'_, Register>> = all_items(&Register, &operations);
         if has_order(&Register, &items) {
             with += 1;
         } else {

@@ -1,16 +1,16 @@
 //! Tests of history formats and of invalid input.
 
-use super::fixture::{complaint, registers, shown};
+use super::fixture::{describe, error_of, registers};
 use crate::check::linearizability::{Kv, Register};
 use crate::history::{Format, HistoryError, HistoryLimits, read};
 
 fn read_as(text: &str) -> (Vec<String>, Format) {
     let (history, format) = registers(text).unwrap();
-    (history.operations().iter().map(shown).collect(), format)
+    (history.operations().iter().map(describe).collect(), format)
 }
 
 #[test]
-fn lines_of_jepsens_log_are_read() {
+fn jepsen_log_is_parsed() {
     let text = "\
 INFO  jepsen.core - Worker 0 starting
 INFO  jepsen.util - 0\t:invoke\t:read\tnil
@@ -40,7 +40,7 @@ INFO  jepsen.util - 1\t:info\t:cas\t:timed-out
 }
 
 #[test]
-fn all_layouts_of_jepsens_log_are_read() {
+fn all_jepsen_log_layouts_are_parsed() {
     let text = "\
 INFO [2017-03-30 15:28:17,423] jepsen worker 0 - jepsen.util 0\t:invoke\t:read\tnil
 2021-02-26 23:39:01,300{GMT}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:write\t3
@@ -56,7 +56,7 @@ INFO [2017-03-30 15:28:17,425] jepsen worker 0 - jepsen.util 0\t:ok\t:read\tnil
 }
 
 #[test]
-fn lines_of_edn_are_read() {
+fn edn_is_parsed() {
     let text = "\
 ; a comment
 {:process :nemesis, :type :info, :f :kill, :value {:n1 #{1 2}}}
@@ -77,7 +77,7 @@ fn lines_of_edn_are_read() {
 }
 
 #[test]
-fn lines_of_json_are_read() {
+fn json_is_parsed() {
     let text = "\u{feff}{\"history_version\":1}\r
 {\"process\":1,\"type\":\"invoke\",\"op\":\"write\",\"key\":7,\"value\":\"a\",\"time\":5}\r
 {\"process\":\"b\",\"type\":\"invoke\",\"op\":\"cas\",\"value\":[null,true]}
@@ -95,16 +95,16 @@ fn lines_of_json_are_read() {
 }
 
 /// Asserts that each text is rejected with the given error.
-fn refused(cases: &[(&str, &str)]) {
+fn assert_errors(cases: &[(&str, &str)]) {
     for (text, expected) in cases {
-        assert_eq!(complaint(text), *expected, "{text}");
+        assert_eq!(error_of(text), *expected, "{text}");
     }
 }
 
 #[test]
-fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
+fn invalid_jepsen_line_is_rejected_with_its_cause() {
     let invoke = "0 :invoke :read nil\n";
-    refused(&[
+    assert_errors(&[
         ("", "no operations in 0 lines"),
         ("\n\n", "no operations in 2 lines"),
         ("INFO  jepsen.core - hello\n", "no operations in 1 lines"),
@@ -161,8 +161,8 @@ fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
 }
 
 #[test]
-fn a_bad_map_of_edn_is_told_with_its_reason() {
-    refused(&[
+fn invalid_edn_is_rejected_with_its_cause() {
+    assert_errors(&[
         (
             "{:process 0, :type :invoke, :f :read",
             "line 1: column 37: expected a value, found end of input",
@@ -186,8 +186,8 @@ fn a_bad_map_of_edn_is_told_with_its_reason() {
 }
 
 #[test]
-fn a_bad_line_of_json_is_told_with_its_reason() {
-    refused(&[
+fn invalid_json_is_rejected_with_its_cause() {
+    assert_errors(&[
         ("{\"process\":0}", "line 1: type is missing"),
         ("{\"type\":\"ok\"}", "line 1: process is missing"),
         (
@@ -222,14 +222,14 @@ fn a_bad_line_of_json_is_told_with_its_reason() {
     ]);
     // The message comes from the JSON parser; only the location is ours.
     for text in ["{\"process\":0,\"process\":1}", "{\"process\":", "[]{"] {
-        let complaint = complaint(&format!("{{\"history_version\":1}}\n{text}"));
-        assert!(complaint.starts_with("line 2: column "), "{complaint}");
-        assert!(!complaint.contains(" at line "), "{complaint}");
+        let error_of = error_of(&format!("{{\"history_version\":1}}\n{text}"));
+        assert!(error_of.starts_with("line 2: column "), "{error_of}");
+        assert!(!error_of.contains(" at line "), "{error_of}");
     }
 }
 
 #[test]
-fn a_store_wants_a_key() {
+fn kv_operation_requires_a_key() {
     let text = "0 :invoke :get nil";
     let error = read(text.as_bytes(), None, &Kv, HistoryLimits::default());
     assert_eq!(
@@ -239,7 +239,7 @@ fn a_store_wants_a_key() {
 }
 
 #[test]
-fn a_format_that_is_said_is_not_guessed() {
+fn explicit_format_disables_detection() {
     let text = "{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"}";
     let as_edn = read(
         text.as_bytes(),
@@ -251,28 +251,28 @@ fn a_format_that_is_said_is_not_guessed() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_at_its_line() {
+fn exceeded_limit_is_reported_with_its_line() {
     let limits = HistoryLimits {
         file_bytes: 60,
         line_bytes: 25,
         operations: 2,
     };
-    let complaint = |text: &str| {
+    let error_of = |text: &str| {
         let read = read(text.as_bytes(), None, &Register, limits);
         read.map(|_| ()).unwrap_err().to_string()
     };
     let line = |process: u8| format!("{process} :invoke :read nil\n");
     let long = format!("0 :invoke :read nil{}\n", " ".repeat(7));
     assert_eq!(
-        complaint(&long),
+        error_of(&long),
         "line 1: longer than the line limit of 25 bytes"
     );
     assert_eq!(
-        complaint(&"\n".repeat(61)),
+        error_of(&"\n".repeat(61)),
         "line 61: the file is larger than the limit of 60 bytes"
     );
     let three = line(0) + &line(1) + &line(2);
-    assert_eq!(complaint(&three), "line 3: more than 2 operations");
+    assert_eq!(error_of(&three), "line 3: more than 2 operations");
     assert!(registers(&three).is_ok());
     assert!(
         read(&b"\xff\n"[..], None, &Register, limits)

@@ -3,34 +3,24 @@
 use steadfast::runtime::NodeId;
 
 use super::names::Names;
+use super::template::{join, optional, templates};
 use crate::fault::{Delay, Fault, Target, node_words};
 use crate::trace::FaultEvent;
 
 pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
-    match event {
-        FaultEvent::Armed { episode } => format!("fault {} armed", names.fault(*episode)),
-        FaultEvent::Fired {
-            episode,
-            fault,
-            target,
-        } => {
-            let (name, place) = (names.fault(*episode), place(target));
-            match strength(fault) {
-                None => format!("fault {name} fired {place}"),
-                Some(strength) => format!("fault {name} fired {place}: {strength}"),
-            }
-        }
-        FaultEvent::Effective { episode } => {
-            format!("fault {} was effective", names.fault(*episode))
-        }
-        FaultEvent::Healed { episode, after } => {
-            format!("fault {} healed after {after:?}", names.fault(*episode))
-        }
+    templates! { event;
+        FaultEvent::Armed { episode } => "fault {} armed", names.fault(*episode);
+        FaultEvent::Fired { episode, fault, target } =>
+            "fault {} fired {}{}", names.fault(*episode), describe_target(target),
+            optional(": ", describe_parameters(fault));
+        FaultEvent::Effective { episode } => "fault {} was effective", names.fault(*episode);
+        FaultEvent::Healed { episode, after } =>
+            "fault {} healed after {after:?}", names.fault(*episode);
     }
 }
 
 /// Describes the target of a fault, such as `on n2`.
-pub(crate) fn place(target: &Target) -> String {
+pub(crate) fn describe_target(target: &Target) -> String {
     match target {
         Target::All => "everywhere".to_owned(),
         Target::Leader => "on the leader".to_owned(),
@@ -48,12 +38,11 @@ pub(crate) fn place(target: &Target) -> String {
 }
 
 fn group(nodes: &[NodeId]) -> String {
-    let nodes: Vec<String> = nodes.iter().copied().map(node_words).collect();
-    nodes.join(", ")
+    join(nodes.iter().copied().map(node_words), ", ")
 }
 
 /// Describes the parameters of a fault, if it has any.
-pub(crate) fn strength(fault: &Fault) -> Option<String> {
+pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
     if let Some(extended) = fault.extended() {
         return extended.rate().map(|rate| format!("{rate} bytes/s"));
     }

@@ -4,28 +4,24 @@
 //! suitable for snapshots. [`Options::STORY`] omits raw task, message and file events.
 
 mod coordination;
-#[cfg(test)]
-mod coordination_samples;
 mod core;
 mod fault;
-mod membership;
+
 mod names;
 mod options;
 mod registry;
-#[cfg(test)]
-mod registry_samples;
 mod renderer;
 #[cfg(test)]
 mod samples;
 mod store;
-#[cfg(test)]
-mod store_samples;
 mod supervision;
+mod template;
 #[cfg(test)]
 mod tests;
 mod world;
 
-pub(crate) use fault::{place as fault_place, strength as fault_strength};
+pub(crate) use fault::{describe_parameters, describe_target};
 pub(crate) use names::{Marks, Name, OneLine};
 pub use options::{Domain, Domains, Options};
 pub use renderer::{Renderer, domain, render};
+pub(crate) use world::phase_name;

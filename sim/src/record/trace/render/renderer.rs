@@ -2,9 +2,9 @@
 
 use steadfast::event::Event;
 
-use super::core::CoreWords;
+use super::core::CoreRenderer;
 use super::fault;
-use super::names::{Names, shown};
+use super::names::{Names, unmark};
 use super::options::{Domain, Options};
 use super::world;
 use crate::trace::{Record, TraceEvent};
@@ -51,11 +51,11 @@ impl Renderer {
             return None;
         }
         let place = self.names.place(record.node);
-        let words = shown(self.words(&record.event), self.quoted);
+        let text = unmark(self.text(&record.event), self.quoted);
         Some(if self.options.times {
-            format!("{} {place} {words}", time(record.time))
+            format!("{} {place} {text}", time(record.time))
         } else {
-            format!("{place} {words}")
+            format!("{place} {text}")
         })
     }
 
@@ -63,7 +63,7 @@ impl Renderer {
     /// domain. Names are enclosed in [`Marks`](super::names::Marks).
     pub(crate) fn marked_words(&mut self, record: &Record) -> String {
         self.names.learn(record);
-        self.words(&record.event)
+        self.text(&record.event)
     }
 
     /// Returns `n1.2`, `n1` before the node's first start, or `world`.
@@ -71,9 +71,9 @@ impl Renderer {
         self.names.place(record.node)
     }
 
-    fn words(&self, event: &TraceEvent) -> String {
+    fn text(&self, event: &TraceEvent) -> String {
         match event {
-            TraceEvent::Core(event) => CoreWords {
+            TraceEvent::Core(event) => CoreRenderer {
                 names: &self.names,
                 ids: self.options.ids,
             }

@@ -1,0 +1,365 @@
+//! Checks that the events of each lock request, candidacy and session form a valid
+//! lifecycle.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::coordination::FencingToken;
+use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent, SessionEvent};
+use steadfast::runtime::NodeId;
+use steadfast::store::LeaseId;
+
+use super::input::Input;
+use crate::check::framework::{
+    Checker, Findings, REAL_SLACK, begins_real_time, checker_metadata, note_text,
+};
+use crate::trace::Record;
+
+/// The result of a request, noted by a workload when the call returns:
+/// `answer LOCK as SESSION: WORD`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestAnswer<'a> {
+    /// The name of the lock or election.
+    pub name: &'a str,
+    /// The requesting session.
+    pub session: LeaseId,
+    /// `granted`, `refused`, or `removed` after a release.
+    pub word: &'a str,
+}
+
+impl fmt::Display for RequestAnswer<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            name,
+            session,
+            word,
+        } = self;
+        write!(f, "answer {name} as {}: {word}", session.0)
+    }
+}
+
+impl<'a> RequestAnswer<'a> {
+    /// Parses a note. Returns `None` if it is of another kind.
+    #[must_use]
+    pub fn of(note: &'a str) -> Option<Self> {
+        let (rest, word) = note.strip_prefix("answer ")?.rsplit_once(": ")?;
+        let (name, session) = rest.rsplit_once(" as ")?;
+        let session = LeaseId(session.parse().ok()?);
+        Some(Self {
+            name,
+            session,
+            word,
+        })
+    }
+}
+
+/// The state of an entry in the queue of a lock or an election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// Waiting since the given time.
+    Waits(u64),
+    /// Held since the given time.
+    Held(u64),
+    /// Released, withdrawn or lost.
+    Over,
+    Removed,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SessionState {
+    Open,
+    Ended,
+    Removed,
+}
+
+/// An event for a queue entry, common to locks and elections.
+enum EntryEvent {
+    Requested,
+    Queued(FencingToken),
+    Granted(FencingToken, Duration),
+    Resumed(FencingToken),
+    Refused,
+    Withdrawn(Option<FencingToken>),
+    /// An event that requires the entry to be held.
+    Holding(FencingToken),
+    Ended(FencingToken, Duration),
+    Removed(Option<FencingToken>),
+}
+
+/// Checks that the events of each request, queue entry and session occur in a valid order.
+/// Assumes that no node is paused and that clock drift is small.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `a_session_has_one_life` | a session opens or ends twice, or has a request or grant while it is not open |
+/// | `a_place_has_one_story` | a queue entry is granted without waiting, ends without being held, or is removed twice or while held |
+/// | `times_are_right` | an event's wait or hold duration differs from the elapsed time |
+/// | `answers_are_announced` | a [`RequestAnswer`] does not match the last event |
+///
+/// Memory is bounded by the number of sessions, requests and queue entries in the run.
+#[derive(Debug, Default)]
+pub struct RequestLifecycle {
+    sessions: BTreeMap<LeaseId, (NodeId, SessionState)>,
+    /// The time of each session's last request for a name.
+    requested: BTreeMap<(Label, LeaseId), u64>,
+    entries: BTreeMap<(Label, LeaseId, FencingToken), State>,
+    /// The last event for each name and session.
+    last: BTreeMap<(Label, LeaseId), &'static str>,
+    /// Whether events may be recorded later than the time that they report.
+    is_real: bool,
+}
+
+/// Returns whether two measurements of a duration differ by more than 10% plus a fixed
+/// slack.
+fn differ(one: Duration, other: Duration, is_real: bool) -> bool {
+    const SLACK: Duration = Duration::from_millis(2);
+    let slack = if is_real { REAL_SLACK } else { SLACK };
+    one.abs_diff(other) > one.max(other) / 10 + slack
+}
+
+impl RequestLifecycle {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            sessions: BTreeMap::new(),
+            requested: BTreeMap::new(),
+            entries: BTreeMap::new(),
+            last: BTreeMap::new(),
+            is_real: false,
+        }
+    }
+
+    fn session(&mut self, node: NodeId, event: &SessionEvent, findings: &mut Findings) {
+        let (session, is_valid, now) = match event {
+            SessionEvent::Opened { session, .. } => (
+                *session,
+                !self.sessions.contains_key(session),
+                SessionState::Open,
+            ),
+            SessionEvent::Ended { session, .. } => (
+                *session,
+                self.is_in(*session, SessionState::Open),
+                SessionState::Ended,
+            ),
+            SessionEvent::Removed { session } => (
+                *session,
+                self.is_in(*session, SessionState::Ended),
+                SessionState::Removed,
+            ),
+        };
+        if !is_valid {
+            let before = self.sessions.get(&session).map(|(_, state)| state);
+            let detail = format!("{session} is {now:?}, after {before:?}");
+            findings.violated("a_session_has_one_life", detail);
+        }
+        self.sessions.insert(session, (node, now));
+    }
+
+    fn is_in(&self, session: LeaseId, state: SessionState) -> bool {
+        self.sessions
+            .get(&session)
+            .is_some_and(|(_, known)| *known == state)
+    }
+
+    /// Applies an event. Returns the elapsed duration and the one that the event reports.
+    fn apply(
+        &mut self,
+        (name, session): (&Label, LeaseId),
+        event: &EntryEvent,
+        now: u64,
+        findings: &mut Findings,
+    ) -> Option<(Duration, Duration)> {
+        let key = (name.clone(), session);
+        let since = |then: u64| Duration::from_nanos(now.saturating_sub(then));
+        let entry_key = |token: &FencingToken| (name.clone(), session, *token);
+        let mut invalid = |what: &str, token: FencingToken, was: Option<State>| {
+            let detail = format!("{name} of {session} with {token} {what}, after {was:?}");
+            findings.violated("a_place_has_one_story", detail);
+        };
+        let (word, times) = match event {
+            EntryEvent::Requested => {
+                self.requested.insert(key.clone(), now);
+                ("asked", None)
+            }
+            EntryEvent::Queued(token) => {
+                let was = self.entries.insert(entry_key(token), State::Waits(now));
+                if was.is_some() {
+                    invalid("waits", *token, was);
+                }
+                ("queued", None)
+            }
+            EntryEvent::Granted(token, waited) => {
+                let was = self.entries.insert(entry_key(token), State::Held(now));
+                if !matches!(was, Some(State::Waits(_))) {
+                    invalid("is granted", *token, was);
+                }
+                let requested = self.requested.get(&key);
+                ("granted", requested.map(|at| (since(*at), *waited)))
+            }
+            EntryEvent::Resumed(token) => {
+                self.entries.insert(entry_key(token), State::Held(now));
+                ("granted", None)
+            }
+            EntryEvent::Holding(token) => {
+                let was = self.entries.get(&entry_key(token)).copied();
+                if !matches!(was, Some(State::Held(_))) {
+                    invalid("is reported as held", *token, was);
+                }
+                ("held", None)
+            }
+            EntryEvent::Ended(token, held) => {
+                let was = self.entries.insert(entry_key(token), State::Over);
+                match was {
+                    Some(State::Held(then)) => ("ended", Some((since(then), *held))),
+                    Some(State::Waits(_) | State::Over | State::Removed) | None => {
+                        invalid("ends", *token, was);
+                        ("ended", None)
+                    }
+                }
+            }
+            EntryEvent::Refused => ("refused", None),
+            EntryEvent::Withdrawn(token) => {
+                if let Some(token) = token {
+                    self.entries.insert(entry_key(token), State::Over);
+                }
+                ("withdrawn", None)
+            }
+            EntryEvent::Removed(token) => {
+                let was = token.and_then(|token| {
+                    let key = (name.clone(), session, token);
+                    self.entries.insert(key, State::Removed)
+                });
+                if let (Some(token), Some(State::Held(_) | State::Waits(_) | State::Removed)) =
+                    (token, was)
+                {
+                    invalid("is removed", *token, was);
+                }
+                ("removed", None)
+            }
+        };
+        self.last.insert(key, word);
+        times
+    }
+
+    /// Applies an event and checks that it is valid in the current state.
+    fn check_event(
+        &mut self,
+        (name, session): (&Label, LeaseId),
+        event: &EntryEvent,
+        now: u64,
+        findings: &mut Findings,
+    ) {
+        let begins = matches!(
+            event,
+            EntryEvent::Requested
+                | EntryEvent::Queued(_)
+                | EntryEvent::Granted(..)
+                | EntryEvent::Resumed(_)
+        );
+        if begins && !self.is_in(session, SessionState::Open) {
+            let detail = format!("{session} requests or acquires {name}, but is not open");
+            findings.violated("a_session_has_one_life", detail);
+        }
+        let times = self.apply((name, session), event, now, findings);
+        let is_real = self.is_real;
+        let wrong = times.filter(|(elapsed, reported)| differ(*elapsed, *reported, is_real));
+        if let Some((elapsed, reported)) = wrong {
+            let detail =
+                format!("{name} of {session} reports {reported:?}, but {elapsed:?} elapsed");
+            findings.violated("times_are_right", detail);
+        }
+    }
+
+    fn check_result(&self, result: RequestAnswer<'_>, findings: &mut Findings) {
+        let key = (Label::from(result.name), result.session);
+        let last = self.last.get(&key).copied().unwrap_or("nothing");
+        // A rejected request that was already queued is withdrawn afterwards.
+        if last != result.word && !(last == "withdrawn" && result.word == "refused") {
+            findings.violated("answers_are_announced", format!("{result}, after {last}"));
+        }
+    }
+}
+
+/// Converts a lock event to its name, session and `EntryEvent`.
+#[rustfmt::skip]
+const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, EntryEvent) {
+    use LockEvent as E;
+    match event {
+        E::Requested { lock, session, .. } => (lock, *session, EntryEvent::Requested),
+        E::Queued { lock, session, token, .. } => (lock, *session, EntryEvent::Queued(*token)),
+        E::Granted { lock, session, token, waited, .. } =>
+            (lock, *session, EntryEvent::Granted(*token, *waited)),
+        E::Refused { lock, session, .. } => (lock, *session, EntryEvent::Refused),
+        E::Withdrawn { lock, session, token, .. } =>
+            (lock, *session, EntryEvent::Withdrawn(*token)),
+        E::Downgraded { lock, session, token, .. }
+        | E::RevocationRequested { lock, session, token, .. } =>
+            (lock, *session, EntryEvent::Holding(*token)),
+        E::Released { lock, session, token, held, .. }
+        | E::Lost { lock, session, token, held, .. } =>
+            (lock, *session, EntryEvent::Ended(*token, *held)),
+        E::Removed { lock, session, token } => (lock, *session, EntryEvent::Removed(*token)),
+    }
+}
+
+/// Converts an election event to its name, session and `EntryEvent`. Returns `None` for
+/// observations.
+#[rustfmt::skip]
+const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, EntryEvent)> {
+    use ElectionEvent as E;
+    Some(match event {
+        E::Campaigned { election, session, term, .. } =>
+            (election, *session, EntryEvent::Queued(*term)),
+        E::Elected { election, session, term, waited } =>
+            (election, *session, EntryEvent::Granted(*term, *waited)),
+        E::Resumed { election, session, term } => (election, *session, EntryEvent::Resumed(*term)),
+        E::Proclaimed { election, session, term } =>
+            (election, *session, EntryEvent::Holding(*term)),
+        E::Refused { election, session, .. } => (election, *session, EntryEvent::Refused),
+        E::Withdrawn { election, session, term } =>
+            (election, *session, EntryEvent::Withdrawn(*term)),
+        E::Resigned { election, session, term, led }
+        | E::Lost { election, session, term, led, .. } =>
+            (election, *session, EntryEvent::Ended(*term, *led)),
+        // Several sessions may have tried to lead with the same term, and each removes it.
+        E::Removed { election, session, .. } => (election, *session, EntryEvent::Removed(None)),
+        E::Observed { .. } => return None,
+    })
+}
+
+impl Checker for RequestLifecycle {
+    checker_metadata!(name: "places", reads_traffic: false);
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let Some(result) = note_text(record).and_then(RequestAnswer::of) {
+            return self.check_result(result, findings);
+        }
+        self.is_real |= begins_real_time(record);
+        let now = record.time;
+        match Input::of(record) {
+            Some(Input::Event(_, CoordinationEvent::Lock(event))) => {
+                let (name, session, event) = of_lock(event);
+                self.check_event((name, session), &event, now, findings);
+            }
+            Some(Input::Event(_, CoordinationEvent::Election(event))) => {
+                if let Some((name, session, event)) = of_election(event) {
+                    self.check_event((name, session), &event, now, findings);
+                }
+            }
+            Some(Input::Event(node, CoordinationEvent::Session(event))) => {
+                self.session(node, event, findings);
+            }
+            Some(Input::Event(
+                _,
+                CoordinationEvent::Barrier(_)
+                | CoordinationEvent::Counter(_)
+                | CoordinationEvent::Consensus(_),
+            ))
+            | None => {}
+            Some(Input::NodeReset(node)) => self.sessions.retain(|_, (owner, _)| *owner != node),
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests of the checkers for coordination, on valid and invalid traces.
+
+mod barriers;
+mod counters;
+mod decisions;
+mod events;
+mod fixture;
+mod mutual_exclusion;

@@ -1,0 +1,304 @@
+//! Tests of the checkers of locks and elections.
+
+use std::time::Duration;
+
+use steadfast::coordination::{FencingToken, LockKind, LossCause, SessionEnd};
+use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
+use steadfast::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
+use steadfast::store::{LeaseId, Revision};
+
+use crate::check::fixture::{NONE, Trace};
+use crate::check::{Leaderships, LockHolders, Observers, REAL_TIME, standard};
+use crate::fault::{Fault, Target};
+
+const fn token(token: u64) -> FencingToken {
+    FencingToken(Revision(token))
+}
+
+const fn permits(permits: u64) -> LockKind {
+    let capacity = 3;
+    LockKind::Semaphore { permits, capacity }
+}
+
+impl Trace {
+    fn granted(self, kind: LockKind, session: u64, number: u64) -> Self {
+        self.lock(LockEvent::Granted {
+            lock: "a".into(),
+            kind,
+            session: LeaseId(session),
+            token: token(number),
+            waited: Duration::ZERO,
+            queue: 1,
+        })
+    }
+
+    fn released(self, kind: LockKind, session: u64, number: u64) -> Self {
+        self.lock(LockEvent::Released {
+            lock: "a".into(),
+            kind,
+            session: LeaseId(session),
+            token: token(number),
+            held: Duration::ZERO,
+        })
+    }
+
+    fn lost(self, kind: LockKind, session: u64, number: u64) -> Self {
+        self.lock(LockEvent::Lost {
+            lock: "a".into(),
+            kind,
+            session: LeaseId(session),
+            token: token(number),
+            held: Duration::ZERO,
+            cause: LossCause::Session(SessionEnd::Lapsed),
+        })
+    }
+
+    fn election(self, event: ElectionEvent) -> Self {
+        self.coordination(CoordinationEvent::Election(event))
+    }
+
+    fn elected(self, session: u64, term: u64) -> Self {
+        self.election(ElectionEvent::Elected {
+            election: "a".into(),
+            session: LeaseId(session),
+            term: token(term),
+            waited: Duration::ZERO,
+        })
+    }
+
+    fn resumed_leadership(self, session: u64, term: u64) -> Self {
+        self.election(ElectionEvent::Resumed {
+            election: "a".into(),
+            session: LeaseId(session),
+            term: token(term),
+        })
+    }
+
+    fn resigned(self, session: u64, term: u64) -> Self {
+        self.election(ElectionEvent::Resigned {
+            election: "a".into(),
+            session: LeaseId(session),
+            term: token(term),
+            led: Duration::ZERO,
+        })
+    }
+
+    fn observes(self, observer: u64, term: Option<u64>, revision: u64) -> Self {
+        self.election(ElectionEvent::Observed {
+            election: "a".into(),
+            observer,
+            term: term.map(token),
+            revision: Revision(revision),
+        })
+    }
+}
+
+fn locks(trace: Trace) -> Vec<String> {
+    trace.violated(&mut LockHolders::new())
+}
+
+fn leaders(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Leaderships::new())
+}
+
+fn observers(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Observers::new())
+}
+
+#[test]
+fn successive_and_compatible_holders_pass() {
+    let mutex = LockKind::Mutex;
+    let trace = Trace::new().granted(mutex, 1, 5).released(mutex, 1, 5);
+    assert_eq!(
+        locks(
+            trace
+                .on(2, 1)
+                .granted(mutex, 2, 6)
+                .session_ended(1, SessionEnd::Lapsed)
+        ),
+        NONE
+    );
+    let readers = Trace::new().granted(LockKind::Read, 1, 5);
+    assert_eq!(locks(readers.granted(LockKind::Read, 2, 4)), NONE);
+    let shares = Trace::new().granted(permits(2), 1, 5);
+    assert_eq!(locks(shares.granted(permits(1), 1, 6)), NONE);
+}
+
+#[test]
+fn conflicting_holders_are_reported() {
+    let mutex = Trace::new().granted(LockKind::Mutex, 1, 5);
+    assert_eq!(locks(mutex.granted(LockKind::Mutex, 2, 6)), ["holders_fit"]);
+    let reader = Trace::new().granted(LockKind::Read, 1, 5);
+    assert_eq!(
+        locks(reader.granted(LockKind::Write, 2, 6)),
+        ["holders_fit"]
+    );
+    let shares = Trace::new().granted(permits(2), 1, 5);
+    assert_eq!(locks(shares.granted(permits(2), 2, 6)), ["holders_fit"]);
+}
+
+#[test]
+fn on_real_processes_loss_may_be_late_but_not_missing() {
+    let mutex = LockKind::Mutex;
+    let two = || {
+        let first = Trace::new().note(REAL_TIME).granted(mutex, 1, 5);
+        first.on(2, 1).granted(mutex, 2, 6).on(1, 1)
+    };
+    assert_eq!(
+        locks(two().after(900).lost(mutex, 1, 5).after(9_000).note("")),
+        NONE
+    );
+    assert_eq!(locks(two().after(9_000).note("")), ["holders_fit"]);
+    let released = two().after(900).released(mutex, 1, 5);
+    assert_eq!(locks(released), ["only_what_is_held_ends"]);
+    // A paused holder cannot detect its loss.
+    let paused = two().paused(1).after(9_000).resumed(1).lost(mutex, 1, 5);
+    assert_eq!(locks(paused), NONE);
+    let led = Trace::new().note(REAL_TIME).elected(1, 5);
+    let led = led.on(2, 1).elected(2, 6).after(9_000).note("");
+    assert_eq!(leaders(led), ["one_leads"]);
+}
+
+#[test]
+fn stale_token_invalid_release_and_holding_ended_session_are_reported() {
+    let mutex = LockKind::Mutex;
+    let trace = Trace::new().granted(mutex, 1, 5).released(mutex, 1, 5);
+    assert_eq!(locks(trace.granted(mutex, 2, 4)), ["tokens_grow"]);
+    let nothing = Trace::new().released(mutex, 1, 5);
+    assert_eq!(locks(nothing), ["only_what_is_held_ends"]);
+    let ended = Trace::new()
+        .granted(mutex, 1, 5)
+        .session_ended(1, SessionEnd::Lapsed);
+    assert_eq!(locks(ended), ["an_ended_session_holds_nothing"]);
+}
+
+#[test]
+fn crash_releases_locks_and_leaderships() {
+    let trace = Trace::new().granted(LockKind::Mutex, 1, 5).crashed();
+    assert_eq!(locks(trace.on(2, 1).granted(LockKind::Mutex, 2, 6)), NONE);
+    let trace = Trace::new().elected(1, 5).crashed();
+    assert_eq!(leaders(trace.on(2, 1).elected(2, 6)), NONE);
+}
+
+#[test]
+fn successive_leaders_pass() {
+    let trace = Trace::new().elected(1, 5).resumed_leadership(2, 5);
+    assert_eq!(leaders(trace.clone().resigned(2, 5).elected(3, 6)), NONE);
+    // The former session emits its own end afterwards, once.
+    assert_eq!(leaders(trace.clone().resigned(1, 5)), NONE);
+    assert_eq!(
+        leaders(trace.resigned(1, 5).resigned(1, 5)),
+        ["only_a_leader_ends"]
+    );
+}
+
+#[test]
+fn overlapping_or_stale_leaders_are_reported() {
+    let two = Trace::new().elected(1, 5).on(2, 1).elected(2, 6);
+    assert_eq!(leaders(two), ["one_leads"]);
+    let back = Trace::new().elected(1, 5).resigned(1, 5).elected(2, 5);
+    assert_eq!(leaders(back), ["terms_grow"]);
+    let old = Trace::new().elected(1, 5).resigned(1, 5).elected(2, 6);
+    let old = old.resigned(2, 6).resumed_leadership(1, 5);
+    assert_eq!(leaders(old), ["only_the_last_leader_goes_on"]);
+    assert_eq!(leaders(Trace::new().resigned(1, 5)), ["only_a_leader_ends"]);
+}
+
+#[test]
+fn regressing_or_disagreeing_observers_are_reported() {
+    let monotonic = Trace::new().observes(1, Some(5), 5).observes(1, None, 7);
+    assert_eq!(
+        observers(monotonic.observes(1, Some(8), 8).observes(2, Some(5), 5)),
+        NONE
+    );
+    let back = Trace::new().observes(1, Some(5), 5).observes(1, Some(5), 5);
+    assert_eq!(observers(back), ["an_observer_never_goes_back"]);
+    let lower = Trace::new().observes(1, Some(5), 6).observes(1, Some(4), 7);
+    assert_eq!(observers(lower), ["an_observer_never_goes_back"]);
+    let differ = Trace::new().observes(1, Some(5), 6).observes(2, None, 6);
+    assert_eq!(observers(differ), ["observers_agree"]);
+    let early = Trace::new().observes(1, Some(5), 4);
+    assert_eq!(observers(early), ["a_term_comes_from_its_state"]);
+}
+
+impl Trace {
+    fn coordination_evidence(self, evidence: CoordinationEvidence) -> Self {
+        self.audited(Evidence::Coordination(evidence))
+    }
+
+    fn within(self, store: Option<u128>, root: &str) -> Self {
+        let (kind, root) = ("raft", root.into());
+        self.coordination_evidence(CoordinationEvidence::Namespace(Namespace {
+            kind,
+            store,
+            root,
+        }))
+    }
+
+    /// A new session acquires the mutex, with its own number as the token.
+    fn acquires(self, store: Option<u128>, root: &str, session: u64) -> Self {
+        self.within(store, root)
+            .session_opened(session)
+            .within(store, root)
+            .granted(LockKind::Mutex, session, session)
+    }
+}
+
+fn by_standard(trace: &Trace) -> Vec<String> {
+    let checkers = standard().into_iter();
+    checkers
+        .flat_map(|mut checker| trace.clone().violated(&mut *checker))
+        .collect()
+}
+
+#[test]
+fn standard_checkers_find_two_holders_two_leaders_and_a_stale_token() {
+    for store in [Some(1), None] {
+        let first = Trace::new().acquires(store, "app", 1);
+        let second = first.on(2, 1).acquires(store, "app", 2);
+        assert_eq!(by_standard(&second), ["holders_fit"]);
+    }
+    let unaudited = Trace::new().elected(1, 1).on(2, 1).elected(2, 2);
+    assert_eq!(by_standard(&unaudited), ["one_leads"]);
+    let notes = |trace: Trace| trace.note("used a with 2").note("used a with 1");
+    assert!(by_standard(&notes(Trace::new())).is_empty());
+    let stale = notes(Trace::new().acquires(Some(1), "app", 1));
+    assert_eq!(by_standard(&stale), ["the_past_is_refused"]);
+}
+
+#[test]
+fn standard_checkers_keep_stores_and_prefixes_apart() {
+    let held = |store| Trace::new().acquires(store, "app", 1).on(2, 1);
+    for trace in [
+        held(Some(1)).acquires(Some(2), "app", 2),
+        held(Some(1)).acquires(Some(1), "other", 2),
+        // A repeated session ID shows that there are two unidentified stores.
+        held(None).acquires(None, "app", 2).acquires(None, "app", 1),
+    ] {
+        assert!(by_standard(&trace).is_empty());
+    }
+}
+
+#[test]
+fn standard_checkers_allow_two_holders_only_if_one_may_notice_its_loss_late() {
+    let held = || Trace::new().acquires(Some(1), "app", 1).on(2, 1);
+    let second = |trace: Trace| by_standard(&trace.acquires(Some(1), "app", 2));
+    let revoked =
+        |lease| held().coordination_evidence(CoordinationEvidence::Revoking(LeaseId(lease)));
+    let deleted = |key: &str| {
+        let (start, end) = (key.into(), Some(format!("{key}0").into()));
+        held().coordination_evidence(CoordinationEvidence::Deleting { start, end })
+    };
+    let drift = Fault::ClockDrift { rate_ppm: -500_000 };
+    for excused in [
+        held().paused(1),
+        held().fired(0, drift, Target::All),
+        revoked(1),
+        deleted("app/mutex"),
+    ] {
+        assert!(second(excused).is_empty());
+    }
+    for unexcused in [revoked(9), deleted("data/key")] {
+        assert_eq!(second(unexcused), ["holders_fit"]);
+    }
+}

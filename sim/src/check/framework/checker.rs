@@ -1,0 +1,107 @@
+//! The checker trait.
+
+use steadfast::runtime::audit::Evidence;
+
+use crate::outcome::Violation;
+use crate::trace::Record;
+
+/// Observes a run and reports invariant violations.
+///
+/// A checker receives every record in order, then the end of the run. It may receive
+/// records that it did not request. It must keep its memory bounded by the live state of
+/// the run, and must report unexpected input rather than panic.
+pub trait Checker: Send {
+    /// Returns the name used in reports.
+    fn name(&self) -> &'static str;
+
+    /// Returns whether the checker needs network and disk records. These make up most of a
+    /// trace, so a run is faster if no checker needs them. The result must not change.
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    /// Processes one record.
+    fn observe(&mut self, record: &Record, findings: &mut Findings);
+
+    /// Processes evidence from the library, in order with the records. Evidence is not part
+    /// of the trace, and exists only in simulation.
+    #[doc(hidden)]
+    fn audit(&mut self, _time: u64, _evidence: &Evidence) {}
+
+    /// Called when the run has ended.
+    fn finish(&mut self, _findings: &mut Findings) {}
+}
+
+/// Implements [`Checker::name`] and [`Checker::reads_traffic`] with constants.
+macro_rules! checker_metadata {
+    (name: $name:literal, reads_traffic: $reads_traffic:literal) => {
+        fn name(&self) -> &'static str {
+            $name
+        }
+
+        fn reads_traffic(&self) -> bool {
+            $reads_traffic
+        }
+    };
+}
+
+pub(crate) use checker_metadata;
+
+/// Collects the violations that checkers report.
+#[derive(Debug)]
+pub struct Findings {
+    checker: &'static str,
+    index: u64,
+    time: u64,
+    violations: Vec<Violation>,
+}
+
+impl Findings {
+    /// Maximum number of violations kept. The first one determines the outcome.
+    pub const KEPT_MAX: usize = 16;
+
+    /// Creates an empty collection.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            checker: "",
+            index: 0,
+            time: 0,
+            violations: Vec::new(),
+        }
+    }
+
+    /// Sets the checker and the record that subsequent violations are attributed to.
+    pub const fn about(&mut self, checker: &'static str, record: Option<&Record>) {
+        self.checker = checker;
+        if let Some(record) = record {
+            self.index = record.index;
+            self.time = record.time;
+        }
+    }
+
+    /// Reports a violation of `invariant`. `detail` describes what was observed.
+    pub fn violated(&mut self, invariant: &str, detail: impl Into<String>) {
+        if self.violations.len() < Self::KEPT_MAX {
+            self.violations.push(Violation {
+                checker: self.checker.to_owned(),
+                invariant: invariant.to_owned(),
+                detail: detail.into(),
+                index: self.index,
+                time: self.time,
+            });
+        }
+    }
+
+    /// Returns the reported violations, oldest first.
+    #[must_use]
+    pub fn violations(&self) -> &[Violation] {
+        &self.violations
+    }
+}
+
+impl Default for Findings {
+    fn default() -> Self {
+        Self::new()
+    }
+}

@@ -1,0 +1,296 @@
+//! Checks that every exit is final and is observed exactly once, by the right supervisor.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::{Incarnation, NodeId};
+
+use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
+use crate::trace::subject::subject;
+use crate::trace::{NodeEvent, Record, TraceEvent};
+
+/// Checks that the exit of every supervised process reaches its supervisor.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `a_process_starts_once` | a process is spawned with the ID of an earlier one |
+/// | `a_process_exits_once` | a process exits twice, or without having been spawned |
+/// | `an_exit_is_seen_once` | a supervisor observes an exit twice, not within a second, or not before it stops |
+/// | `an_exit_is_not_seen_early` | a supervisor observes the exit of a live process |
+/// | `an_exit_is_seen_by_the_parent` | a supervisor observes the exit of a process that is not its child |
+/// | `an_exit_keeps_its_reason` | a supervisor observes a different reason than the process exited with |
+/// | `the_dead_are_silent` | a process supervises, receives a failure or discards a message after its exit |
+///
+/// The one-second limit is measured on the node's clock, allowing for drift, slowdown and
+/// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded
+/// by the number of live processes.
+pub struct Exits {
+    nodes: BTreeMap<(NodeId, Incarnation), NodeState>,
+    pending: Deadlines<ProcessId>,
+    clocks: ClockTolerance,
+}
+
+#[derive(Default)]
+struct NodeState {
+    /// The highest local process ID so far.
+    last: u64,
+    alive: BTreeMap<u64, LiveProcess>,
+    supervisors: BTreeSet<u64>,
+    /// Exits that the supervisor has not observed yet.
+    pending: BTreeMap<u64, PendingExit>,
+}
+
+struct LiveProcess {
+    parent: Option<u64>,
+    path: Label,
+}
+
+struct PendingExit {
+    supervisor: u64,
+    path: Label,
+    reason: ExitReason,
+    time: u64,
+}
+
+impl Exits {
+    /// Maximum time for a supervisor to observe a child's exit, on its node's clock.
+    pub const SEEN_WITHIN: Duration = Duration::from_secs(1);
+
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            nodes: BTreeMap::new(),
+            pending: Deadlines::new(),
+            clocks: ClockTolerance::new(),
+        }
+    }
+
+    fn node_state(&mut self, process: ProcessId) -> &mut NodeState {
+        let key = (process.node, process.incarnation);
+        self.nodes.entry(key).or_default()
+    }
+
+    fn process(&mut self, time: u64, event: &ProcessEvent, findings: &mut Findings) {
+        match event {
+            ProcessEvent::Spawned {
+                process,
+                parent,
+                path,
+            } => {
+                let state = self.node_state(*process);
+                if process.local <= state.last {
+                    let detail = format!("{process} {path} has the ID of an earlier process");
+                    findings.violated("a_process_starts_once", detail);
+                }
+                state.last = state.last.max(process.local);
+                let (parent, path) = (parent.map(|parent| parent.local), path.clone());
+                state
+                    .alive
+                    .insert(process.local, LiveProcess { parent, path });
+            }
+            ProcessEvent::Exited { process, reason } => {
+                if self
+                    .node_state(*process)
+                    .exit(time, *process, reason, findings)
+                {
+                    let until = self.latest(*process, time, time);
+                    self.pending.set(until, *process);
+                }
+            }
+            ProcessEvent::MessageDiscarded { process, .. } => {
+                self.node_state(*process)
+                    .expect_alive(*process, "discarded a message", findings);
+            }
+        }
+    }
+
+    fn supervision(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
+        let (supervisor, _) = subject(event);
+        let state = self.node_state(supervisor);
+        state.expect_alive(supervisor, "continued supervising", findings);
+        if let SupervisionEvent::SupervisorStarted { .. } = event {
+            state.supervisors.insert(supervisor.local);
+        }
+        if !state.supervisors.contains(&supervisor.local) {
+            return;
+        }
+        if let SupervisionEvent::ChildExited {
+            process,
+            child,
+            reason,
+            ..
+        } = event
+        {
+            state.observe_exit(supervisor, child, *process, reason, findings);
+        }
+        if let SupervisionEvent::SupervisorStopped { .. } = event {
+            let mut exits = state.pending.iter();
+            let missed = exits.find(|(_, pending)| pending.supervisor == supervisor.local);
+            if let Some((local, pending)) = missed {
+                let path = &pending.path;
+                let detail =
+                    format!("{supervisor} stopped without seeing the exit of {path} ({local})");
+                findings.violated("an_exit_is_seen_once", detail);
+            }
+        }
+    }
+
+    fn latest(&self, process: ProcessId, since: u64, now: u64) -> u64 {
+        self.clocks
+            .latest(process.node, since, now, Self::SEEN_WITHIN)
+    }
+
+    fn expire(&mut self, now: u64, findings: &mut Findings) {
+        while let Some(process) = self.pending.pop_overdue(now) {
+            let key = (process.node, process.incarnation);
+            let pending = self
+                .nodes
+                .get(&key)
+                .and_then(|key| key.pending.get(&process.local));
+            let Some(pending) = pending else { continue };
+            let until = self.latest(process, pending.time, now);
+            if until >= now {
+                self.pending.set(until, process);
+                continue;
+            }
+            let detail = format!(
+                "the exit of {process} {} was not seen by its supervisor ({}) within {:?}",
+                pending.path,
+                pending.supervisor,
+                Self::SEEN_WITHIN
+            );
+            findings.violated("an_exit_is_seen_once", detail);
+        }
+    }
+}
+
+impl Default for Exits {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for Exits {
+    checker_metadata!(name: "exits", reads_traffic: false);
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Net(_) | TraceEvent::Disk(_) | TraceEvent::Task(_) => return,
+            TraceEvent::Core(Event::Process(event)) => self.process(record.time, event, findings),
+            TraceEvent::Core(Event::Supervision(event)) => self.supervision(event, findings),
+            TraceEvent::Core(Event::Failure(FailureEvent::Delivered {
+                process: Some(process),
+                ..
+            })) => {
+                self.node_state(*process)
+                    .expect_alive(*process, "received a failure", findings);
+            }
+            TraceEvent::Core(_) => {}
+            TraceEvent::Node(event) => {
+                self.clocks.observe(record);
+                if let (
+                    Some(node),
+                    NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
+                ) = (record.node, event)
+                {
+                    self.nodes.remove(&(node, *incarnation));
+                }
+            }
+            TraceEvent::Run(_) | TraceEvent::Fault(_) => self.clocks.observe(record),
+        }
+        self.expire(record.time, findings);
+    }
+}
+
+impl NodeState {
+    /// Handles an exit. Returns whether a supervisor must observe it.
+    fn exit(
+        &mut self,
+        time: u64,
+        process: ProcessId,
+        reason: &ExitReason,
+        findings: &mut Findings,
+    ) -> bool {
+        let Some(live) = self.alive.remove(&process.local) else {
+            let how = if process.local <= self.last {
+                "exited again"
+            } else {
+                "exited but was never spawned"
+            };
+            let detail = format!("{process} {how}: {reason}");
+            findings.violated("a_process_exits_once", detail);
+            return false;
+        };
+        if self.supervisors.remove(&process.local) {
+            // The exits of its children can no longer be observed.
+            self.pending
+                .retain(|_, pending| pending.supervisor != process.local);
+        }
+        let parent = live.parent;
+        let Some(supervisor) = parent.filter(|parent| self.supervisors.contains(parent)) else {
+            return false;
+        };
+        let pending = PendingExit {
+            supervisor,
+            path: live.path,
+            reason: reason.clone(),
+            time,
+        };
+        self.pending.insert(process.local, pending);
+        true
+    }
+
+    fn observe_exit(
+        &mut self,
+        supervisor: ProcessId,
+        child: &Label,
+        process: ProcessId,
+        reason: &ExitReason,
+        findings: &mut Findings,
+    ) {
+        let key = (supervisor.node, supervisor.incarnation);
+        if key != (process.node, process.incarnation) {
+            let detail = format!("{supervisor} saw the exit of {process}, of another node");
+            findings.violated("an_exit_is_seen_by_the_parent", detail);
+            return;
+        }
+        let Some(pending) = self.pending.get(&process.local) else {
+            let alive = self.alive.contains_key(&process.local);
+            if alive || process.local > self.last {
+                let detail = format!("{supervisor} saw {child} exit, but {process} has not");
+                findings.violated("an_exit_is_not_seen_early", detail);
+            } else {
+                let detail = format!("{supervisor} saw the exit of {child} ({process}) again");
+                findings.violated("an_exit_is_seen_once", detail);
+            }
+            return;
+        };
+        if pending.supervisor != supervisor.local {
+            let detail = format!(
+                "{supervisor} saw the exit of {}, not its child",
+                pending.path
+            );
+            findings.violated("an_exit_is_seen_by_the_parent", detail);
+            return;
+        }
+        if pending.reason != *reason {
+            let detail = format!(
+                "{process} {} exited with `{}`, its supervisor saw `{reason}`",
+                pending.path, pending.reason
+            );
+            findings.violated("an_exit_keeps_its_reason", detail);
+        }
+        self.pending.remove(&process.local);
+    }
+
+    fn expect_alive(&self, process: ProcessId, what: &str, findings: &mut Findings) {
+        if process.local <= self.last && !self.alive.contains_key(&process.local) {
+            let detail = format!("{process} {what} after its exit");
+            findings.violated("the_dead_are_silent", detail);
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Tests of the checker of orphans.
+
+use steadfast::process::ExitReason;
+use steadfast::runtime::audit::{Evidence, WorkEvidence};
+use steadfast::runtime::{Incarnation, NodeId};
+use steadfast::supervision::Strategy;
+
+use crate::check::Orphans;
+use crate::check::fixture::{GRACEFUL, Trace};
+use crate::fault::{Fault, Target};
+
+const NORMAL: ExitReason = ExitReason::Normal;
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Orphans::new())
+}
+
+/// A raw task, number 2, whose owner has exited.
+fn detached() -> Trace {
+    Trace::new()
+        .started()
+        .spawned(1, 0, "worker")
+        .task_spawned(2, 1, "pump")
+        .exited(1, NORMAL)
+}
+
+/// A tree that stops gracefully, with its supervisor last.
+fn valid() -> Trace {
+    Trace::tree(Strategy::OneForOne, &["a", "b"])
+        .after(10)
+        .fail_child(1, "a", 2)
+        .start_child(1, "a", 4)
+        .after(10)
+        .stopping()
+        .exited(3, ExitReason::SHUTDOWN)
+        .exited(4, ExitReason::SHUTDOWN)
+        .exited(1, ExitReason::SHUTDOWN)
+        .stopped(true)
+}
+
+#[test]
+fn tree_that_stops_in_order_passes() {
+    assert!(violated(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        violated(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn child_outliving_its_parent_is_reported() {
+    let trace = Trace::tree(Strategy::OneForOne, &["a"]).exited(1, NORMAL);
+    assert_eq!(violated(trace), ["no_child_outlives_its_parent"]);
+}
+
+#[test]
+fn child_of_exited_or_unknown_parent_is_reported() {
+    let dead = Trace::top().exited(1, NORMAL).spawned(2, 1, "top/late");
+    assert_eq!(violated(dead), ["born_under_the_living"]);
+    let unknown = Trace::new().started().spawned(2, 9, "top/lost");
+    assert_eq!(violated(unknown), ["born_under_the_living"]);
+}
+
+#[test]
+fn task_started_for_a_caller_belongs_to_its_supervisor() {
+    // Process 3 runs below supervisor 1 although process 2 started it.
+    let trace = Trace::top()
+        .spawned(2, 0, "caller")
+        .process_spawned(3, 1, "top/task#1")
+        .task_spawned(3, 2, "top/task#1")
+        .exited(2, NORMAL)
+        .after(1_000)
+        .exited(3, NORMAL)
+        .exited(1, NORMAL);
+    assert!(violated(trace).is_empty());
+}
+
+#[test]
+fn nested_starts_are_matched_to_their_tasks() {
+    // The body of process 1 starts process 2 before its own task is spawned.
+    let trace = Trace::new()
+        .started()
+        .process_spawned(1, 0, "same")
+        .process_spawned(2, 0, "same")
+        .task_spawned(1, 0, "same")
+        .task_spawned(2, 0, "same")
+        .process_exited(2, NORMAL)
+        .task_ended(1)
+        .process_exited(1, NORMAL)
+        .task_ended(2)
+        .after(1_000)
+        .note("");
+    assert!(violated(trace).is_empty());
+}
+
+#[test]
+fn raw_task_outliving_its_owner_is_reported_after_grace_period() {
+    assert_eq!(
+        violated(detached().after(51).note("")),
+        ["no_task_outlives_its_owner"]
+    );
+    assert!(violated(detached().after(49).task_ended(2).after(9).note("")).is_empty());
+    let grandchild = detached()
+        .task_spawned(3, 2, "pump of the pump")
+        .task_ended(2)
+        .after(51)
+        .note("");
+    assert_eq!(violated(grandchild), ["no_task_outlives_its_owner"]);
+}
+
+#[test]
+fn pause_or_slowdown_extends_grace_period() {
+    let paused = || {
+        let paused = detached().paused(1).after(500);
+        paused.note("still paused").resumed(1)
+    };
+    assert!(violated(paused().after(40).task_ended(2)).is_empty());
+    assert_eq!(
+        violated(paused().after(60).note("")),
+        ["no_task_outlives_its_owner"]
+    );
+    let slow = Fault::Slow { factor: 10.0 };
+    let slow = Trace::new().fired(0, slow, Target::All).started();
+    let slow = slow.spawned(1, 0, "worker").task_spawned(2, 1, "pump");
+    assert!(violated(slow.exited(1, NORMAL).after(400).task_ended(2)).is_empty());
+}
+
+#[test]
+fn process_and_its_task_must_end_together() {
+    let trace = Trace::top().task_ended(1);
+    assert_eq!(violated(trace), ["a_process_has_its_task"]);
+    let stays = Trace::top();
+    let stays = stays.process_exited(1, NORMAL).after(60).note("");
+    assert_eq!(violated(stays), ["no_task_outlives_its_owner"]);
+}
+
+#[test]
+fn crash_ends_everything_and_later_events_are_reported() {
+    let crashed = || Trace::tree(Strategy::OneForOne, &["a"]).after(5).crashed();
+    assert!(violated(crashed().after(100).on(1, 2).started().spawned(1, 0, "top")).is_empty());
+    assert_eq!(
+        violated(crashed().exited(2, ExitReason::Killed)),
+        ["nothing_is_seen_after_the_end"]
+    );
+    let later = crashed().on(1, 2).started().on(1, 1).task_ended(2);
+    assert_eq!(violated(later), ["nothing_is_seen_after_the_end"]);
+    let failure = crashed().on(1, 2).started().on(1, 1).settled(1);
+    assert_eq!(violated(failure), ["nothing_is_seen_after_the_end"]);
+}
+
+#[test]
+fn process_or_task_alive_after_stop_is_reported() {
+    let process = Trace::top().stopped(true);
+    assert_eq!(violated(process), ["nothing_lives_after_a_stop"]);
+    let task = Trace::new().started().task_spawned(1, 0, "stray");
+    assert_eq!(violated(task.stopped(true)), ["nothing_lives_after_a_stop"]);
+    let late = Trace::new().started().stopped(true).spawned(1, 0, "late");
+    assert_eq!(violated(late), ["nothing_is_seen_after_the_end"]);
+}
+
+#[test]
+fn aborted_task_may_end_shortly_after_stop() {
+    let trace = || detached().stopped(true);
+    assert!(violated(trace().after(1).task_ended(2)).is_empty());
+    assert_eq!(
+        violated(trace().after(60).note("")),
+        ["no_task_outlives_its_owner"]
+    );
+}
+
+#[test]
+fn foreign_tasks_are_reported() {
+    let trace = Trace::new().started();
+    assert!(violated(trace.clone().foreign(0)).is_empty());
+    assert_eq!(violated(trace.foreign(2)), ["every_task_is_the_runtimes"]);
+}
+
+#[test]
+fn process_must_begin_to_stop_when_its_owner_is_dropped() {
+    let tree = Trace::tree(Strategy::OneForOne, &["a"]);
+    let (process, owner) = (tree.process(2), "handle");
+    let dropped = tree.audited(Evidence::Work(WorkEvidence::OwnerDropped {
+        process,
+        owner,
+    }));
+    let later = |trace: Trace| violated(trace.after(60).note("later"));
+    assert_eq!(later(dropped.clone()), ["no_process_outlives_its_owner"]);
+    assert!(later(dropped.clone().child_stopping(1, "a", 2, GRACEFUL)).is_empty());
+    assert!(later(dropped.clone().exited(2, NORMAL)).is_empty());
+    assert!(later(dropped.clone().paused(1)).is_empty());
+    assert!(later(dropped.crashed()).is_empty());
+}
+
+#[test]
+fn raw_task_must_end_when_its_handle_is_dropped() {
+    let spawned = Trace::tree(Strategy::OneForOne, &[]).task_spawned(2, 1, "raw");
+    let dropped = spawned.audited(Evidence::Work(WorkEvidence::TaskHandleDropped {
+        node: NodeId(1),
+        incarnation: Incarnation(1),
+        ordinal: 2,
+    }));
+    let later = |trace: Trace| violated(trace.after(60).note("later"));
+    assert_eq!(later(dropped.clone()), ["no_task_outlives_its_owner"]);
+    assert!(later(dropped.task_ended(2)).is_empty());
+}

@@ -1,0 +1,163 @@
+//! Tests of the evidence that error accounting demands from the receiver of a failure.
+
+use steadfast::event::{Event, FailureEvent};
+use steadfast::failure::{Settlement, Severity};
+use steadfast::process::ExitReason;
+use steadfast::runtime::audit::{Evidence, FailureEvidence};
+
+use crate::check::ErrorAccounting;
+use crate::check::fixture::Trace;
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut ErrorAccounting::new())
+}
+
+/// An exit reason that contains the message of failure 1.
+fn reason() -> ExitReason {
+    ExitReason::failed("failure 1")
+}
+
+/// Process 1 and its children 2 and 3.
+fn parent_and_children() -> Trace {
+    let top = Trace::top();
+    top.spawned(2, 1, "top/a").spawned(3, 1, "top/b")
+}
+
+impl Trace {
+    fn evidence(self, evidence: impl FnOnce(&Self) -> FailureEvidence) -> Self {
+        let evidence = evidence(&self);
+        self.audited(Evidence::Failure(evidence))
+    }
+
+    fn settled_by(self, process: u64, how: Settlement) -> Self {
+        let (by, panicking) = (Some(self.process(process)), false);
+        self.evidence(|_| FailureEvidence::Settling { by, panicking })
+            .settled_as(1, how)
+    }
+
+    fn signalled(self, from: u64, to: u64) -> Self {
+        self.evidence(|it| FailureEvidence::Signalled {
+            to: it.process(to),
+            from: Some(it.process(from)),
+            is_child_exit: to == 1,
+            reason: reason(),
+        })
+    }
+
+    fn body_ended(self, process: u64) -> Self {
+        self.evidence(|it| FailureEvidence::BodyEnded(it.process(process)))
+    }
+
+    fn interrupted(self, process: u64) -> Self {
+        self.evidence(|it| FailureEvidence::Interrupted(it.process(process)))
+    }
+
+    fn supervises(self) -> Self {
+        self.evidence(|it| FailureEvidence::Supervises(it.process(1)))
+    }
+}
+
+#[test]
+fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
+    let escalated = || {
+        parent_and_children()
+            .delivered(1, 2)
+            .settled_by(2, Settlement::Escalated)
+    };
+    let exits = |trace: Trace| violated(trace.exited(2, ExitReason::Normal));
+    assert_eq!(exits(escalated()), ["an_escalated_failure_is_received"]);
+    assert!(violated(escalated().exited(2, reason())).is_empty());
+    assert!(exits(escalated().signalled(2, 3)).is_empty());
+    assert!(exits(escalated().interrupted(2)).is_empty());
+    let value = |it: &Trace| FailureEvidence::ValueReturned(it.process(2));
+    assert!(exits(escalated().evidence(value)).is_empty());
+}
+
+#[test]
+fn escalation_through_a_link_needs_a_live_receiver() {
+    let escalates = |trace: Trace| {
+        let (failure, from) = (trace.failure(1), trace.process(2));
+        let linked = trace
+            .delivered(1, 1)
+            .evidence(|_| FailureEvidence::Linked { failure, from });
+        violated(linked.settled_by(1, Settlement::Escalated))
+    };
+    assert!(escalates(parent_and_children().signalled(2, 3)).is_empty());
+    for unreceived in [
+        parent_and_children(),
+        parent_and_children().body_ended(3).signalled(2, 3),
+    ] {
+        assert_eq!(escalates(unreceived), ["an_escalated_failure_is_received"]);
+    }
+}
+
+#[test]
+fn error_in_a_reply_must_be_read_or_reported() {
+    let sent = || {
+        parent_and_children()
+            .supervises()
+            .delivered(1, 1)
+            .settled_by(1, Settlement::Returned)
+    };
+    let stops = |trace: Trace| violated(trace.stopped(true));
+    assert_eq!(stops(sent()), ["a_returned_failure_is_received"]);
+    assert!(stops(sent().evidence(|it| FailureEvidence::Received(it.failure(1)))).is_empty());
+    assert!(stops(sent().incident(1, Severity::Error)).is_empty());
+    assert!(stops(sent().crashed()).is_empty());
+}
+
+#[test]
+fn failure_ends_with_its_holder_only_if_that_is_terminated() {
+    let ends = |trace: Trace| {
+        violated(
+            trace
+                .delivered(1, 2)
+                .settled_by(2, Settlement::EndedWithHolder),
+        )
+    };
+    assert_eq!(
+        ends(parent_and_children()),
+        ["a_failure_ends_only_with_its_holder"]
+    );
+    assert!(ends(parent_and_children().interrupted(2)).is_empty());
+}
+
+#[test]
+fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
+    let fails = |trace: Trace| trace.body_ended(2).exited(2, reason()).signalled(2, 1);
+    let exits = |trace: Trace| violated(trace.exited(1, ExitReason::SHUTDOWN));
+    assert!(exits(fails(parent_and_children())).is_empty());
+    let late = fails(parent_and_children().body_ended(1));
+    assert_eq!(exits(late), ["a_failed_child_reaches_its_parent"]);
+    let supervised = || fails(parent_and_children().supervises());
+    assert_eq!(
+        exits(supervised()),
+        ["a_supervisor_settles_each_failed_child"]
+    );
+    assert!(exits(supervised().interrupted(1)).is_empty());
+}
+
+#[test]
+fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
+    let longer = |it: &Trace| FailureEvidence::Signalled {
+        to: it.process(1),
+        from: Some(it.process(3)),
+        is_child_exit: true,
+        reason: ExitReason::failed("failure 12"),
+    };
+    let delivered = |trace: Trace, ordinal| {
+        let (failure, process) = (trace.failure(ordinal), Some(trace.process(1)));
+        let what = format!("error: failure {ordinal}").into();
+        trace.core(Event::Failure(FailureEvent::Delivered {
+            failure,
+            process,
+            what,
+        }))
+    };
+    let both = parent_and_children()
+        .supervises()
+        .signalled(2, 1)
+        .evidence(longer);
+    let settled = delivered(delivered(both, 12), 1);
+    assert!(violated(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
+}

@@ -1,0 +1,127 @@
+//! Checks that no exited process is registered on its own node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::event::{Event, ProcessEvent, RegistryEvent};
+use steadfast::process::ProcessId;
+use steadfast::registry::Cause;
+use steadfast::runtime::NodeId;
+
+use super::views::Views;
+use crate::check::framework::{Checker, Findings, checker_metadata, reset_node};
+use crate::trace::{Record, TraceEvent};
+
+/// Checks that an exited process holds no name on its node: its registrations are removed
+/// before its exit is published, and none is added afterwards.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `the_dead_hold_nothing` | a process exits while it is still registered on its node |
+/// | `only_the_dead_have_exited` | a registration is removed because of an exit that does not follow |
+/// | `the_dead_register_nothing` | a node registers a local process that has exited or never existed |
+///
+/// Other nodes remove the registrations when the update reaches them; see
+/// [`Agreement`](super::Agreement). Memory is bounded by the number of live processes and
+/// visible registrations.
+#[derive(Default)]
+pub struct NoDeadHolders {
+    views: Views,
+    alive: BTreeSet<ProcessId>,
+    /// For each node, the process that was unregistered as exited and whose exit must
+    /// follow.
+    exiting: BTreeMap<NodeId, ProcessId>,
+}
+
+impl NoDeadHolders {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            views: Views::new(),
+            alive: BTreeSet::new(),
+            exiting: BTreeMap::new(),
+        }
+    }
+
+    /// Checks that a process unregistered as exited does exit next.
+    fn exiting(&mut self, record: &Record, findings: &mut Findings) {
+        let Some(node) = record.node else { return };
+        let unregistered = if let TraceEvent::Core(Event::Registry(event)) = &record.event {
+            if let RegistryEvent::NameUnregistered {
+                process,
+                cause: Cause::Exited,
+                ..
+            } = event
+                && process.node == node
+            {
+                Some(*process)
+            } else {
+                // Several registries may report the same exit.
+                return;
+            }
+        } else {
+            None
+        };
+        let before = match unregistered {
+            Some(process) => self.exiting.insert(node, process),
+            None => self.exiting.remove(&node),
+        };
+        let exits = |process| {
+            unregistered == Some(process)
+                || matches!(
+                    &record.event,
+                    TraceEvent::Core(Event::Process(ProcessEvent::Exited { process: exited, .. }))
+                        if *exited == process
+                )
+        };
+        if let Some(process) = before.filter(|process| !exits(*process)) {
+            let detail = format!("{process} was unregistered as exited, but is alive");
+            findings.violated("only_the_dead_have_exited", detail);
+        }
+    }
+
+    fn process(&mut self, event: &ProcessEvent, findings: &mut Findings) {
+        match event {
+            ProcessEvent::Spawned { process, .. } => {
+                self.alive.insert(*process);
+            }
+            ProcessEvent::Exited { process, .. } => {
+                self.alive.remove(process);
+                for (registry, view) in self.views.of(process.node) {
+                    if let Some(key) = view.keys_of(*process).first() {
+                        let detail =
+                            format!("{process} has exited and still holds {key} in {registry}");
+                        findings.violated("the_dead_hold_nothing", detail);
+                    }
+                }
+            }
+            ProcessEvent::MessageDiscarded { .. } => {}
+        }
+    }
+
+    fn registry(&self, node: Option<NodeId>, event: &RegistryEvent, findings: &mut Findings) {
+        if let RegistryEvent::NameRegistered { key, process, .. } = event
+            && node == Some(process.node)
+            && !self.alive.contains(process)
+        {
+            let detail = format!("{process} is not alive and was registered as {key}");
+            findings.violated("the_dead_register_nothing", detail);
+        }
+    }
+}
+
+impl Checker for NoDeadHolders {
+    checker_metadata!(name: "registry_endings", reads_traffic: false);
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        self.exiting(record, findings);
+        if let TraceEvent::Core(Event::Process(event)) = &record.event {
+            self.process(event, findings);
+        } else if let TraceEvent::Core(Event::Registry(event)) = &record.event {
+            self.registry(record.node, event, findings);
+        } else if let Some(node) = reset_node(record) {
+            self.alive.retain(|process| process.node != node);
+        }
+        self.views.observe(record);
+    }
+}

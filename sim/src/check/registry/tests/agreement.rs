@@ -1,0 +1,96 @@
+//! Tests of the checker of agreement.
+
+use steadfast::process::ExitReason;
+use steadfast::registry::Metadata;
+
+use super::fixture::{NAMES, pid};
+use crate::check::Agreement;
+use crate::check::fixture::Trace;
+use crate::trace::Phase;
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Agreement::of(NAMES))
+}
+
+/// Three nodes with a process each; the first two are healed.
+fn cluster() -> Trace {
+    Trace::three_replicas().core_healed(&[1, 2])
+}
+
+/// The first two nodes see the process of the first one.
+fn seen() -> Trace {
+    let trace = cluster().on(1, 1).registered("a", pid(1, 1), 1);
+    trace.on(2, 1).registered("a", pid(1, 1), 1)
+}
+
+fn valid() -> Trace {
+    // The third node is not healed, so its registrations are ignored.
+    seen()
+        .on(3, 1)
+        .registered("c", pid(3, 1), 1)
+        .on(1, 1)
+        .registered("c", pid(3, 1), 2)
+        .phase(Phase::Stop)
+}
+
+#[test]
+fn converged_quorum_passes() {
+    assert!(violated(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        violated(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn different_views_are_reported() {
+    let same = ["the_core_sees_the_same"];
+    let missing = cluster().on(1, 1).registered("a", pid(1, 1), 1);
+    assert_eq!(violated(missing.phase(Phase::Stop)), same);
+    let stale = seen().on(1, 1);
+    let stale = stale.updated("a", pid(1, 1), Metadata::new().with("tier", 1), 2);
+    assert_eq!(violated(stale.phase(Phase::Stop)), same);
+    let joins = cluster().on(1, 1).joined("g", pid(1, 1), 1);
+    let joins = joins.joined("g", pid(1, 1), 2).on(2, 1);
+    let joins = joins.joined("g", pid(1, 1), 1);
+    assert_eq!(violated(joins.phase(Phase::Stop)), same);
+}
+
+#[test]
+fn name_disputed_by_unhealed_node_is_ignored() {
+    let disputed = cluster()
+        .on(3, 1)
+        .registered("a", pid(3, 1), 1)
+        .on(1, 1)
+        .registered("a", pid(1, 1), 1)
+        .on(2, 1)
+        .registered("a", pid(3, 1), 1);
+    assert!(violated(disputed.phase(Phase::Stop)).is_empty());
+}
+
+#[test]
+fn registration_of_exited_or_crashed_holder_is_reported() {
+    let gone = ["the_dead_are_forgotten"];
+    let ended = seen().on(1, 1).left("a", pid(1, 1), 1);
+    let ended = ended.exited(1, ExitReason::Normal).phase(Phase::Stop);
+    assert_eq!(violated(ended)[0], gone[0]);
+    let crashed = cluster().registered("a", pid(3, 1), 1).on(1, 1);
+    let crashed = crashed.registered("a", pid(3, 1), 1).on(2, 1);
+    let crashed = crashed.registered("a", pid(3, 1), 1).on(3, 1).crashed();
+    assert_eq!(violated(crashed.phase(Phase::Stop)), gone);
+}
+
+#[test]
+fn registration_missing_on_its_own_node_is_reported() {
+    let zombie = seen().on(1, 1).left("a", pid(1, 1), 1);
+    assert_eq!(violated(zombie.phase(Phase::Stop))[0], "no_row_is_a_zombie");
+}
+
+#[test]
+fn node_without_registry_is_reported() {
+    let bare = cluster().on(1, 1).crashed().on(1, 2).started();
+    assert_eq!(violated(bare.phase(Phase::Stop)), ["the_core_serves"]);
+}

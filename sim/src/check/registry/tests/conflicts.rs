@@ -1,0 +1,99 @@
+//! Tests of the checker of conflicts.
+
+use steadfast::process::{ExitReason, ProcessId};
+
+use super::fixture::{key, lost_to, pid};
+use crate::check::fixture::Trace;
+use crate::check::{Conflicts, Reading};
+use crate::trace::Phase;
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Conflicts::new())
+}
+
+/// Three nodes with a process each, and the first two of them hold `a`.
+fn split() -> Trace {
+    Trace::three_replicas()
+        .on(1, 1)
+        .registered("a", pid(1, 1), 1)
+        .on(2, 1)
+        .registered("a", pid(2, 1), 1)
+}
+
+/// A process loses `a` on its own node.
+fn loses(trace: Trace, loser: ProcessId, winner: ProcessId) -> Trace {
+    trace
+        .on(loser.node.0, 1)
+        .unregistered(key("a"), loser, 1, lost_to(winner))
+        .conflict("a", winner, loser)
+}
+
+fn valid() -> Trace {
+    loses(split(), pid(2, 1), pid(1, 1))
+        .registered("a", pid(1, 1), 2)
+        .phase(Phase::Stop)
+}
+
+#[test]
+fn conflict_with_one_loser_passes() {
+    assert!(violated(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        violated(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn conflict_without_winner_is_reported() {
+    let both = loses(split(), pid(2, 1), pid(1, 1));
+    let both = loses(both, pid(1, 1), pid(2, 1)).phase(Phase::Stop);
+    assert_eq!(violated(both), ["a_conflict_has_a_survivor"]);
+    let to_non_holder = loses(split(), pid(2, 1), pid(3, 1));
+    let to_non_holder = loses(to_non_holder, pid(1, 1), pid(3, 1)).phase(Phase::Stop);
+    assert_eq!(violated(to_non_holder), ["a_conflict_has_a_survivor"]);
+}
+
+#[test]
+fn winner_may_release_exit_or_crash() {
+    let lost = || loses(split(), pid(2, 1), pid(1, 1)).on(1, 1);
+    let released = lost().left("a", pid(1, 1), 1).phase(Phase::Stop);
+    assert!(violated(released).is_empty());
+    let ended = lost().exited(1, ExitReason::Normal).phase(Phase::Stop);
+    assert!(violated(ended).is_empty());
+    assert!(violated(lost().crashed().phase(Phase::Stop)).is_empty());
+}
+
+#[test]
+fn unpaired_loss_event_is_reported() {
+    let silent = split().unregistered(key("a"), pid(2, 1), 1, lost_to(pid(1, 1)));
+    assert_eq!(violated(silent.phase(Phase::Stop)), ["a_loser_is_told"]);
+    let false_alarm = split().conflict("a", pid(1, 1), pid(2, 1));
+    assert_eq!(
+        violated(false_alarm.phase(Phase::Stop)),
+        ["a_loser_is_told"]
+    );
+    let undone = split().unregistered(key("a"), pid(2, 1), 1, lost_to(pid(1, 1)));
+    let undone = undone.registered("a", pid(2, 1), 2);
+    assert!(violated(undone.phase(Phase::Stop)).is_empty());
+    let itself = loses(split(), pid(2, 1), pid(2, 1));
+    assert_eq!(violated(itself), ["nobody_loses_to_itself"]);
+}
+
+#[test]
+fn loser_regaining_name_without_request_is_reported() {
+    let lost = || loses(split(), pid(2, 1), pid(1, 1));
+    let back = |trace: Trace| {
+        let trace = trace.on(2, 1).registered("a", pid(2, 1), 5);
+        violated(trace.phase(Phase::Stop))
+    };
+    assert_eq!(back(lost()), ["a_loser_stays_away"]);
+    let wants = Reading::Wants {
+        registry: "names".into(),
+        process: pid(2, 1),
+        key: key("a"),
+    };
+    assert!(back(lost().reads(2, &wants)).is_empty());
+}

@@ -1,0 +1,69 @@
+//! Tests of the checker of names in a store.
+
+use super::fixture::{key, pid};
+use crate::check::fixture::Trace;
+use crate::check::{Exclusive, Reading};
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Exclusive::new())
+}
+
+/// Two nodes, of which the first holds `a`.
+fn shared(backend: &str) -> Trace {
+    (1..=2)
+        .fold(Trace::new(), |trace, node| {
+            trace.on(node, 1).started().serves(backend)
+        })
+        .on(1, 1)
+        .registered("a", pid(1, 1), 1)
+}
+
+const TWICE: [&str; 1] = ["a_name_has_one_holder_everywhere"];
+
+#[test]
+fn name_moving_between_nodes_passes() {
+    let moved = shared("consistent").left("a", pid(1, 1), 1);
+    assert!(violated(moved.on(2, 1).registered("a", pid(2, 1), 1)).is_empty());
+    let crashed = shared("consistent").crashed();
+    assert!(violated(crashed.on(2, 1).registered("a", pid(2, 1), 1)).is_empty());
+    // A replica of another node's registration is not a second holder.
+    let seen = shared("consistent").on(2, 1).registered("a", pid(1, 1), 1);
+    assert!(violated(seen).is_empty());
+    let groups = shared("consistent").joined("g", pid(1, 1), 2);
+    assert!(violated(groups.on(2, 1).joined("g", pid(2, 1), 1)).is_empty());
+}
+
+#[test]
+fn two_holders_on_two_nodes_are_reported() {
+    let both = shared("consistent").on(2, 1).registered("a", pid(2, 1), 1);
+    assert_eq!(violated(both), TWICE);
+    let alone = || shared("memory").on(2, 1).registered("a", pid(2, 1), 1);
+    assert!(violated(alone()).is_empty());
+    let one = || alone().switched("consistent");
+    assert!(violated(one()).is_empty());
+    assert_eq!(violated(one().on(1, 1).switched("consistent")), TWICE);
+}
+
+#[test]
+fn holder_with_noted_release_may_overlap_its_successor() {
+    let leaves = Reading::Leaves {
+        registry: "names".into(),
+        process: pid(1, 1),
+        key: key("a"),
+    };
+    let leaving = || shared("consistent").reads(1, &leaves);
+    assert!(violated(leaving().on(2, 1).registered("a", pid(2, 1), 1)).is_empty());
+    let again = leaving().on(1, 1).registered("a", pid(1, 1), 2);
+    assert_eq!(
+        violated(again.on(2, 1).registered("a", pid(2, 1), 1)),
+        TWICE
+    );
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        let both = shared("consistent").on(2, 1).registered("a", pid(2, 1), 1);
+        violated(both.switched("memory").shuffled(seed));
+    }
+}

@@ -1,0 +1,124 @@
+//! Tests of the checkers of exited holders, rejections and restarted children.
+
+use steadfast::process::ExitReason;
+use steadfast::registry::Cause;
+use steadfast::supervision::Strategy;
+
+use super::fixture::{key, pid};
+use crate::check::fixture::Trace;
+use crate::check::{Handover, NoDeadHolders, Refusals};
+
+const NORMAL: ExitReason = ExitReason::Normal;
+
+fn dead_holders(trace: Trace) -> Vec<String> {
+    trace.violated(&mut NoDeadHolders::new())
+}
+
+fn refusals(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Refusals::new())
+}
+
+fn handover(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Handover::new())
+}
+
+fn tree() -> Trace {
+    Trace::tree(Strategy::OneForOne, &["a", "b"]).serves("memory")
+}
+
+fn valid() -> Trace {
+    tree()
+        .registered("a", pid(1, 2), 1)
+        .refused("a", pid(1, 3), pid(1, 2))
+        .left("a", pid(1, 2), 1)
+        .fail_child(1, "a", 2)
+        .registered("a", pid(1, 3), 2)
+        .start_child(1, "a", 4)
+        .refused("a", pid(1, 4), pid(1, 3))
+        .crashed()
+        .on(1, 2)
+        .started()
+        .serves("memory")
+}
+
+#[test]
+fn names_removed_before_exit_pass() {
+    assert!(dead_holders(valid()).is_empty());
+    assert!(refusals(valid()).is_empty());
+    assert!(handover(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        dead_holders(valid().shuffled(seed));
+        refusals(valid().shuffled(seed));
+        handover(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn name_held_at_exit_is_reported() {
+    let held = tree().registered("a", pid(1, 2), 1).exited(2, NORMAL);
+    assert_eq!(dead_holders(held), ["the_dead_hold_nothing"]);
+    let group = tree().joined("g", pid(1, 2), 1).exited(2, NORMAL);
+    assert_eq!(dead_holders(group), ["the_dead_hold_nothing"]);
+    // Other nodes remove the registration later.
+    let other = tree()
+        .on(2, 1)
+        .started()
+        .serves("replicated")
+        .registered("a", pid(1, 2), 1)
+        .on(1, 1)
+        .exited(2, NORMAL);
+    assert!(dead_holders(other).is_empty());
+}
+
+#[test]
+fn registration_of_dead_process_is_reported() {
+    let dead = tree().exited(2, NORMAL).registered("a", pid(1, 2), 1);
+    assert_eq!(dead_holders(dead), ["the_dead_register_nothing"]);
+    let unspawned = tree().registered("a", pid(1, 9), 1);
+    assert_eq!(dead_holders(unspawned), ["the_dead_register_nothing"]);
+}
+
+#[test]
+fn removal_as_exited_without_exit_is_reported() {
+    let unregistered = || {
+        let held = tree().registered("a", pid(1, 2), 1);
+        held.unregistered(key("a"), pid(1, 2), 1, Cause::Exited)
+    };
+    assert!(dead_holders(unregistered().exited(2, NORMAL)).is_empty());
+    let invariant = ["only_the_dead_have_exited"];
+    assert_eq!(dead_holders(unregistered().exited(3, NORMAL)), invariant);
+    let both = tree()
+        .registered("a", pid(1, 2), 1)
+        .registered("b", pid(1, 3), 2);
+    let both = both.unregistered(key("a"), pid(1, 2), 1, Cause::Exited);
+    let both = both.unregistered(key("b"), pid(1, 3), 2, Cause::Exited);
+    let both = both.exited(3, NORMAL);
+    assert_eq!(dead_holders(both), invariant);
+}
+
+#[test]
+fn rejection_naming_wrong_holder_is_reported() {
+    let invariant = ["a_refusal_names_the_holder"];
+    let held = || tree().registered("a", pid(1, 2), 1);
+    let unheld = tree().refused("a", pid(1, 3), pid(1, 2));
+    assert_eq!(refusals(unheld), invariant);
+    let other = held().refused("a", pid(1, 3), pid(1, 1));
+    assert_eq!(refusals(other), invariant);
+    let itself = held().refused("a", pid(1, 2), pid(1, 2));
+    assert_eq!(refusals(itself), ["nobody_is_refused_what_it_holds"]);
+}
+
+#[test]
+fn restart_while_predecessor_holds_name_is_reported() {
+    let early = tree()
+        .registered("a", pid(1, 2), 1)
+        .fail_child(1, "a", 2)
+        .start_child(1, "a", 4);
+    assert_eq!(handover(early), ["a_successor_finds_no_predecessor"]);
+    let another = tree().registered("b", pid(1, 3), 1).fail_child(1, "a", 2);
+    assert!(handover(another.start_child(1, "a", 4)).is_empty());
+}

@@ -1,0 +1,143 @@
+//! Tests of the checker of watchers.
+
+use steadfast::process::ProcessId;
+use steadfast::registry::{Cause, Condition, Metadata};
+
+use super::fixture::{NAMES, pid, tier};
+use crate::check::fixture::Trace;
+use crate::check::{Asked, Heard, Reading, Row, Watchers};
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Watchers::new())
+}
+
+fn row(name: &str, process: ProcessId, metadata: Metadata) -> Row {
+    Row {
+        name: name.into(),
+        process,
+        metadata,
+    }
+}
+
+fn snapshot(asked: Asked, rows: Vec<Row>) -> Reading {
+    Reading::Snapshot {
+        registry: NAMES.into(),
+        watch: 1,
+        scope: "s".into(),
+        asked,
+        rows,
+    }
+}
+
+const fn received(change: Heard) -> Reading {
+    Reading::Heard { watch: 1, change }
+}
+
+fn registered(name: &str, process: ProcessId) -> Reading {
+    received(Heard::Registered(row(name, process, Metadata::new())))
+}
+
+fn gone(name: &str, process: ProcessId) -> Reading {
+    received(Heard::Unregistered {
+        name: name.into(),
+        process,
+        cause: Cause::Unregistered,
+    })
+}
+
+const QUIET: Reading = Reading::Quiet { watch: 1 };
+
+/// One registered name, and an unfiltered subscription.
+fn watched() -> Trace {
+    let trace = Trace::new().started().serves("memory");
+    let held = row("a", pid(1, 1), Metadata::new());
+    trace
+        .registered("a", pid(1, 1), 1)
+        .reads(1, &snapshot(Asked::default(), vec![held]))
+}
+
+/// Two changes that the watcher has not received.
+fn changed() -> Trace {
+    watched()
+        .registered("b", pid(1, 2), 2)
+        .left("a", pid(1, 1), 1)
+}
+
+fn valid() -> Trace {
+    changed()
+        .reads(1, &registered("b", pid(1, 2)))
+        .reads(1, &gone("a", pid(1, 1)))
+        .reads(1, &QUIET)
+        .registered("c", pid(1, 2), 3)
+        .reads(1, &Reading::Ended { watch: 1 })
+        .reads(1, &QUIET)
+}
+
+#[test]
+fn watcher_receiving_every_change_passes() {
+    assert!(violated(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        violated(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn wrong_snapshot_is_reported() {
+    let trace = Trace::new().started().serves("memory");
+    let early = trace.registered("a", pid(1, 1), 1);
+    let empty = early.reads(1, &snapshot(Asked::default(), Vec::new()));
+    assert_eq!(violated(empty), ["a_snapshot_is_what_a_scan_finds"]);
+}
+
+#[test]
+fn skipped_duplicate_or_invented_change_is_reported() {
+    let once = ["a_watcher_sees_every_change_once"];
+    let gap = changed().reads(1, &gone("a", pid(1, 1)));
+    assert_eq!(violated(gap), once);
+    let double = changed()
+        .reads(1, &registered("b", pid(1, 2)))
+        .reads(1, &registered("b", pid(1, 2)));
+    assert_eq!(violated(double), once);
+    let invented = watched().reads(1, &registered("b", pid(1, 2)));
+    assert_eq!(violated(invented), once);
+}
+
+#[test]
+fn undelivered_change_is_reported() {
+    let missed = changed()
+        .reads(1, &registered("b", pid(1, 2)))
+        .reads(1, &QUIET);
+    assert_eq!(violated(missed), ["a_watcher_misses_nothing"]);
+}
+
+#[test]
+fn new_snapshot_replaces_missed_changes() {
+    let rows = vec![row("b", pid(1, 2), Metadata::new())];
+    let fresh = changed().reads(1, &snapshot(Asked::default(), rows));
+    assert!(violated(fresh.reads(1, &QUIET)).is_empty());
+}
+
+#[test]
+fn filtered_watcher_receives_entries_that_enter_or_leave_the_filter() {
+    let asked = Asked {
+        fields: vec![("tier".into(), Condition::Is(2.into()))],
+        ..Asked::default()
+    };
+    let watched = Trace::new()
+        .started()
+        .serves("memory")
+        .registered("a", pid(1, 1), 1)
+        .reads(1, &snapshot(asked, Vec::new()))
+        .updated("a", pid(1, 1), tier(2), 2)
+        .updated("a", pid(1, 1), tier(3), 3)
+        .updated("a", pid(1, 1), tier(4), 4);
+    let delivered = watched
+        .reads(1, &received(Heard::Updated(row("a", pid(1, 1), tier(2)))))
+        .reads(1, &received(Heard::Updated(row("a", pid(1, 1), tier(3)))))
+        .reads(1, &QUIET);
+    assert!(violated(delivered).is_empty());
+}

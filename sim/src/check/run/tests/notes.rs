@@ -1,0 +1,50 @@
+//! Tests of the checkers of notes.
+
+use crate::check::fixture::Trace;
+use crate::check::{Claims, NoteChecker};
+
+#[test]
+fn failed_claim_is_split_into_invariant_and_detail() {
+    let trace = Trace::new()
+        .note("all is well")
+        .note("failed: one leader: n1 and n3: both")
+        .note("failed: no more");
+    let violations = trace.violations(&mut Claims::new());
+    let actual: Vec<_> = violations
+        .iter()
+        .map(|violation| (&*violation.invariant, &*violation.detail))
+        .collect();
+    assert_eq!(
+        actual,
+        [("one leader", "n1 and n3: both"), ("no more", "no more")]
+    );
+}
+
+#[test]
+fn note_checker_keeps_state_until_finish() {
+    let checker = || {
+        NoteChecker::new(
+            "pairs",
+            0_i32,
+            |open, note, findings| {
+                *open += if note == "begin" { 1 } else { -1 };
+                if *open < 0 {
+                    findings.violated("begin_first", note);
+                }
+            },
+            |open, findings| {
+                if *open > 0 {
+                    findings.violated("end_at_last", format!("{open} open"));
+                }
+            },
+        )
+    };
+    let trace = |notes: &[&str]| {
+        notes
+            .iter()
+            .fold(Trace::new().started(), |trace, note| trace.note(note))
+    };
+    assert!(trace(&["begin", "end"]).violated(&mut checker()).is_empty());
+    assert_eq!(trace(&["end"]).violated(&mut checker()), ["begin_first"]);
+    assert_eq!(trace(&["begin"]).violated(&mut checker()), ["end_at_last"]);
+}

@@ -1,0 +1,367 @@
+//! A model of a supervisor's ordered child list.
+
+use std::collections::BTreeSet;
+
+use steadfast::Label;
+use steadfast::process::ProcessId;
+use steadfast::supervision::{Restart, Strategy};
+
+/// The ordered children of a static supervisor, and its latest scheduled restart.
+pub(super) struct ChildList {
+    strategy: Strategy,
+    /// In start order.
+    children: Vec<Child>,
+    /// Whether only initial children have been added so far.
+    is_initial: bool,
+    stopping: bool,
+    restart: Option<GroupRestart>,
+}
+
+struct Child {
+    id: Label,
+    temporary: bool,
+    /// Whether this is one of the initial children.
+    is_initial: bool,
+    /// Record index of the last completed start attempt, or 0 if there is none.
+    attempted_at: u64,
+    process: Option<ProcessId>,
+    /// Record index of the latest start.
+    started: u64,
+    /// Record index of the stop request since that start, if any.
+    stop_requested_at: Option<u64>,
+    /// Whether the child exited on its own and the exit is not yet handled.
+    failed: bool,
+}
+
+/// A scheduled restart.
+struct GroupRestart {
+    failed: Label,
+    /// Record index of the decision.
+    scheduled_at: u64,
+    /// Whether the stops must follow the decision with nothing in between.
+    stops_follow: bool,
+    /// Whether the failed child's start must follow the decision with nothing in between.
+    start_follows: bool,
+    /// The child most recently requested to stop.
+    stopped: Option<Label>,
+    /// Set once the failed child has started: the children still to start, and the latest
+    /// one started.
+    starting: Option<(BTreeSet<Label>, Label)>,
+}
+
+impl ChildList {
+    pub(super) const fn new(strategy: Strategy) -> Self {
+        Self {
+            strategy,
+            children: Vec::new(),
+            is_initial: true,
+            stopping: false,
+            restart: None,
+        }
+    }
+
+    pub(super) fn reconfigured(&mut self, strategy: Strategy) {
+        self.strategy = strategy;
+        self.restart = None;
+    }
+
+    pub(super) fn stopping(&mut self) {
+        self.stopping = true;
+        self.restart = None;
+    }
+
+    /// Forgets the scheduled restart, which is cancelled or may be interrupted.
+    pub(super) fn clear_restart(&mut self) {
+        self.restart = None;
+    }
+
+    pub(super) fn start_failed(&mut self, id: &Label) {
+        self.restart = None;
+        if let Some(child) = self.child(id) {
+            child.failed = false;
+        }
+    }
+
+    pub(super) fn add(&mut self, id: &Label, index: u32, restart: Restart) {
+        let temporary = restart == Restart::Temporary;
+        if let Some(known) = self.child(id) {
+            // The spec is replaced and the child keeps its position.
+            known.temporary = temporary;
+            return;
+        }
+        let index = usize::try_from(index).unwrap_or(usize::MAX);
+        let child = Child {
+            id: id.clone(),
+            temporary,
+            is_initial: self.is_initial,
+            attempted_at: 0,
+            process: None,
+            started: 0,
+            stop_requested_at: None,
+            failed: false,
+        };
+        self.children.insert(index.min(self.children.len()), child);
+    }
+
+    pub(super) fn remove(&mut self, id: &Label) {
+        self.children.retain(|child| child.id != *id);
+        self.unexpect_start(id);
+    }
+
+    /// Handles a completed start attempt, successful or not.
+    pub(super) fn start_attempted(
+        &mut self,
+        index: u64,
+        id: &Label,
+        report: &mut impl FnMut(&'static str, String),
+    ) {
+        self.is_initial = false;
+        let Some(position) = self.position(id) else {
+            return;
+        };
+        let child = &mut self.children[position];
+        let (is_initial, is_retry) = (child.is_initial, child.attempted_at > 0);
+        child.attempted_at = index;
+        let mut earlier = self.children[..position].iter();
+        if let (true, false, Some(skipped)) = (
+            is_initial,
+            is_retry,
+            earlier.find(|earlier| earlier.is_initial && earlier.attempted_at == 0),
+        ) {
+            let detail = format!("{id} was started before {}", skipped.id);
+            report("children_start_in_order", detail);
+        }
+    }
+
+    pub(super) fn started(
+        &mut self,
+        index: u64,
+        id: &Label,
+        process: ProcessId,
+        report: &mut impl FnMut(&'static str, String),
+    ) {
+        let Some(position) = self.position(id) else {
+            return;
+        };
+        self.start_in_group(position, report);
+        let child = &mut self.children[position];
+        child.process = Some(process);
+        child.started = index;
+        child.stop_requested_at = None;
+        child.failed = false;
+    }
+
+    /// Handles a child that declined to start, which counts as a start within its group.
+    pub(super) fn ignored(&mut self, id: &Label, report: &mut impl FnMut(&'static str, String)) {
+        if let Some(position) = self.position(id) {
+            self.start_in_group(position, report);
+            self.children[position].stop_requested_at = None;
+        }
+    }
+
+    /// Checks a start against the restart in progress, if any.
+    fn start_in_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
+        let Some(mut group) = self.restart.take() else {
+            return;
+        };
+        let id = &self.children[position].id;
+        if group.failed == *id && group.starting.is_none() {
+            self.check_group(position, &group, report);
+            group.starting = Some((self.followers(position, &group), id.clone()));
+        } else if let Some((expected, last)) = &mut group.starting
+            && expected.remove(id)
+        {
+            let before = self.position(last);
+            if before.is_some_and(|before| before > position) {
+                let detail = format!("{id} was started again after {last}");
+                report("children_start_in_order", detail);
+            }
+            *last = id.clone();
+        }
+        self.restart = Some(group);
+    }
+
+    fn unexpect_start(&mut self, id: &Label) {
+        let starting = self
+            .restart
+            .as_mut()
+            .and_then(|group| group.starting.as_mut());
+        if let Some((expected, _)) = starting {
+            expected.remove(id);
+        }
+    }
+
+    pub(super) fn exited(&mut self, id: &Label, process: ProcessId) {
+        if let Some(child) = self.child(id)
+            && child.process == Some(process)
+        {
+            child.process = None;
+            child.failed = child.stop_requested_at.is_none();
+        }
+    }
+
+    pub(super) fn restart_scheduled(&mut self, index: u64, id: &Label, is_immediate: bool) {
+        let exited_itself = self
+            .child(id)
+            .is_some_and(|child| std::mem::take(&mut child.failed));
+        self.restart = Some(GroupRestart {
+            failed: id.clone(),
+            scheduled_at: index,
+            // After a failed start without a delay, pending calls are handled first. While
+            // a restart is delayed, callers may stop children that do not depend on the
+            // failed one.
+            stops_follow: match self.strategy {
+                Strategy::OneForOne | Strategy::DependentsForOne => exited_itself && is_immediate,
+                Strategy::OneForAll | Strategy::RestForOne => exited_itself || !is_immediate,
+            },
+            start_follows: exited_itself && is_immediate,
+            stopped: None,
+            starting: None,
+        });
+    }
+
+    pub(super) fn stop_requested(
+        &mut self,
+        index: u64,
+        id: &Label,
+        report: &mut impl FnMut(&'static str, String),
+    ) {
+        let Some(position) = self.position(id) else {
+            return;
+        };
+        // A start that is cancelled or times out is exempt from ordering.
+        self.unexpect_start(id);
+        if self.children[position].process.is_none() {
+            self.children[position].attempted_at = index;
+            return;
+        }
+        if self.stopping {
+            let mut later = self.children[position..].iter().skip(1);
+            if let Some(later) = later.find(|later| later.process.is_some()) {
+                let detail = format!("{id} was asked to stop while {} ran", later.id);
+                report("children_stop_in_reverse_order", detail);
+            }
+        }
+        self.stop_in_group(position, report);
+        self.children[position].stop_requested_at = Some(index);
+    }
+
+    fn position(&self, id: &Label) -> Option<usize> {
+        self.children.iter().position(|child| child.id == *id)
+    }
+
+    fn child(&mut self, id: &Label) -> Option<&mut Child> {
+        self.children.iter_mut().find(|child| child.id == *id)
+    }
+
+    /// Checks which siblings must be down, and which must already have started, when the
+    /// failed child of a group restarts.
+    fn check_group(
+        &self,
+        position: usize,
+        group: &GroupRestart,
+        report: &mut impl FnMut(&'static str, String),
+    ) {
+        let whole = match self.strategy {
+            Strategy::OneForAll | Strategy::RestForOne => true,
+            Strategy::OneForOne | Strategy::DependentsForOne => return,
+        };
+        let failed = &group.failed;
+        let (earlier, later) = self.children.split_at(position);
+        let mut later = later.iter().skip(1);
+        if let Some(running) = later.find(|child| whole && child.process.is_some()) {
+            let (invariant, detail) = if running.started > group.scheduled_at {
+                let detail = format!("{} was started again before {failed}", running.id);
+                ("children_start_in_order", detail)
+            } else {
+                let detail = format!("{failed} was restarted while {} kept running", running.id);
+                ("a_group_restarts_as_a_whole", detail)
+            };
+            report(invariant, detail);
+        }
+        if self.strategy != Strategy::OneForAll {
+            return;
+        }
+        let mut latest: Option<&Child> = None;
+        for child in earlier {
+            let runs = child.process.is_some();
+            if runs && child.started < group.scheduled_at {
+                let detail = format!("{failed} was restarted while {} kept running", child.id);
+                report("a_group_restarts_as_a_whole", detail);
+            } else if !child.temporary && child.attempted_at < group.scheduled_at {
+                let detail = format!("{failed} was started again before {}", child.id);
+                report("children_start_in_order", detail);
+            } else if let Some(before) =
+                latest.filter(|before| runs && before.started > child.started)
+            {
+                let detail = format!("{} was started again before {}", child.id, before.id);
+                report("children_start_in_order", detail);
+            }
+            latest = Some(child).filter(|_| runs).or(latest);
+        }
+    }
+
+    /// Returns the children that start after the failed child in the same restart.
+    fn followers(&self, position: usize, group: &GroupRestart) -> BTreeSet<Label> {
+        let later = self.children[position..].iter().skip(1);
+        let follows = |child: &&Child| match self.strategy {
+            Strategy::OneForOne => false,
+            Strategy::OneForAll | Strategy::RestForOne => {
+                !child.temporary && child.process.is_none()
+            }
+            // The children that were stopped for this restart.
+            Strategy::DependentsForOne => {
+                !child.temporary
+                    && child.process.is_none()
+                    && child.stop_requested_at > Some(group.scheduled_at)
+                    && child.started < group.scheduled_at
+            }
+        };
+        later
+            .filter(follows)
+            .map(|child| child.id.clone())
+            .collect()
+    }
+
+    fn stop_in_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
+        let child = &self.children[position];
+        let (id, started) = (child.id.clone(), child.started);
+        let Some(group) = &self.restart else { return };
+        if group.starting.is_some() {
+            // Stops precede starts, so the restart has finished.
+            self.restart = None;
+            return;
+        }
+        if started > group.scheduled_at {
+            return;
+        }
+        let failed = self.position(&group.failed);
+        let is_unaffected = match self.strategy {
+            Strategy::OneForOne => true,
+            Strategy::OneForAll => false,
+            Strategy::RestForOne | Strategy::DependentsForOne => {
+                failed.is_some_and(|failed| position < failed)
+            }
+        };
+        if is_unaffected {
+            if group.start_follows {
+                let detail = format!("{id} was stopped for the restart of {}", group.failed);
+                report("bystanders_are_left_alone", detail);
+            }
+            return;
+        }
+        let before = group.stopped.as_ref();
+        if let Some(before) = before.filter(|before| {
+            group.stops_follow
+                && self
+                    .position(before)
+                    .is_some_and(|before| before < position)
+        }) {
+            let detail = format!("{id} was asked to stop after {before}");
+            report("children_stop_in_reverse_order", detail);
+        }
+        if let Some(group) = &mut self.restart {
+            group.stopped = Some(id);
+        }
+    }
+}

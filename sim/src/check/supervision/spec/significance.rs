@@ -1,0 +1,188 @@
+//! Checks that only the exits of significant children trigger auto-shutdown.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast::process::ProcessId;
+use steadfast::supervision::AutoShutdown;
+
+use super::view::{Outlook, View};
+use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
+use crate::check::supervision::restart::requires_restart;
+use crate::trace::subject::subject;
+use crate::trace::{Record, TraceEvent};
+
+/// Checks that supervisors follow their auto-shutdown policy.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `significant_children_end_their_supervisor` | an idle supervisor keeps running after a significant child (or the last one, by policy) has exited permanently |
+/// | `only_significant_children_end_their_supervisor` | a supervisor shuts down too early, or because of a child that is not significant or is still running |
+///
+/// While a supervisor is starting or stopping other children, a group action may supersede
+/// a child's exit, so such exits are not checked. Memory is bounded by the number of
+/// children of static supervisors.
+#[derive(Default)]
+pub struct Significance {
+    supervisors: BTreeMap<ProcessId, Supervisor>,
+}
+
+struct Supervisor {
+    view: View,
+    /// Processes that are starting or stopping.
+    busy: BTreeSet<ProcessId>,
+    /// The last child that exited, and whether its exit must stop the supervisor.
+    last_exit: Option<(Label, bool)>,
+}
+
+impl Significance {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            supervisors: BTreeMap::new(),
+        }
+    }
+
+    fn supervision(&mut self, record: &Record, event: &SupervisionEvent, findings: &mut Findings) {
+        let (id, _) = subject(event);
+        if let Some(view) = View::begin(event).filter(|view| !view.dynamic) {
+            let supervisor = Supervisor {
+                view,
+                busy: BTreeSet::new(),
+                last_exit: None,
+            };
+            self.supervisors.insert(id, supervisor);
+        } else if let Some(supervisor) = self.supervisors.get_mut(&id) {
+            supervisor.check(id, event, findings);
+            supervisor.view.apply((record.index, record.time), event);
+            supervisor.apply(event);
+        }
+    }
+}
+
+impl Supervisor {
+    /// Checks the event that follows an exit.
+    fn check(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
+        use SupervisionEvent as E;
+        if let (
+            E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. },
+            Some((exited, _)),
+        ) = (event, &self.last_exit)
+            && child == exited
+        {
+            return;
+        }
+        let last_exit = self.last_exit.take();
+        if let E::AutoShutdown { child, .. } = event {
+            let is_justified = last_exit
+                .as_ref()
+                .is_none_or(|(exited, must_stop)| exited == child && *must_stop);
+            let is_alive = self
+                .view
+                .child(child)
+                .is_some_and(|child| child.process.is_some());
+            if !is_justified || is_alive || self.view.auto_shutdown == AutoShutdown::Never {
+                let detail = format!("{id} shuts down because of {child}: {last_exit:?}");
+                findings.violated("only_significant_children_end_their_supervisor", detail);
+            }
+        } else if let Some((exited, true)) = last_exit {
+            let detail = format!("{id} keeps running after {exited} exited: {event:?}");
+            findings.violated("significant_children_end_their_supervisor", detail);
+        }
+    }
+
+    fn apply(&mut self, event: &SupervisionEvent) {
+        use SupervisionEvent as E;
+        match event {
+            E::ChildStarted { process, .. } => {
+                self.busy.remove(process);
+            }
+            E::ChildStopping { process, .. } => {
+                self.busy.insert(*process);
+            }
+            E::ChildExited {
+                child,
+                process,
+                reason,
+                expected,
+                ..
+            } => {
+                let waited_for = self.busy.remove(process);
+                let known = self.view.child(child);
+                if !waited_for
+                    && !expected
+                    && known.is_some_and(|child| !requires_restart(child.restart, reason))
+                {
+                    self.exited_permanently(child);
+                }
+            }
+            // The child either failed to start or exited on its own.
+            E::ChildLimitExceeded { child, .. } => self.exited_permanently(child),
+            E::SupervisorStopping { .. } => {
+                self.view.auto_shutdown = AutoShutdown::Never;
+                self.last_exit = None;
+            }
+            E::SupervisorStarted { .. }
+            | E::SupervisorReconfigured { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::ChildStartFailed { .. }
+            | E::ChildIgnored { .. }
+            | E::RestartScheduled { .. }
+            | E::RestartCancelled { .. }
+            | E::ChildKilled { .. }
+            | E::IntensityExceeded { .. }
+            | E::AutoShutdown { .. }
+            | E::SupervisorStopped { .. } => {}
+        }
+    }
+
+    /// Handles a child that exited and is not restarted. Checked only if the supervisor is
+    /// idle.
+    fn exited_permanently(&mut self, exited: &Label) {
+        let significant = |id: &Label| self.view.child(id).is_some_and(|child| child.significant);
+        let others = self.view.children.iter();
+        let others = others.filter(|child| child.significant && child.id != *exited);
+        let must_stop = match self.view.auto_shutdown {
+            AutoShutdown::Never => false,
+            AutoShutdown::AnySignificant => true,
+            AutoShutdown::AllSignificant => {
+                let others: Vec<_> = others
+                    .map(|child| (child.process.is_some(), child.outlook))
+                    .collect();
+                // The events do not show whether that child will still be restarted.
+                if others.contains(&(false, Outlook::Undecided)) {
+                    return;
+                }
+                let is_alive =
+                    |(runs, outlook): &(bool, Outlook)| *runs || *outlook == Outlook::Waits;
+                !others.iter().any(is_alive)
+            }
+        };
+        if self.busy.is_empty() {
+            self.last_exit = Some((exited.clone(), must_stop && significant(exited)));
+        }
+    }
+}
+
+impl Checker for Significance {
+    checker_metadata!(name: "significance", reads_traffic: false);
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            self.supervision(record, event, findings);
+        } else if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
+            process,
+            parent,
+            ..
+        })) = &record.event
+            && let Some(supervisor) = parent.and_then(|parent| self.supervisors.get_mut(&parent))
+        {
+            supervisor.busy.insert(*process);
+        } else {
+            remove_terminated(&mut self.supervisors, record);
+        }
+    }
+}

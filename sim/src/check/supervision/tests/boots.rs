@@ -1,0 +1,123 @@
+//! Tests of the checker of boots.
+
+use steadfast::event::{BootEvent, Event, HealthStatus};
+use steadfast::process::ExitReason;
+use steadfast::supervision::{Restart, Strategy};
+
+use crate::check::fixture::{GRACEFUL, Trace};
+use crate::check::{BootNote, Boots, ServiceRules};
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Boots::new())
+}
+
+impl Trace {
+    fn boots(self, event: BootEvent) -> Self {
+        self.core(Event::Boot(event))
+    }
+
+    fn starts_service(self, service: &str, process: u64) -> Self {
+        let event = BootEvent::ServiceStarted {
+            service: service.into(),
+            process: self.process(process),
+        };
+        self.start_child(1, service, process).boots(event)
+    }
+
+    fn checked(self, result: HealthStatus) -> Self {
+        let checked = BootNote::Checked {
+            service: "store".into(),
+            process: self.process(2),
+            result,
+        };
+        self.node_note(&checked.to_string())
+    }
+
+    fn health_changed(self, from: HealthStatus, to: HealthStatus) -> Self {
+        self.boots(BootEvent::HealthChanged {
+            service: "store".into(),
+            from,
+            to,
+            detail: "".into(),
+        })
+    }
+}
+
+/// A boot of two services, of which the second needs the first.
+fn planned(order: [&str; 2]) -> Trace {
+    let rules = |service: &str, depends_on: &[&str]| ServiceRules {
+        service: service.into(),
+        phase: "first".into(),
+        depends_on: depends_on.iter().copied().map(Into::into).collect(),
+        transient: false,
+        failures_to_unhealthy: 2,
+        successes_to_healthy: 1,
+    };
+    let spec = BootNote::Spec {
+        path: "services".into(),
+        phases: vec!["first".into()],
+        services: vec![rules("store", &[]), rules("api", &["store"])],
+    };
+    let order = order.map(Into::into).to_vec();
+    let phase = "first".into();
+    Trace::new()
+        .started()
+        .node_note(&spec.to_string())
+        .spawned(1, 0, "services")
+        .supervisor(1, Strategy::DependentsForOne, 9, 9_000)
+        .boots(BootEvent::Planned { order })
+        .boots(BootEvent::PhaseStarted { phase })
+        .child(1, "store", 0, Restart::Permanent, GRACEFUL)
+        .child(1, "api", 1, Restart::Permanent, GRACEFUL)
+}
+
+fn up() -> Trace {
+    planned(["store", "api"])
+        .starts_service("store", 2)
+        .starts_service("api", 3)
+        .boots(BootEvent::Completed)
+}
+
+#[test]
+fn services_must_start_in_dependency_order() {
+    assert!(violated(up()).is_empty());
+    let needs = "services_start_after_what_they_need";
+    assert_eq!(violated(planned(["api", "store"])), [needs]);
+    assert_eq!(
+        violated(planned(["store", "api"]).starts_service("api", 2)),
+        [needs]
+    );
+    let early = planned(["store", "api"])
+        .starts_service("store", 2)
+        .boots(BootEvent::Completed);
+    assert_eq!(violated(early), ["a_boot_is_complete_with_all_services"]);
+}
+
+#[test]
+fn boot_event_must_directly_follow_service_exit() {
+    let reason = || ExitReason::failed("boom");
+    let ended = || up().exit_child(1, "store", 2, reason());
+    let service = "store".into();
+    let reported = ended().boots(BootEvent::ServiceStopped { service });
+    assert!(violated(reported).is_empty());
+    let silent = ended().scheduled(1, "store", 0, 1);
+    assert_eq!(violated(silent), ["a_boot_tells_what_happens"]);
+}
+
+#[test]
+fn health_must_follow_from_checks() {
+    use HealthStatus::{Healthy, Unhealthy};
+    let unhealthy = || up().checked(Unhealthy).checked(Unhealthy);
+    assert!(
+        violated(
+            unhealthy()
+                .health_changed(Healthy, Unhealthy)
+                .checked(Healthy)
+        )
+        .is_empty()
+    );
+    let invariant = "health_is_what_checks_say";
+    assert_eq!(violated(unhealthy().checked(Healthy)), [invariant]);
+    let early = up().checked(Unhealthy).health_changed(Healthy, Unhealthy);
+    assert_eq!(violated(early), [invariant]);
+}

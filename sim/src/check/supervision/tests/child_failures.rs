@@ -1,0 +1,62 @@
+//! Tests of the checker of child failures.
+
+use steadfast::failure::Severity;
+use steadfast::process::ExitReason;
+use steadfast::supervision::Restart;
+
+use crate::check::ChildFailures;
+use crate::check::fixture::{GRACEFUL, Trace};
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut ChildFailures::new())
+}
+
+fn tree() -> Trace {
+    Trace::single_child(Restart::Permanent, 1)
+}
+
+fn reported(trace: Trace, failure: u64, severity: Severity) -> Trace {
+    trace.delivered(failure, 1).incident(failure, severity)
+}
+
+fn stopped(trace: Trace) -> Trace {
+    trace.supervisor_stopping(1).supervisor_stopped(1)
+}
+
+#[test]
+fn reported_failures_pass() {
+    let restarted = reported(tree().fail_child(1, "a", 2), 1, Severity::Warning)
+        .scheduled(1, "a", 0, 1)
+        .start_child(1, "a", 3);
+    let given_up =
+        reported(restarted.fail_child(1, "a", 3), 2, Severity::Error).intensity_exceeded(1, "a", 2);
+    assert!(violated(stopped(given_up)).is_empty());
+}
+
+#[test]
+fn requested_stop_is_not_a_failure() {
+    assert!(violated(stopped(tree().stop_child(1, "a", 2))).is_empty());
+}
+
+#[test]
+fn undelivered_child_failure_is_reported() {
+    let silent = stopped(tree().fail_child(1, "a", 2));
+    assert_eq!(violated(silent), ["a_failed_child_is_a_failure"]);
+    // A failure during a requested stop must be delivered, too.
+    let reason = || ExitReason::failed("no");
+    let bad_stop = tree()
+        .child_stopping(1, "a", 2, GRACEFUL)
+        .exited(2, reason())
+        .child_exited(1, "a", 2, reason(), true);
+    assert_eq!(violated(stopped(bad_stop)), ["a_failed_child_is_a_failure"]);
+}
+
+#[test]
+fn severity_must_match_whether_child_is_restarted() {
+    let error = reported(tree().fail_child(1, "a", 2), 1, Severity::Error);
+    let restarted = error.clone().scheduled(1, "a", 0, 1);
+    assert_eq!(violated(restarted), ["a_restart_is_a_warning"]);
+    let warning = reported(tree().fail_child(1, "a", 2), 1, Severity::Warning);
+    let given_up = warning.limit_exceeded(1, "a");
+    assert_eq!(violated(given_up), ["a_child_given_up_is_an_error"]);
+}

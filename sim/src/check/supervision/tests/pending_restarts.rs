@@ -1,0 +1,235 @@
+//! Tests of lost restarts.
+
+use steadfast::process::ExitReason;
+use steadfast::supervision::{Restart, ShutdownPolicy, Strategy};
+
+use crate::check::RestartBudget;
+use crate::check::fixture::{GRACEFUL, Trace};
+use crate::fault::{Fault, Target};
+
+const LOST: &str = "no_restart_is_lost";
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut RestartBudget::new())
+}
+
+/// Returns the violated invariants after much more time has passed.
+fn later(trace: Trace) -> Vec<String> {
+    violated(trace.after(20_000).note("").after(20_000).note(""))
+}
+
+/// Children a, b, c, d: processes 2, 3, 4, 5.
+fn tree(strategy: Strategy) -> Trace {
+    Trace::tree(strategy, &["a", "b", "c", "d"])
+}
+
+fn valid() -> Trace {
+    tree(Strategy::OneForAll)
+        .fail_child(1, "b", 3)
+        .scheduled(1, "b", 500, 1)
+        .stop_child(1, "d", 5)
+        .stop_child(1, "c", 4)
+        .stop_child(1, "a", 2)
+        .after(500)
+        .start_child(1, "a", 6)
+        .start_failed(1, "b")
+        .scheduled(1, "b", 900, 2)
+        .stop_child(1, "a", 6)
+        .after(900)
+        .start_child(1, "a", 7)
+        .start_child(1, "b", 8)
+        .start_child(1, "c", 9)
+        .start_child(1, "d", 10)
+}
+
+#[test]
+fn timely_restarts_pass() {
+    assert!(later(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        later(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn failure_without_scheduled_restart_is_reported() {
+    let lost = || tree(Strategy::OneForOne).fail_child(1, "b", 3);
+    assert_eq!(later(lost()), [LOST]);
+    assert_eq!(violated(lost().after(1_101).note("")), [LOST]);
+    assert!(violated(lost().after(1_000).note("")).is_empty());
+}
+
+#[test]
+fn scheduled_restart_that_never_happens_is_reported() {
+    let scheduled = || {
+        tree(Strategy::OneForOne)
+            .fail_child(1, "b", 3)
+            .scheduled(1, "b", 5_000, 1)
+    };
+    assert_eq!(later(scheduled()), [LOST]);
+    assert!(violated(scheduled().after(6_000).note("")).is_empty());
+    assert!(later(scheduled().after(5_000).start_child(1, "b", 6)).is_empty());
+}
+
+#[test]
+fn failed_start_keeps_restart_pending() {
+    let failing = || {
+        tree(Strategy::OneForOne)
+            .fail_child(1, "b", 3)
+            .scheduled(1, "b", 0, 1)
+            .spawned(6, 1, "top/b")
+            .exit_child(1, "b", 6, ExitReason::Normal)
+            .start_failed(1, "b")
+    };
+    assert_eq!(later(failing()), [LOST]);
+    assert!(later(failing().limit_exceeded(1, "b")).is_empty());
+    let on_request = tree(Strategy::OneForOne)
+        .stop_child(1, "b", 3)
+        .start_failed(1, "b");
+    assert!(later(on_request).is_empty());
+}
+
+#[test]
+fn every_way_of_resolving_a_restart_passes() {
+    let pending = || {
+        tree(Strategy::OneForOne)
+            .fail_child(1, "b", 3)
+            .scheduled(1, "b", 500, 1)
+    };
+    assert!(later(pending().ignored(1, "b")).is_empty());
+    assert!(later(pending().removed(1, "b")).is_empty());
+    assert!(later(pending().cancelled(1, "b")).is_empty());
+    assert!(later(pending().supervisor_stopping(1)).is_empty());
+    assert!(later(pending().crashed()).is_empty());
+    let killed = [2, 4, 5, 1].into_iter().fold(pending(), |trace, process| {
+        trace.exited(process, ExitReason::Killed)
+    });
+    assert!(later(killed).is_empty());
+}
+
+#[test]
+fn exit_that_requires_no_restart_leaves_none_pending() {
+    let child = |restart| Trace::single_child(restart, 1);
+    let normal = |restart| child(restart).exit_child(1, "a", 2, ExitReason::Normal);
+    assert!(later(normal(Restart::Transient)).is_empty());
+    assert_eq!(later(normal(Restart::Permanent)), [LOST]);
+    assert!(later(child(Restart::Temporary).fail_child(1, "a", 2)).is_empty());
+    assert_eq!(
+        later(child(Restart::Transient).fail_child(1, "a", 2)),
+        [LOST]
+    );
+    assert!(later(child(Restart::Permanent).stop_child(1, "a", 2)).is_empty());
+}
+
+#[test]
+fn siblings_stopped_for_a_restart_must_restart_too() {
+    let group = |strategy| {
+        tree(strategy)
+            .fail_child(1, "b", 3)
+            .scheduled(1, "b", 0, 1)
+            .stop_child(1, "d", 5)
+            .start_child(1, "b", 6)
+    };
+    for strategy in [
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+        Strategy::DependentsForOne,
+    ] {
+        assert_eq!(later(group(strategy)), [LOST]);
+        assert!(later(group(strategy).start_child(1, "d", 7)).is_empty());
+    }
+    // With one_for_one, a caller must have requested that stop.
+    let alone = tree(Strategy::OneForOne)
+        .fail_child(1, "b", 3)
+        .scheduled(1, "b", 500, 1)
+        .stop_child(1, "d", 5)
+        .start_child(1, "b", 6);
+    assert!(later(alone).is_empty());
+}
+
+#[test]
+fn siblings_waiting_for_cancelled_restart_may_stay_down() {
+    let cancelled = tree(Strategy::OneForAll)
+        .fail_child(1, "b", 3)
+        .scheduled(1, "b", 500, 1)
+        .stop_child(1, "d", 5)
+        .cancelled(1, "b");
+    assert!(later(cancelled).is_empty());
+}
+
+#[test]
+fn failure_during_group_restart_joins_that_restart() {
+    let restarting = tree(Strategy::RestForOne)
+        .fail_child(1, "c", 4)
+        .scheduled(1, "c", 500, 1)
+        .stop_child(1, "d", 5)
+        .fail_child(1, "b", 3)
+        .scheduled(1, "b", 8_000, 2)
+        .after(8_000)
+        .start_child(1, "b", 6)
+        .start_child(1, "c", 7)
+        .start_child(1, "d", 8);
+    assert!(later(restarting).is_empty());
+}
+
+#[test]
+fn busy_supervisor_may_restart_later() {
+    let busy = || {
+        tree(Strategy::OneForOne)
+            .child_stopping(1, "a", 2, ShutdownPolicy::Infinite)
+            .fail_child(1, "b", 3)
+            .after(60_000)
+            .note("")
+            .exited(2, ExitReason::SHUTDOWN)
+            .child_exited(1, "a", 2, ExitReason::SHUTDOWN, true)
+            .after(1_000)
+            .note("")
+    };
+    let restarted = busy().scheduled(1, "b", 0, 1).start_child(1, "b", 6);
+    assert!(later(restarted).is_empty());
+    assert_eq!(later(busy()), [LOST]);
+}
+
+#[test]
+fn busy_dynamic_supervisor_gets_no_extension() {
+    let trace = Trace::top()
+        .supervisor_of_kind(1, Strategy::OneForOne, (3, 5_000), true)
+        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
+        .start_child(1, "a", 2)
+        .child(1, "b", 1, Restart::Permanent, GRACEFUL)
+        .start_child(1, "b", 3)
+        .child_stopping(1, "a", 2, ShutdownPolicy::Infinite)
+        .fail_child(1, "b", 3);
+    assert_eq!(later(trace), [LOST]);
+}
+
+#[test]
+fn cancelled_start_resolves_restart_but_timed_out_start_does_not() {
+    let stopped = || {
+        tree(Strategy::OneForOne)
+            .fail_child(1, "b", 3)
+            .scheduled(1, "b", 0, 1)
+            .spawned(6, 1, "top/b")
+            .child_stopping(1, "b", 6, ShutdownPolicy::Brutal)
+            .exited(6, ExitReason::Killed)
+            .child_exited(1, "b", 6, ExitReason::Killed, true)
+    };
+    assert!(later(stopped()).is_empty());
+    assert_eq!(later(stopped().start_failed(1, "b")), [LOST]);
+}
+
+#[test]
+fn pause_or_slowdown_extends_the_deadline() {
+    let lost = || tree(Strategy::OneForOne).fail_child(1, "b", 3);
+    let paused = lost().paused(1).after(20_000).note("").resumed(1);
+    let paused = paused.scheduled(1, "b", 0, 1).start_child(1, "b", 6);
+    assert!(later(paused).is_empty());
+    let slow = Fault::Slow { factor: 10.0 };
+    let slow = tree(Strategy::OneForOne).fired(0, slow, Target::All);
+    let slow = slow.fail_child(1, "b", 3).scheduled(1, "b", 2_000, 1);
+    let slow = slow.after(19_900).note("").start_child(1, "b", 6);
+    assert!(later(slow).is_empty());
+}

@@ -1,0 +1,169 @@
+//! Tests of the checker of restart limits.
+
+use steadfast::process::ExitReason;
+use steadfast::supervision::Restart;
+
+use crate::check::RestartBudget;
+use crate::check::fixture::Trace;
+use crate::fault::{Fault, Target};
+
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut RestartBudget::new())
+}
+
+/// One permanent child a, process 2, that may be restarted twice in a second.
+fn tree() -> Trace {
+    Trace::single_child(Restart::Permanent, 2)
+}
+
+/// The child, now this process, fails and is restarted as the next.
+fn restart(trace: Trace, process: u64, in_window: u32) -> Trace {
+    trace
+        .fail_child(1, "a", process)
+        .scheduled(1, "a", 0, in_window)
+        .start_child(1, "a", process + 1)
+}
+
+fn twice() -> Trace {
+    restart(restart(tree(), 2, 1).after(1_000), 3, 2)
+}
+
+fn valid() -> Trace {
+    twice()
+        .fail_child(1, "a", 4)
+        .intensity_exceeded(1, "a", 3)
+        .supervisor_stopping(1)
+        .supervisor_stopped(1)
+        .exited(1, ExitReason::SHUTDOWN)
+        .after(9_000)
+        .note("")
+}
+
+#[test]
+fn stop_after_exhausted_intensity_passes() {
+    assert!(violated(valid()).is_empty());
+}
+
+#[test]
+fn shuffled_records_cause_no_panic() {
+    for seed in 0..200 {
+        violated(valid().shuffled(seed));
+    }
+}
+
+#[test]
+fn restart_beyond_intensity_is_reported() {
+    assert_eq!(violated(restart(twice(), 4, 3)), ["the_intensity_is_kept"]);
+}
+
+#[test]
+fn restart_just_outside_window_is_not_counted() {
+    let later = restart(twice().after(1), 4, 2);
+    assert!(violated(later).is_empty());
+}
+
+#[test]
+fn stop_before_intensity_is_exhausted_is_reported() {
+    let early = restart(tree(), 2, 1)
+        .fail_child(1, "a", 3)
+        .intensity_exceeded(1, "a", 3)
+        .supervisor_stopping(1);
+    assert_eq!(
+        violated(early),
+        ["the_intensity_is_used_up_first", "restarts_are_counted"]
+    );
+    let shared = tree()
+        .fail_child(1, "a", 2)
+        .intensity_exceeded(1, "a", 1)
+        .supervisor_stopping(1);
+    assert_eq!(violated(shared), ["the_intensity_is_used_up_first"]);
+}
+
+#[test]
+fn wrong_restart_count_is_reported() {
+    assert_eq!(violated(restart(tree(), 2, 2)), ["restarts_are_counted"]);
+}
+
+#[test]
+fn running_after_exceeded_intensity_is_reported() {
+    let exceeded = || twice().fail_child(1, "a", 4).intensity_exceeded(1, "a", 3);
+    let invariant = "an_exceeded_intensity_ends_the_supervisor";
+    assert_eq!(violated(exceeded().after(1_051).note("")), [invariant]);
+    let restarts = exceeded().after(900).scheduled(1, "a", 0, 3);
+    assert!(violated(restarts).contains(&invariant.to_owned()));
+    assert!(violated(exceeded().crashed().after(9_000).note("")).is_empty());
+}
+
+#[test]
+fn clock_drift_allows_either_count() {
+    let drift = Fault::ClockDrift { rate_ppm: 10_000 };
+    let drifting = |in_window| {
+        let trace = tree().fired(0, drift, Target::All);
+        let trace = restart(restart(trace, 2, 1).after(995), 3, in_window);
+        violated(trace)
+    };
+    assert!(drifting(1).is_empty());
+    assert!(drifting(2).is_empty());
+    assert_eq!(drifting(3), ["restarts_are_counted"]);
+}
+
+#[test]
+fn reconfigured_limits_apply_from_then_on() {
+    let tighter = restart(tree(), 2, 1).reconfigured(1, 1, 1_000);
+    assert_eq!(violated(restart(tighter, 3, 2)), ["the_intensity_is_kept"]);
+    let longer = restart(tree(), 2, 1)
+        .after(1_500)
+        .reconfigured(1, 2, 10_000);
+    assert!(violated(restart(longer, 3, 2)).is_empty());
+    // The first restart left the window before the period was extended.
+    let forgotten = restart(restart(tree(), 2, 1).after(1_500), 3, 1);
+    let forgotten = || forgotten.clone().reconfigured(1, 2, 10_000).after(1);
+    assert!(violated(restart(forgotten(), 4, 2)).is_empty());
+    assert_eq!(
+        violated(restart(forgotten(), 4, 3)),
+        ["restarts_are_counted"]
+    );
+}
+
+#[test]
+fn unnecessary_restart_is_reported() {
+    let child = |restart| Trace::single_child(restart, 2);
+    let normal = |restart| {
+        child(restart)
+            .exit_child(1, "a", 2, ExitReason::Normal)
+            .scheduled(1, "a", 0, 1)
+            .start_child(1, "a", 3)
+    };
+    let invariant = "only_failures_are_restarted";
+    assert_eq!(violated(normal(Restart::Transient)), [invariant]);
+    assert_eq!(violated(normal(Restart::Temporary)), [invariant]);
+    assert!(violated(normal(Restart::Permanent)).is_empty());
+    let stopped = child(Restart::Permanent).stop_child(1, "a", 2);
+    let stopped = stopped.scheduled(1, "a", 0, 1).start_child(1, "a", 3);
+    assert_eq!(violated(stopped), [invariant]);
+    let failing = child(Restart::Transient)
+        .exit_child(1, "a", 2, ExitReason::Normal)
+        .start_failed(1, "a")
+        .scheduled(1, "a", 0, 1)
+        .start_child(1, "a", 3);
+    assert!(violated(failing).is_empty());
+}
+
+#[test]
+fn restart_of_child_above_its_own_limit_is_reported() {
+    let given_up = || tree().fail_child(1, "a", 2).limit_exceeded(1, "a");
+    assert!(violated(given_up().after(9_000).note("")).is_empty());
+    let again = given_up().scheduled(1, "a", 0, 1).start_child(1, "a", 3);
+    assert_eq!(violated(again), ["a_child_given_up_stays_down"]);
+    let on_request = restart(given_up().start_child(1, "a", 3), 3, 1);
+    assert!(violated(on_request).is_empty());
+}
+
+#[test]
+fn restarts_further_apart_than_the_period_pass() {
+    let mut trace = tree();
+    for process in 2..5_000 {
+        trace = restart(trace.after(1_001), process, 1);
+    }
+    assert!(violated(trace).is_empty());
+}

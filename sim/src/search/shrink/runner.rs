@@ -1,0 +1,210 @@
+//! Runs shrinking candidates and enforces the limits.
+
+use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::limits::ShrinkLimits;
+use super::minimize::Oracle;
+use super::same_failure::Failure;
+use crate::isolation::{IsolationError, Separation, Stopwatch};
+use crate::plan::Plan;
+use crate::scenario::Scenario;
+use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
+
+/// The number of explanation lines for the final failure.
+const TAIL_LINES: usize = 24;
+
+/// The timeout of a candidate, as a multiple of the longest run so far.
+const TIMEOUT_FACTOR: u32 = 10;
+
+/// The minimum timeout of a candidate.
+const TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+/// Runs plans of a scenario and checks them for one specific failure.
+pub(super) struct Runner<'a> {
+    scenario: &'a dyn Scenario,
+    failure: Failure,
+    limits: ShrinkLimits,
+    watchdog: Watchdog,
+    since: Stopwatch,
+    count: u64,
+    /// The duration of the longest run that was not killed.
+    longest: Duration,
+}
+
+/// A plan for a worker, with its timeout.
+#[derive(Serialize, Deserialize)]
+struct Job {
+    plan: Plan,
+    limit: Duration,
+}
+
+/// A run and its wall-clock duration.
+#[derive(Serialize, Deserialize)]
+struct Timed {
+    planned: PlannedRun,
+    took: Duration,
+}
+
+impl<'a> Runner<'a> {
+    pub(super) fn new(
+        scenario: &'a dyn Scenario,
+        failure: Failure,
+        limits: ShrinkLimits,
+        watchdog: Watchdog,
+    ) -> Self {
+        Self {
+            scenario,
+            failure,
+            limits,
+            watchdog,
+            since: Stopwatch::start(),
+            count: 0,
+            longest: Duration::ZERO,
+        }
+    }
+
+    /// Returns the number of runs so far.
+    pub(super) const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Reproduces the original failure.
+    pub(super) fn first(
+        &mut self,
+        failed: &PlannedRun,
+    ) -> Result<Option<PlannedRun>, IsolationError> {
+        if !self.failure.is_hang() {
+            return self.fails(&failed.plan);
+        }
+        // Rerunning a hang would take the full timeout again. Instead, measure a normal run
+        // using the plan without faults and operations.
+        let mut baseline = failed.plan.clone();
+        baseline.episodes.clear();
+        baseline.operations.clear();
+        let hangs = self.fails(&baseline)?;
+        Ok(Some(hangs.unwrap_or_else(|| failed.clone())))
+    }
+
+    /// Reruns the plan to capture an explanation, and returns the run if it still fails.
+    pub(super) fn explained(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, IsolationError> {
+        let timed = self.run(plan, Keep::Tail(TAIL_LINES), self.timeout())?;
+        Ok(self.evaluate(timed))
+    }
+
+    /// Runs a plan once, or twice if the failure is a divergence.
+    fn run(&self, plan: &Plan, keep: Keep, limit: Duration) -> Result<Timed, IsolationError> {
+        let since = Stopwatch::start();
+        let watchdog = Watchdog {
+            limit,
+            ..self.watchdog
+        };
+        let run = || run_isolated(self.scenario, Source::Plan(plan), keep, watchdog);
+        let mut planned = run()?;
+        if self.failure.is_divergence()
+            && let Some(diverged) = compare(&planned, &run()?)
+        {
+            planned.run.report.outcome = diverged;
+        }
+        Ok(Timed {
+            planned,
+            took: since.elapsed(),
+        })
+    }
+
+    /// Counts a run, and returns it if it fails in the same way.
+    fn evaluate(&mut self, timed: Timed) -> Option<PlannedRun> {
+        self.count += 1;
+        let failure = Failure::of(&timed.planned);
+        if !failure.as_ref().is_some_and(Failure::is_hang) {
+            self.longest = self.longest.max(timed.took);
+        }
+        (failure.as_ref() == Some(&self.failure)).then_some(timed.planned)
+    }
+
+    /// Returns the timeout of the next run. A hung run must not use up the whole time
+    /// budget.
+    fn timeout(&self) -> Duration {
+        if self.limits.time == Duration::MAX {
+            // The result must not depend on the speed of the machine.
+            return self.watchdog.limit;
+        }
+        let limit = if self.longest.is_zero() {
+            // No run has been timed yet.
+            if self.failure.is_hang() {
+                self.limits.time / 4
+            } else {
+                self.watchdog.limit
+            }
+        } else {
+            self.longest * TIMEOUT_FACTOR
+        };
+        limit.max(TIMEOUT_MIN).min(self.watchdog.limit)
+    }
+
+    /// Returns a pool of workers for parallel runs, if one can be created.
+    fn workers(&self) -> Option<Pool<Job, Timed>> {
+        if self.limits.jobs < 2 || self.watchdog.separation == Separation::Thread {
+            return None;
+        }
+        let work = |job: Job| {
+            self.run(&job.plan, Keep::Report, job.limit)
+                .map_err(|error| error.to_string())
+        };
+        // Fall back to sequential runs, which will surface any persistent error.
+        Pool::fork(self.limits.jobs, work).ok()
+    }
+}
+
+impl Oracle for Runner<'_> {
+    type Error = IsolationError;
+
+    fn nodes_min(&self) -> u32 {
+        self.scenario.nodes_min()
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.count >= self.limits.runs
+            || self.since.elapsed() >= self.limits.time
+            || self.limits.stop.load(Ordering::Relaxed)
+    }
+
+    fn run_each(
+        &mut self,
+        plans: &mut dyn Iterator<Item = Plan>,
+        on_result: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
+    ) -> Result<(), IsolationError> {
+        let Some(pool) = self.workers() else {
+            while !self.is_exhausted()
+                && let Some(plan) = plans.next()
+                && on_result(self.fails(&plan)?).is_continue()
+            {}
+            return Ok(());
+        };
+        let limit = self.timeout();
+        let jobs = plans.map(|plan| Job { plan, limit });
+        let ran = pool.stopped_by(self.limits.stop.clone()).run(
+            jobs,
+            |_| (),
+            |timed| {
+                if self.is_exhausted() {
+                    return ControlFlow::Break(());
+                }
+                on_result(self.evaluate(timed))
+            },
+        );
+        if ran.is_err() {
+            // Continue without workers; a run that cannot start then reports the cause.
+            self.limits.jobs = 1;
+        }
+        Ok(())
+    }
+
+    fn fails(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, IsolationError> {
+        let timed = self.run(plan, Keep::Report, self.timeout())?;
+        Ok(self.evaluate(timed))
+    }
+}
