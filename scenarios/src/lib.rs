@@ -1,23 +1,25 @@
 //! The scenario catalogue, the specimens (known-bad scenarios that the simulator must
 //! catch) and the `steadfast` command line.
 
-mod bystanders;
+// Each domain has its `scenarios`, its model-based scenarios (`models`), its `specimens`, and
+// the `workload` code that they share.
+mod cluster;
+mod coordination;
+mod membership;
+mod registry;
+mod runtime;
+mod store;
+mod supervision;
+
 mod catalogue;
 mod cli;
 mod commands;
-mod coordination;
-mod draw;
+mod common;
 mod exit_code;
-mod fault_profiles;
-mod handles;
-mod models;
-mod panics;
-mod registry;
-mod settle;
+mod specimen;
 mod specimens;
-mod store;
-mod workers;
 
 pub use catalogue::catalogue;
 pub use cli::command_line;
-pub use specimens::{CaughtBy, Specimen, specimens};
+pub use specimen::{CaughtBy, Specimen};
+pub use specimens::specimens;

@@ -1,0 +1,129 @@
+//! The list of scenarios that the library must pass.
+
+use std::sync::Arc;
+
+use steadfast_sim::Scenario;
+
+use crate::{cluster, coordination, membership, registry, runtime, store, supervision};
+
+/// Returns all scenarios, in the order in which they are listed and run.
+#[must_use]
+pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
+    let mut scenarios = Vec::from(supervision::scenarios::storm::scenarios());
+    scenarios.extend([
+        supervision::scenarios::processes::scenario(),
+        supervision::scenarios::restart_loop::scenario(),
+        supervision::scenarios::flapping::scenario(),
+        supervision::scenarios::shutdown::scenario(),
+        supervision::scenarios::supervisors::scenario(),
+        supervision::scenarios::tasks::scenario(),
+        supervision::scenarios::ownership::scenario(),
+        supervision::scenarios::boot::scenario(),
+        runtime::scenarios::node_crash::scenario(),
+        membership::scenarios::scenario(),
+        runtime::scenarios::journal::scenario(),
+    ]);
+    scenarios.extend([
+        registry::scenarios::race::SCENARIO.build(),
+        registry::scenarios::groups::SCENARIO.build(),
+        registry::scenarios::handover::SCENARIO.build(),
+        registry::scenarios::mass_death::SCENARIO.build(),
+        registry::scenarios::migration::SCENARIO.build(),
+        registry::scenarios::services::SCENARIO.build(),
+        registry::scenarios::sharing::SCENARIO.build(),
+        registry::scenarios::moving::SCENARIO.build(),
+        registry::scenarios::split::SCENARIO.build(),
+        registry::scenarios::flapping::SCENARIO.build(),
+        registry::scenarios::cluster::SCENARIO.build(),
+        registry::scenarios::late_join::SCENARIO.build(),
+        registry::scenarios::winner_crash::SCENARIO.build(),
+    ]);
+    scenarios.extend([
+        registry::scenarios::consistent::scenario(),
+        store::scenarios::registers::embedded(),
+        store::scenarios::registers::etcd(),
+        store::scenarios::members::scenario(),
+        store::scenarios::operations::scenario(),
+        store::scenarios::corruption::scenario(),
+        store::scenarios::power_loss::scenario(),
+        store::scenarios::disk_loss::scenario(),
+        store::scenarios::lagging_node::scenario(),
+        store::scenarios::slow_link::scenario(),
+        store::scenarios::large_state::scenario(),
+        store::scenarios::lease_churn::scenario(),
+        store::scenarios::outages::scenario(),
+        coordination::scenarios::locks(),
+        coordination::scenarios::fencing(),
+        coordination::scenarios::elections(),
+        coordination::scenarios::counters(),
+        coordination::scenarios::agreements(),
+        coordination::scenarios::barriers(),
+        store::scenarios::rolling_restart::scenario(),
+        cluster::scenarios::remote_messaging::scenario(),
+        cluster::scenarios::supervisor::scenario(),
+        runtime::scenarios::contract::scenario(),
+        store::scenarios::contract::scenario(),
+    ]);
+    scenarios.extend(models());
+    scenarios
+}
+
+/// Returns the model-based scenarios.
+fn models() -> Vec<Arc<dyn Scenario>> {
+    vec![
+        runtime::models::adapter::scenario(),
+        supervision::models::failures::scenario(),
+        supervision::models::mailboxes::scenario(),
+        runtime::models::requests::scenario(),
+        supervision::models::supervisors::scenario(),
+        supervision::models::supervisor_calls::scenario(),
+        supervision::models::task_streams::scenario(),
+        supervision::models::boot::scenario(),
+        membership::models::lifecycle::scenario(),
+        membership::models::faults::scenario(),
+        store::models::state_machine::scenario(),
+        store::models::restarts::scenario(),
+        store::models::raft_start::scenario(),
+        store::models::raft::scenario(),
+        store::models::raft_faults::scenario(),
+        store::models::etcd::scenario(),
+        registry::models::backends::scenario(),
+        registry::models::subscriptions::scenario(),
+        registry::models::replication::scenario(),
+        registry::models::consistent::scenario(),
+        coordination::models::sessions::scenario(),
+        coordination::models::locks::scenario(),
+        coordination::models::barriers::scenario(),
+        coordination::models::crdts::scenario(),
+        coordination::models::status::scenario(),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn whoever_has_faults_of_disks_has_stalled_and_slow_ones() {
+        let mut with_disks = 0;
+        // The contract scenario has a fixed set of faults: those that the contract permits.
+        for scenario in catalogue()
+            .iter()
+            .filter(|it| it.name() != "runtime_contract")
+        {
+            let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
+            let words = episodes.map(|episode| episode.fault.word_on(&episode.target));
+            let words: BTreeSet<_> = words.collect();
+            let of_disks = ["torn_tail", "disk_error", "disk_full"];
+            if of_disks.iter().any(|word| words.contains(word)) {
+                with_disks += 1;
+                let name = scenario.name();
+                assert!(words.contains("disk_stall"), "{name}: {words:?}");
+                assert!(words.contains("disk_delay"), "{name}: {words:?}");
+            }
+        }
+        assert!(with_disks > 10, "{with_disks}");
+    }
+}

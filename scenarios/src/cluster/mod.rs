@@ -1,0 +1,4 @@
+//! Messages, monitors, tasks and supervised children across nodes.
+
+pub(crate) mod scenarios;
+pub(crate) mod specimens;

@@ -1,0 +1,261 @@
+//! Cluster children on three nodes are started, called, crashed and stopped, while nodes
+//! fail and restart gracefully.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::cluster::{Child, ChildError, ChildType, Cluster, Message, Rejection, RemoteError};
+use steadfast::coordination::FencingToken;
+use steadfast::process::{Node, ProcessSpec, Reply};
+use steadfast::runtime::{Clock as _, Entropy as _, Identity as _};
+use steadfast::{Context, System, SystemConfig, SystemError};
+use steadfast_sim::check::{Checker, Findings, NoteChecker};
+use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::{Draw, Handles, fault_profiles, network, panics, safety_ends};
+
+const COUNTERS: &str = "counters";
+const SINGLETON: &str = "only";
+/// The type of a child that panics at every start.
+const POISON: &str = "poison";
+/// The number of counters that are never stopped. As many again come and go.
+const KEPT: u64 = 6;
+const LIMIT: Duration = Duration::from_secs(1);
+/// The time between the start of a graceful shutdown and the end of the node.
+const NOTICE: Duration = Duration::from_millis(1_500);
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    /// Replies with the new count and the instance's token.
+    Increment(Reply<(u64, FencingToken)>),
+    Panic,
+}
+
+impl Message for Request {
+    const NAME: &str = "request";
+}
+
+fn note(context: &Context, text: String) {
+    if let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>() {
+        runtime.note(text);
+    }
+}
+
+async fn counter(context: Context, mut child: Child<Request, u64>) -> Result<u64, TestError> {
+    note(
+        &context,
+        format!("starts {} {}", child.name, child.token.0.0),
+    );
+    while let Some(request) = child.mailbox.receive().await {
+        match request {
+            Request::Increment(reply) => {
+                child.state += 1;
+                reply.answer((child.state, child.token));
+            }
+            Request::Panic => panic!("the counter was told to panic"),
+        }
+    }
+    Ok(child.state)
+}
+
+async fn poison(context: Context, child: Child) -> Result<(), TestError> {
+    note(
+        &context,
+        format!("starts {} {}", child.name, child.token.0.0),
+    );
+    context.sleep(Duration::from_millis(10)).await;
+    panic!("the child was told to panic")
+}
+
+/// Checks that no record is lost, that no two instances share a token, and that the restart
+/// limit of the poisonous children holds across nodes.
+fn starts() -> impl Checker {
+    let note = |tokens: &mut BTreeMap<String, Vec<String>>, note: &str, findings: &mut Findings| {
+        if note.starts_with("creates ") && tokens.insert(note.to_owned(), Vec::new()).is_some() {
+            findings.violated("a_stored_child_is_created_once", note);
+        }
+        let Some((name, token)) = note
+            .strip_prefix("starts ")
+            .and_then(|it| it.split_once(' '))
+        else {
+            return;
+        };
+        let tokens = tokens.entry(name.to_owned()).or_default();
+        if tokens.iter().any(|known| known == token) {
+            findings.violated("each_instance_has_its_own_token", note);
+        }
+        tokens.push(token.to_owned());
+        // Two restarts are allowed. A graceful move is free, and a plan has at most two.
+        if name.starts_with(POISON) && tokens.len() > 5 {
+            findings.violated("the_restart_limit_holds_across_nodes", note);
+        }
+    };
+    NoteChecker::new("cluster_starts", BTreeMap::new(), note, |_, _| {})
+}
+
+async fn client(context: Context, length: Duration) -> Result<(), TestError> {
+    let cluster = context.system()?.cluster()?.clone();
+    let (runtime, mut last) = (context.runtime(), BTreeMap::new());
+    let (mut random, until) = (runtime.stream("client"), runtime.now() + length);
+    let name = format!("{POISON}-{}", context.id());
+    // The client tolerates the errors that faults cause.
+    drop(cluster.start_child(POISON, name, LIMIT, ()).await);
+    while runtime.now() < until {
+        context
+            .sleep(Duration::from_millis(random.below(100)))
+            .await;
+        let number = random.below(2 * KEPT + 1);
+        let name = number.to_string();
+        let (address, is_counter) = match number == 2 * KEPT {
+            true => (cluster.singleton(SINGLETON), false),
+            false => (cluster.address(COUNTERS, &*name), true),
+        };
+        let short = LIMIT / 5;
+        match random.below(20) {
+            0..6 if is_counter => {
+                let started = cluster.start_child(COUNTERS, &*name, LIMIT, 0_u64).await;
+                if number < KEPT && started.is_ok() {
+                    note(&context, format!("creates {name}"));
+                }
+            }
+            6 | 7 if is_counter && number >= KEPT => {
+                drop(cluster.stop_child(COUNTERS, name, LIMIT).await);
+            }
+            // The singleton has the default restart limit.
+            8 if is_counter => drop(address.cast(short, Request::Panic).await),
+            _ => match address.call(short, Request::Increment).await {
+                Ok((count, token)) => {
+                    let last = last.insert((number, token), count);
+                    if last >= Some(count) {
+                        let detail = format!("{name} with {token} counted {last:?}, then {count}");
+                        note(&context, format!("failed: one count per token: {detail}"));
+                    }
+                }
+                Err(error @ RemoteError::NotDelivered(Rejection::GivenUp(_))) if is_counter => {
+                    note(
+                        &context,
+                        format!("failed: within the restart limit: {error}"),
+                    );
+                }
+                Err(_) => {}
+            },
+        }
+    }
+    std::future::pending().await
+}
+
+/// Starts the node's system, which waits for a quorum of the store.
+async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, SystemError> {
+    let mut config = SystemConfig::default();
+    (config.session_ttl, config.stop_limit) = (LIMIT * 2, LIMIT);
+    config.start_limit = Duration::from_secs(3_600);
+    let length = plan.limits.safety;
+    System::from_config(config)
+        .id(node.runtime().node().0)
+        .nodes(1..=plan.topology.nodes)
+        .child_type(ChildType::new(COUNTERS, counter).intensity(1_000, LIMIT))
+        .child_type(ChildType::new(POISON, poison).intensity(2, Duration::from_secs(3_600)))
+        .singleton(SINGLETON, counter)
+        .worker("client", move |context| client(context, length))
+        .start_on(node)
+        .await
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    let own = node.clone();
+    node.start(ProcessSpec::new("start"), async move |_| {
+        let system = start(&own, &plan).await?;
+        Handles::offer(own.runtime(), system.cluster()?.clone());
+        Ok::<_, SystemError>(())
+    })?;
+    Ok(())
+}
+
+fn plan(plan: &mut Plan) {
+    network(plan);
+    plan.episodes = fault_profiles::of_replicas(plan);
+    // Children may run outside the healed quorum, so faults should end with the safety phase.
+    for episode in &mut plan.episodes {
+        let longest = if let Start::At(at) = episode.start {
+            plan.limits
+                .safety
+                .saturating_sub(at + LIMIT / 100)
+                .max(LIMIT / 1_000)
+        } else {
+            LIMIT * 4
+        };
+        episode.duration = Some(episode.duration.map_or(longest, |it| it.min(longest)));
+    }
+    let mut draw = Draw::new(plan.seed, "shutdowns");
+    for earliest in [2, 6].map(Duration::from_secs) {
+        if draw.chance(0.6) {
+            let at = draw.time(earliest, earliest + LIMIT * 2);
+            let node = draw.one_of(&Vec::from_iter(plan.topology.ids()));
+            plan.operations.push(Operation {
+                at,
+                node,
+                action: "shut down".into(),
+                value: 0,
+            });
+            plan.episodes.push(Episode {
+                fault: Fault::Crash { wipe_disk: false },
+                target: Target::Node(node),
+                start: Start::At(at + NOTICE),
+                duration: Some(draw.time(LIMIT / 20, LIMIT)),
+            });
+        }
+    }
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        if let Some(node) = world.node(operation.node) {
+            world.within(NOTICE, node.stop(LIMIT)).await;
+        }
+    }
+    safety_ends(world).await
+}
+
+/// Waits until a node can call the singleton and every counter that must exist.
+async fn settle(world: World) -> Result<(), TestError> {
+    Handles::<Cluster>::works_somewhere(&world, async |_, cluster: Cluster| {
+        let mut addresses = Vec::new();
+        let counters = (0..KEPT).map(|number| (COUNTERS, number.to_string()));
+        for (child_type, name) in counters.chain([(SINGLETON, SINGLETON.to_owned())]) {
+            // The singleton may have lost too many nodes in a row.
+            match cluster.start_child(child_type, &*name, LIMIT, 0_u64).await {
+                Ok(()) | Err(ChildError::AlreadyStarted(_)) => {}
+                Err(_) => return false,
+            }
+            addresses.push(cluster.address(child_type, name));
+        }
+        for address in addresses {
+            if address.call(LIMIT, Request::Increment).await.is_err() {
+                return false;
+            }
+        }
+        true
+    })
+    .await;
+    Ok(())
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "cluster_supervisor",
+        "children move between nodes that fail or shut down; each runs once and none is lost",
+    )
+    .plan(plan)
+    .nodes_min(3)
+    .takes_any_nodes()
+    .boot(boot)
+    .drive(drive)
+    .settle(settle)
+    .checker(starts)
+    .build()
+}

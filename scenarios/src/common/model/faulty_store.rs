@@ -1,0 +1,274 @@
+//! An in-memory store that injects faults on demand.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, CoordinatorOptions};
+use steadfast::process::Node;
+use steadfast::store::{
+    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
+    LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError,
+    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
+};
+use steadfast_sim::World;
+
+use super::harness::{Checked, expect_matches, ms};
+use crate::common::Draw;
+
+/// Limit on requests during one outage. Reaching it indicates a retry loop without backoff.
+const REFUSED_MAX: u32 = 100;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Fault {
+    /// Requests are rejected for a short time.
+    Outage,
+    /// A transaction is applied, but its response is lost.
+    LostAnswer,
+    /// A transaction times out, and is applied much later.
+    LateRequest,
+    /// A transaction fails as it would on an etcd cluster that is over its quota.
+    Full { is_applied: bool },
+    /// A transaction is delayed by this duration.
+    Slow(Duration),
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The next fault, and the number of requests that succeed before it.
+    next: Option<(Fault, u64)>,
+    /// A fault that applies to every request.
+    always: Option<Fault>,
+    /// Number of times that all open watches were broken.
+    breaks: u64,
+    /// Wakers of the tasks that have polled a watch since the last break.
+    watchers: Vec<Waker>,
+    down_until: Duration,
+    refused: u32,
+    late: Vec<Transaction>,
+}
+
+#[derive(Debug)]
+pub(crate) struct FaultyStore {
+    world: World,
+    /// The underlying store, which never fails.
+    pub(crate) inner: Store,
+    state: Arc<Mutex<State>>,
+}
+
+impl FaultyStore {
+    /// Starts a store with a short history.
+    pub(crate) fn new(world: &World, node: &Node) -> Checked<Arc<Self>> {
+        let options = LocalOptions::default().limits(Limits::default().history_len_max(12));
+        Ok(Arc::new(Self {
+            world: world.clone(),
+            inner: LocalStore::start(node, "store", options)?,
+            state: Arc::default(),
+        }))
+    }
+
+    /// Starts a store, and a coordinator over it.
+    pub(crate) async fn start(world: &World, node: &Node) -> Checked<(Arc<Self>, Coordinator)> {
+        let this = Self::new(world, node)?;
+        // Low enough to detect a leaked request slot.
+        let options = CoordinatorOptions::default().requests_max(12);
+        let coordinator =
+            Coordinator::start(node, "coordination", Store::new(this.clone()), options);
+        Ok((this, coordinator.await?))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Schedules a random fault for one of the next requests, with probability 0.7.
+    pub(crate) fn disturb(&self, draw: &mut Draw) {
+        let fault = draw.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
+        self.state().next = draw
+            .chance(0.7)
+            .then_some((fault, draw.one_of(&[0, 0, 1, 2])));
+    }
+
+    pub(crate) fn fail_next(&self, fault: Fault) {
+        self.state().next = Some((fault, 0));
+    }
+
+    /// Applies a fault to all requests until the store is healed. Such an outage also
+    /// affects lease renewals.
+    pub(crate) fn fail_always(&self, fault: Fault) {
+        self.state().always = Some(fault);
+    }
+
+    /// Fails all open watches.
+    pub(crate) fn break_watches(&self) {
+        let mut state = self.state();
+        state.breaks += 1;
+        state.watchers.drain(..).for_each(Waker::wake);
+    }
+
+    pub(crate) fn heal(&self) -> Checked {
+        let mut state = self.state();
+        (state.next, state.always, state.down_until) = (None, None, Duration::ZERO);
+        expect_matches!(
+            "requests during an outage",
+            std::mem::take(&mut state.refused),
+            ..REFUSED_MAX
+        )
+    }
+
+    /// Applies the delayed transactions.
+    pub(crate) async fn deliver_late(&self) {
+        let late = std::mem::take(&mut self.state().late);
+        for transaction in late {
+            // The caller has stopped waiting for the response.
+            drop(self.inner.transact(transaction).await);
+        }
+    }
+
+    /// Returns the fault for the next request, or an error during an outage.
+    fn admit(&self) -> Result<Option<Fault>, Unavailable> {
+        let mut state = self.state();
+        let fault = state
+            .next
+            .take_if(|(_, before)| *before == 0)
+            .map(|(fault, _)| fault)
+            .or(state.always);
+        if let Some((_, before)) = &mut state.next {
+            *before -= 1;
+        }
+        if let Some(fault) = fault {
+            self.world.note(format!("store fault {fault:?}"));
+            if matches!(fault, Fault::Outage) {
+                state.down_until = self.world.time() + ms(60);
+            }
+        }
+        if self.world.time() < state.down_until && state.refused < REFUSED_MAX {
+            state.refused += 1;
+            return Err(Unavailable::NotRunning);
+        }
+        Ok(fault)
+    }
+}
+
+impl Engine for FaultyStore {
+    fn kind(&self) -> &'static str {
+        "faulty"
+    }
+
+    fn limits(&self) -> &Limits {
+        self.inner.limits()
+    }
+
+    fn read(&self, read: Read, _: Duration) -> Pending<'_, Reading, ReadError> {
+        Box::pin(async move {
+            self.admit()?;
+            self.inner.read(read).await
+        })
+    }
+
+    fn transact(
+        &self,
+        transaction: Transaction,
+        _: Duration,
+    ) -> Pending<'_, Transacted, TransactError> {
+        Box::pin(async move {
+            match self.admit()? {
+                None | Some(Fault::Outage) => return self.inner.transact(transaction).await,
+                Some(Fault::Slow(delay)) => {
+                    self.world.sleep(delay).await;
+                    return self.inner.transact(transaction).await;
+                }
+                Some(Fault::Full { is_applied }) => {
+                    if is_applied {
+                        self.inner.transact(transaction).await?;
+                    }
+                    return Err(Unknown::Full {
+                        reason: "over its quota".into(),
+                    }
+                    .into());
+                }
+                Some(Fault::LostAnswer) => drop(self.inner.transact(transaction).await),
+                Some(Fault::LateRequest) => self.state().late.push(transaction),
+            }
+            Err(Unknown::LeaderChanged.into())
+        })
+    }
+
+    fn grant(
+        &self,
+        lease: Option<LeaseId>,
+        ttl: Duration,
+        _: Duration,
+    ) -> Pending<'_, Granted, LeaseError> {
+        match lease {
+            Some(lease) => Box::pin(self.inner.grant_as(lease, ttl)),
+            None => Box::pin(self.inner.grant(ttl)),
+        }
+    }
+
+    fn keep_alive(&self, lease: LeaseId, _: Duration) -> Pending<'_, Duration, LeaseError> {
+        Box::pin(async move {
+            if self.state().always.is_some() {
+                self.admit()?;
+            }
+            self.inner.keep_alive(lease).await
+        })
+    }
+
+    fn revoke(&self, lease: LeaseId, _: Duration) -> Pending<'_, Revoked, LeaseError> {
+        Box::pin(async move {
+            self.admit()?;
+            self.inner.revoke(lease).await
+        })
+    }
+
+    fn lease(&self, lease: LeaseId, _: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
+        Box::pin(self.inner.lease(lease))
+    }
+
+    fn leases(&self, _: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
+        Box::pin(self.inner.leases())
+    }
+
+    fn watch(&self, from: WatchFrom, _: Duration) -> Pending<'_, Watch, WatchError> {
+        Box::pin(async move {
+            self.admit()?;
+            let inner = match from.revision {
+                Some(revision) => self.inner.watch_from(from.range, revision).await?,
+                None => self.inner.watch(from.range).await?,
+            };
+            let (state, breaks) = (self.state.clone(), self.state().breaks);
+            Ok(Watch::new(FaultyWatch {
+                inner,
+                state,
+                breaks,
+            }))
+        })
+    }
+
+    fn compact(&self, revision: Revision, _: Duration) -> Pending<'_, (), CompactError> {
+        Box::pin(self.inner.compact(revision))
+    }
+}
+
+struct FaultyWatch {
+    inner: Watch,
+    state: Arc<Mutex<State>>,
+    breaks: u64,
+}
+
+impl WatchSource for FaultyWatch {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.breaks > self.breaks {
+            return Poll::Ready(Err(Unavailable::NotRunning.into()));
+        }
+        state.watchers.push(context.waker().clone());
+        pin!(self.inner.next()).poll(context)
+    }
+
+    fn position(&self) -> Revision {
+        self.inner.position()
+    }
+}

@@ -1,0 +1,213 @@
+//! The plans, client process and assertions shared by the model-based scenarios.
+
+use std::fmt::Debug;
+use std::panic::Location;
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
+use steadfast::runtime::{BoxFuture, NodeId};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::check::{Checker, Claims, standard};
+use steadfast_sim::{ScenarioBuilder, TestError, World};
+
+use super::attribution::Attributed;
+use super::expected_events::{ExpectedEvents, OPERATION};
+use super::host::{Host, HostOrphans};
+use crate::common::{Draw, panics};
+
+pub(crate) type Checked<T = ()> = Result<T, TestError>;
+
+/// A timeout that no call is expected to reach.
+pub(crate) const LONG: Duration = Duration::from_secs(600);
+
+pub(crate) const fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// The parameters from which plans are generated. Only the order of operations matters, not
+/// their times.
+pub(crate) struct Workload {
+    pub(crate) nodes: u32,
+    pub(crate) operations: u64,
+    pub(crate) actions: &'static [&'static str],
+}
+
+/// Returns a builder for a scenario whose client is a process on the first node.
+pub(crate) fn builder(
+    name: &'static str,
+    story: &'static str,
+    Workload {
+        nodes,
+        operations,
+        actions,
+    }: Workload,
+    client: fn(World, Context) -> BoxFuture<'static, Checked>,
+) -> ScenarioBuilder {
+    panics::builder(name, story)
+        .checkers(|| standard_except(&[]))
+        .checker(Attributed::<ExpectedEvents>::default)
+        .nodes_min(nodes)
+        .simulated_only("its model specifies the exact duration of each operation")
+        .ends_with_drive(true)
+        .drive_must_end(true)
+        .plan(move |plan| {
+            plan.topology.nodes = nodes;
+            plan.limits.safety = LONG / 2;
+            let mut draw = Draw::new(plan.seed, name);
+            plan.operations = draw.operations(operations, ms(1_000), nodes, actions, 1 << 20);
+        })
+        .drive(move |world| async move {
+            let node = node(&world, NodeId(1))?;
+            let outside = world.clone();
+            let process = node.start(ProcessSpec::new("client"), |context| async move {
+                if let Err(error) = client(world.clone(), context).await {
+                    world.note(claim(&error));
+                }
+            })?;
+            let reason = node.exited(process).await;
+            Host::stop_all(&outside).await?;
+            if reason == ExitReason::Normal {
+                Ok(())
+            } else {
+                Err(reason.to_string().into())
+            }
+        })
+}
+
+/// A check of the model that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}\nchecked at {1}")]
+struct FailedCheck(String, &'static Location<'static>);
+
+/// Returns the note that fails the run. The text before the error's first colon is the
+/// invariant, by which failures are grouped.
+fn claim(error: &TestError) -> String {
+    let text = error.to_string();
+    if error.is::<FailedCheck>() {
+        return format!("{}{text}", Claims::PREFIX);
+    }
+    let invariant = text.split(": ").next().unwrap_or_default();
+    format!("{}{invariant}: unexpected error: {text}", Claims::PREFIX)
+}
+
+/// Returns the operations of the plan, each with a random generator for its arguments. Each
+/// operation is recorded in the trace when the iterator yields it.
+pub(crate) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + Send {
+    world.plan().operations.iter().map(|operation| {
+        world.note(format!(
+            "{OPERATION}{} {}",
+            operation.action, operation.value
+        ));
+        (&*operation.action, Draw::new(operation.value, "arguments"))
+    })
+}
+
+/// Returns the standard checkers, except those named in `names`.
+pub(crate) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
+    let mut checkers = standard();
+    let orphans = HostOrphans::default();
+    let claims = Attributed::<Claims>::default();
+    let replaced = [orphans.name(), claims.name()];
+    checkers.retain(|it| !replaced.contains(&it.name()) && !names.contains(&it.name()));
+    checkers.push(Box::new(orphans));
+    checkers.push(Box::new(claims));
+    checkers
+}
+
+pub(crate) fn unknown(action: &str) -> Checked {
+    Err(format!("unknown action {action}").into())
+}
+
+pub(crate) fn node(world: &World, id: NodeId) -> Checked<Node> {
+    Ok(world.node(id).ok_or(format!("{id} is down"))?.erased())
+}
+
+/// Returns a child that does nothing.
+pub(crate) fn idle(id: &str) -> ChildSpec {
+    ChildSpec::worker(id, |_| std::future::pending::<()>())
+}
+
+/// Starts a supervisor that restarts `child` whenever it fails.
+pub(crate) async fn supervise(node: &Node, child: ChildSpec) -> Checked<SupervisorRef> {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, ms(1_000));
+    Ok(Supervisor::start(node, "top", spec.child(child)).await?)
+}
+
+/// Kills a child and waits for it to exit.
+pub(crate) async fn kill(node: &Node, supervisor: &SupervisorRef, child: &str) -> Checked {
+    let process = supervisor.which_child(child).await?.process;
+    let process = process.ok_or(format!("{child} is not running"))?;
+    node.kill(process);
+    drop(node.exited(process).await);
+    Ok(())
+}
+
+/// Returns the result of a call that must complete within `limit`. A lost wake-up makes the
+/// call miss the deadline.
+#[track_caller]
+pub(crate) fn promptly<T>(
+    world: &World,
+    what: &str,
+    limit: Duration,
+    call: impl Future<Output = T>,
+) -> impl Future<Output = Checked<T>> {
+    let location = Location::caller();
+    async move {
+        let deadline = world.time() + limit;
+        let result = world.within(limit, call).await;
+        result.filter(|_| world.time() < deadline).ok_or_else(|| {
+            let text = format!("{what} ends in time: timed out after {limit:?}");
+            FailedCheck(text, location).into()
+        })
+    }
+}
+
+/// Returns the error for an `expression` whose value differs from the model's.
+#[track_caller]
+pub(crate) fn mismatch(what: &str, expression: &str, found: &dyn Debug, expected: &str) -> Checked {
+    // `stringify!` breaks long expressions into lines.
+    let one_line = |code: &str| code.lines().map(str::trim).collect::<Vec<_>>().join(" ");
+    let (expression, expected) = (one_line(expression).replace(" .", "."), one_line(expected));
+    let text = format!("{what}: `{expression}` was {found:?}, expected {expected}");
+    Err(FailedCheck(text, Location::caller()).into())
+}
+
+/// Implements [`expect_eq`].
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "callers pass the results of calls"
+)]
+#[track_caller]
+pub(crate) fn compare<T: PartialEq + Debug>(
+    what: &str,
+    expression: &str,
+    found: T,
+    expected: T,
+) -> Checked {
+    match found == expected {
+        true => Ok(()),
+        false => mismatch(what, expression, &found, &format!("{expected:?}")),
+    }
+}
+
+/// Returns an error that quotes the expression unless it has the expected value. The first
+/// argument names the invariant, by which failures are grouped.
+macro_rules! expect_eq {
+    ($what:expr, $found:expr, $expected:expr $(,)?) => {
+        $crate::common::model::compare($what, stringify!($found), $found, $expected)
+    };
+}
+pub(crate) use expect_eq;
+
+/// Like [`expect_eq`], but matches a pattern.
+macro_rules! expect_matches {
+    ($what:expr, $found:expr, $($pattern:tt)+) => {{
+        let found = $found;
+        let (what, expected) = ($what, stringify!($($pattern)+));
+        match &found {
+            $($pattern)+ => $crate::common::model::Checked::Ok(()),
+            _ => $crate::common::model::mismatch(what, stringify!($found), &found, expected),
+        }
+    }};
+}
+pub(crate) use expect_matches;

@@ -1,0 +1,28 @@
+//! The harness of the model-based scenarios: one client performs random operations, one at a
+//! time, and compares each result and its timing with a model.
+//!
+//! Under random faults, almost any error or delay is valid. Here each fault is an
+//! operation, so exactly one result is correct. A run takes a few milliseconds.
+//!
+//! - `harness` has the scenario builder and the assertions.
+//! - `expected_events` checks the events of an operation, and `attribution` names the
+//!   operation in a violation.
+//! - `host`, `faulty_runtime` and `faulty_store` inject faults on demand.
+//! - `polled` keeps a call in flight and detects lost wake-ups.
+
+mod attribution;
+mod expected_events;
+mod faulty_runtime;
+mod faulty_store;
+mod harness;
+mod host;
+mod polled;
+
+pub(crate) use expected_events::{expect_announced, expect_counts, expect_some};
+pub(crate) use faulty_store::{Fault, FaultyStore};
+pub(crate) use harness::{
+    Checked, LONG, Workload, builder, compare, expect_eq, expect_matches, idle, kill, mismatch, ms,
+    node, operations, promptly, standard_except, supervise, unknown,
+};
+pub(crate) use host::{Host, NODES, Service};
+pub(crate) use polled::Polled;

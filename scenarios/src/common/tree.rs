@@ -1,0 +1,127 @@
+//! Starts the top supervisor of a node, and lets drivers inspect and kill the children below it.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Mutex, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::process::{Node, ProcessId};
+use steadfast::runtime::{Identity as _, NodeId};
+use steadfast::supervision::{ChildStatus, Restart, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::{SimRuntime, TestError, World};
+
+/// Polling interval, in simulated time.
+const PACE: Duration = Duration::from_millis(100);
+
+/// Awaits `call`, or returns `None` after `limit`. A call to a crashed node never
+/// completes.
+pub(crate) async fn in_time<T>(
+    world: &World,
+    limit: Duration,
+    call: impl Future<Output = T> + Send,
+) -> Option<T> {
+    let (mut call, mut late) = (pin!(call), pin!(world.sleep(limit)));
+    std::future::poll_fn(|task| match call.as_mut().poll(task) {
+        Poll::Ready(answer) => Poll::Ready(Some(answer)),
+        Poll::Pending => late.as_mut().poll(task).map(|()| None),
+    })
+    .await
+}
+
+/// The latest top supervisor of each node.
+#[derive(Default)]
+struct TopSupervisors(Mutex<BTreeMap<NodeId, SupervisorRef<SimRuntime>>>);
+
+impl TopSupervisors {
+    fn get(&self, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&node)
+            .cloned()
+    }
+}
+
+/// Starts and records the top supervisor of a node.
+pub(crate) async fn start_top(
+    node: &Node<SimRuntime>,
+    top: SupervisorSpec<SimRuntime>,
+) -> Result<(), TestError> {
+    let top = Supervisor::start(node, "top", top).await?;
+    let tops = node.runtime().shared_state::<TopSupervisors>();
+    tops.0
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .insert(top.id().node, top);
+    Ok(())
+}
+
+/// Returns the top supervisor of a node, if one was recorded.
+pub(crate) fn top_supervisor(world: &World, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
+    world.shared_state::<TopSupervisors>().get(node)
+}
+
+/// Like [`top_supervisor`], but for a process on that node.
+pub(crate) fn local_top_supervisor(runtime: &SimRuntime) -> Option<SupervisorRef<SimRuntime>> {
+    runtime.shared_state::<TopSupervisors>().get(runtime.node())
+}
+
+/// Returns the supervisor of a group on a node, or `None` if the lookup fails.
+pub(crate) async fn group(
+    world: &World,
+    node: NodeId,
+    group: &str,
+) -> Option<SupervisorRef<SimRuntime>> {
+    let leader = top_supervisor(world, node)?;
+    leader.child_supervisor(group).await.ok()
+}
+
+/// Returns the current process of a group's child.
+pub(crate) async fn member(
+    world: &World,
+    node: NodeId,
+    name: &str,
+    child: &str,
+) -> Option<ProcessId> {
+    let group = group(world, node, name).await?;
+    group.which_child(child).await.ok()?.process
+}
+
+/// Kills a group's child, if it is running.
+pub(crate) async fn kill(world: &World, node: NodeId, group: &str, child: &str) {
+    if let (Some(process), Some(node)) = (member(world, node, group, child).await, world.node(node))
+    {
+        node.kill(process);
+    }
+}
+
+async fn all_run(world: &World, node: NodeId, name: &str) -> bool {
+    let Some(group) = group(world, node, name).await else {
+        return false;
+    };
+    let Ok(children) = group.which_children().await else {
+        return false;
+    };
+    // Only permanent children must be running; others may have exited without a restart.
+    let mut permanent = children
+        .iter()
+        .filter(|child| child.restart == Restart::Permanent);
+    permanent.all(|child| child.status == ChildStatus::Running)
+}
+
+/// Waits until every permanent child of `groups` is running on every node of the healed
+/// quorum.
+pub(crate) async fn every_child_runs(
+    world: World,
+    groups: &'static [&'static str],
+) -> Result<(), TestError> {
+    for node in world.core() {
+        for group in groups {
+            while !all_run(&world, node, group).await {
+                world.sleep(PACE).await;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,304 @@
+//! Barriers, counters and consensus over a store that loses responses and applies requests
+//! late.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::coordination::{
+    Barrier, BarrierError, Consensus, Coordinator, Counter, CounterError, DoubleBarrier,
+    DoubleBarrierGuard, Session, SessionOptions,
+};
+use steadfast::process::Context;
+use steadfast::store::Value;
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_eq,
+    expect_matches, ms, operations, unknown,
+};
+
+const NAME: &str = "resource";
+/// Time within which all effects of a call are complete, including retries.
+const SETTLED: Duration = ms(500);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 20,
+    actions: &[
+        "barrier",
+        "double_barrier",
+        "incomplete",
+        "count",
+        "count",
+        "agree",
+        "session",
+        "deliver_late",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story =
+        "barriers and counters take effect exactly once, even with delayed or duplicate requests";
+    builder("barrier_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+struct Model {
+    world: World,
+    store: Arc<FaultyStore>,
+    coordinator: Coordinator,
+    sessions: Vec<Session>,
+    count: i64,
+    decisions: BTreeMap<u64, Value>,
+}
+
+impl Model {
+    fn expect_events(&self, counts: &[(&str, usize)]) {
+        expect_counts(&self.world, "coordination.barrier", counts);
+    }
+
+    /// Returns the results of the calls that complete within [`SETTLED`].
+    async fn settle<T>(&self, calls: &mut [Polled<'_, T>]) -> Checked<Vec<T>> {
+        let mut ended = Vec::new();
+        for _ in 0..10 {
+            self.world.sleep(SETTLED / 10).await;
+            ended.extend(calls.iter_mut().filter_map(Polled::output));
+        }
+        self.store.heal()?;
+        Ok(ended)
+    }
+
+    /// Starts the calls in sequence. Checks that none completes before the last one starts,
+    /// and that all complete afterwards.
+    async fn together<T>(
+        &self,
+        calls: Vec<impl Future<Output = Result<T, BarrierError>> + Send>,
+        draw: &mut Draw,
+    ) -> Checked<Vec<T>> {
+        let (mut begun, mut ended) = (Vec::new(), Vec::new());
+        for call in calls {
+            expect_eq!("participants who passed early", ended.len(), 0)?;
+            self.store.disturb(draw);
+            begun.push(Polled::start(call));
+            ended = self
+                .settle(&mut begun)
+                .await?
+                .into_iter()
+                .collect::<Result<_, _>>()?;
+        }
+        expect_eq!("participants who passed", ended.len(), begun.len())?;
+        Ok(ended)
+    }
+
+    async fn barrier(&self, draw: &mut Draw) -> Checked {
+        let [own, other] = [0, 1].map(|client| Barrier::new(&self.sessions[client], NAME));
+        other.wait(SETTLED).await?;
+        self.store.disturb(draw);
+        let guard = own.hold().await?;
+        expect_matches!(
+            "a second holder",
+            other.hold().await,
+            Err(BarrierError::AlreadyHeld { .. })
+        )?;
+        self.store.disturb(draw);
+        expect_matches!(
+            "a closed barrier",
+            other.wait(SETTLED).await,
+            Err(BarrierError::TimedOut { .. })
+        )?;
+        let mut waiting = [Polled::start(other.wait(LONG))];
+        self.store.disturb(draw);
+        if draw.chance(0.5) {
+            guard.release().await?;
+        }
+        drop(guard);
+        expect_eq!(
+            "an opened barrier",
+            self.settle(&mut waiting).await?,
+            vec![Ok(())],
+        )?;
+        self.expect_events(&[("held", 1), ("lifted", 1), ("passed", 2), ("errors", 2)]);
+        Ok(())
+    }
+
+    async fn double_barrier(&self, draw: &mut Draw) -> Checked {
+        let count = draw.between(1, 3);
+        let all = Vec::from_iter(
+            self.sessions
+                .iter()
+                .map(|it| DoubleBarrier::new(it, NAME, count)),
+        );
+        let entering = all[..count as usize]
+            .iter()
+            .map(|it| it.enter(LONG))
+            .collect();
+        let inside = self.together(entering, draw).await?;
+        expect_eq!(
+            "all are inside",
+            inside.iter().all(DoubleBarrierGuard::is_inside),
+            true,
+        )?;
+        let extra = all[3].enter(SETTLED).await;
+        expect_matches!("one too many", extra, Err(BarrierError::TooMany { .. }))?;
+        let leaving = inside.into_iter().map(|it| it.leave(LONG)).collect();
+        let count = self.together(leaving, draw).await?.len();
+        self.expect_events(&[
+            ("wait", count),
+            ("passed", count),
+            ("left", count),
+            ("errors", 1),
+        ]);
+        Ok(())
+    }
+
+    /// Checks a double barrier that too few participants reach.
+    async fn incomplete(&self, draw: &mut Draw) -> Checked {
+        let barrier =
+            |client: usize, count| DoubleBarrier::new(&self.sessions[client], NAME, count);
+        let most = barrier(0, 1).expected_max();
+        let impossible = barrier(0, draw.one_of(&[0, most + 1])).enter(SETTLED).await;
+        expect_matches!(
+            "an impossible number",
+            impossible,
+            Err(BarrierError::Count { .. })
+        )?;
+        let count = draw.one_of(&[3, most]);
+        let first = barrier(0, count);
+        let mut waiting = [Polled::start(first.enter(LONG))];
+        expect_eq!(
+            "who passes alone",
+            self.settle(&mut waiting).await?.len(),
+            0,
+        )?;
+        let other = barrier(1, 2).enter(SETTLED).await;
+        expect_matches!("another number", other, Err(BarrierError::Mismatch { .. }))?;
+        self.store.disturb(draw);
+        let second = barrier(1, count).enter(SETTLED).await;
+        expect_matches!(
+            "too few",
+            second,
+            Err(BarrierError::Incomplete { arrived: 1, .. })
+        )?;
+        self.store.heal()?;
+        self.expect_events(&[("wait", 2), ("withdrawn", 1), ("errors", 2)]);
+        if draw.chance(0.5) {
+            expect_matches!("a reset", barrier(2, count).reset().await?, Some(_))?;
+            self.expect_events(&[("reset", 1)]);
+            let ended = self.settle(&mut waiting).await?.pop();
+            expect_matches!(
+                "a participant at a reset",
+                ended,
+                Some(Err(BarrierError::Reset { .. }))
+            )?;
+        }
+        Ok(())
+    }
+
+    async fn count(&mut self, draw: &mut Draw) -> Checked {
+        let counter = Counter::new(&self.coordinator, NAME);
+        let number = draw.one_of(&[-2, 0, 1, 5, i64::MAX, i64::MIN]);
+        match draw.between(0, 3) {
+            0 => {
+                counter.store(number, SETTLED).await?;
+                self.count = number;
+            }
+            1 => {
+                let wrong = counter.compare_and_set(!self.count, number, SETTLED).await;
+                expect_matches!("a wrong guess", wrong, Err(CounterError::Unexpected { .. }))?;
+                counter.compare_and_set(self.count, number, SETTLED).await?;
+                self.count = number;
+            }
+            _ => match (
+                counter.add(number, SETTLED).await,
+                self.count.checked_add(number),
+            ) {
+                (found, None) => {
+                    expect_matches!("a sum", found, Err(CounterError::Overflow { .. }))?;
+                }
+                (found, Some(sum)) => {
+                    expect_eq!("a sum", found?, sum)?;
+                    self.count = sum;
+                }
+            },
+        }
+        expect_eq!("the counter", counter.load(SETTLED).await?, self.count)
+    }
+
+    async fn agree(&mut self, draw: &mut Draw) -> Checked {
+        let (round, value) = (
+            draw.between(0, 2),
+            Value::from(draw.between(0, 99).to_string()),
+        );
+        let consensus = Consensus::new(&self.coordinator, round.to_string());
+        let known = consensus.learn(SETTLED).await?.map(|it| it.value);
+        expect_eq!(
+            "an earlier decision",
+            known.as_ref(),
+            self.decisions.get(&round),
+        )?;
+        let decision = consensus.propose(value.clone(), SETTLED).await?;
+        expect_eq!(
+            "a decision",
+            &decision.value,
+            self.decisions.entry(round).or_insert(value),
+        )
+    }
+
+    /// Checks that a session opens despite a lost response, and closes when it is dropped.
+    async fn session(&self) -> Checked {
+        if self
+            .coordinator
+            .session(SessionOptions::ttl(LONG))
+            .await
+            .is_err()
+        {
+            // Only an outage may cause this failure, and then the lease cannot be revoked
+            // either.
+            expect_matches!(
+                "the store",
+                self.coordinator.store().get(NAME).await,
+                Err(_)
+            )?;
+            return Ok(());
+        }
+        let before = self.store.inner.leases().await?.len();
+        self.world.sleep(SETTLED).await;
+        expect_eq!("leases", self.store.inner.leases().await?.len(), before - 1)
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let (store, coordinator) = FaultyStore::start(&world, context.node()).await?;
+    let mut sessions = Vec::new();
+    for _ in 0..4 {
+        sessions.push(coordinator.session(SessionOptions::ttl(LONG)).await?);
+    }
+    let mut model = Model {
+        world: world.clone(),
+        store,
+        coordinator,
+        sessions,
+        count: 0,
+        decisions: BTreeMap::new(),
+    };
+    for (action, mut draw) in operations(&world) {
+        model.store.disturb(&mut draw);
+        match action {
+            "barrier" => model.barrier(&mut draw).await?,
+            "double_barrier" => model.double_barrier(&mut draw).await?,
+            "incomplete" => model.incomplete(&mut draw).await?,
+            "count" => model.count(&mut draw).await?,
+            "agree" => model.agree(&mut draw).await?,
+            "session" => model.session().await?,
+            "deliver_late" => model.store.deliver_late().await,
+            other => unknown(other)?,
+        }
+        world.sleep(SETTLED).await;
+        model.store.heal()?;
+    }
+    Ok(())
+}

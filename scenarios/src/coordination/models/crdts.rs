@@ -1,0 +1,81 @@
+//! Checks vector clocks and PN counters against the set of updates that each replica has
+//! seen.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use steadfast::coordination::{PnCounter, VectorClock};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::model::{Checked, Workload, builder, expect_eq, operations, unknown};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 30,
+    actions: &["change", "merge"],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "vector clocks and PN counters count each update once, in any merge order";
+    builder("crdt_model", story, WORKLOAD, |world, _| {
+        Box::pin(async move { run(&world) })
+    })
+    .build()
+}
+
+#[derive(Clone, Default)]
+struct Replica {
+    clock: VectorClock<usize>,
+    counter: PnCounter<usize>,
+    /// The origin replica, sequence number and amount of each update.
+    seen: BTreeSet<(usize, u64, i64)>,
+}
+
+fn run(world: &World) -> Checked {
+    let mut replicas: [Replica; 3] = Default::default();
+    for (action, mut draw) in operations(world) {
+        let other = replicas[draw.between(0, 2) as usize].clone();
+        let id = draw.between(0, 2) as usize;
+        let Replica {
+            clock,
+            counter,
+            seen,
+        } = &mut replicas[id];
+        match action {
+            "change" => {
+                let by = draw.one_of(&[-3, -1, 0, 1, 5]);
+                counter.add(id, by)?;
+                seen.insert((id, clock.increment(id)?, by));
+            }
+            "merge" => {
+                clock.merge(&other.clock);
+                counter.merge(&other.counter);
+                seen.extend(&other.seen);
+            }
+            other => unknown(other)?,
+        }
+        let of = |id| {
+            seen.iter()
+                .filter(move |it| it.0 == id)
+                .map(|it| i128::from(it.2))
+        };
+        expect_eq!("the value", counter.value(), (0..3).flat_map(of).sum())?;
+        expect_eq!("the own part", counter.value_of(&id), of(id).sum())?;
+        expect_eq!(
+            "a stored counter",
+            &serde_json::from_value(serde_json::to_value(&*counter)?)?,
+            &*counter,
+        )?;
+        let counts = BTreeMap::from([0, 1, 2].map(|id| (id, of(id).count() as u64)));
+        expect_eq!("the clock", &*clock, &counts.into())?;
+        let order = match (seen.is_subset(&other.seen), other.seen.is_subset(seen)) {
+            (true, true) => Some(Ordering::Equal),
+            (true, false) => Some(Ordering::Less),
+            (false, true) => Some(Ordering::Greater),
+            (false, false) => None,
+        };
+        expect_eq!("the order", (*clock).partial_cmp(&other.clock), order)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,474 @@
+//! Checks locks, semaphores and elections against a FIFO queue model, over a store that
+//! loses responses and applies requests late.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::coordination::{
+    Coordinator, Election, ElectionError, LeaderObserver, Leadership, LockGuard, LossCause,
+    MultiLock, Mutex, ReadWriteLock, ReleaseError, Semaphore, Session, SessionOptions, WriteGuard,
+};
+use steadfast::process::Context;
+use steadfast::store::{LeaseId, Operation, Value};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, FaultyStore, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms,
+    operations, promptly, unknown,
+};
+
+const NAME: &str = "resource";
+const CLIENTS: usize = 4;
+/// A writer takes all permits, a reader one.
+const CAPACITY: u64 = CLIENTS as u64;
+const TTL: Duration = Duration::from_secs(3);
+/// Time within which all effects of an operation are complete, including retries.
+const SETTLED: Duration = ms(500);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 40,
+    actions: &[
+        "acquire",
+        "acquire",
+        "acquire",
+        "try",
+        "abandon",
+        "release",
+        "drop",
+        "end_session",
+        "change",
+        "resume",
+        "inspect",
+        "deliver_late",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story =
+        "locks and elections are granted in FIFO order, even with delayed or duplicate requests";
+    builder("lock_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recipe {
+    Mutex,
+    MultiLock,
+    ReadWrite,
+    Semaphore,
+    Election,
+}
+
+impl Recipe {
+    /// Acquires the recipe. If `within` is `None`, only tries to acquire it.
+    async fn acquire(
+        self,
+        session: Session,
+        permits: u64,
+        within: Option<Duration>,
+    ) -> Checked<Guard> {
+        let mutex = Mutex::new(&session, NAME);
+        let both = MultiLock::new(&session, [NAME, "other"]);
+        let shared = ReadWriteLock::new(&session, NAME);
+        let semaphore = Semaphore::new(&session, NAME, CAPACITY);
+        Ok(match (self, within) {
+            (Self::Mutex, Some(within)) => Guard::Lock(mutex.lock(within).await?),
+            (Self::Mutex, None) => Guard::Lock(mutex.try_lock().await?),
+            (Self::MultiLock, Some(within)) => Guard::Lock(both.lock(within).await?),
+            (Self::MultiLock, None) => Guard::Lock(both.try_lock().await?),
+            (Self::ReadWrite, Some(within)) if permits == 1 => {
+                Guard::Lock(shared.read(within).await?)
+            }
+            (Self::ReadWrite, None) if permits == 1 => Guard::Lock(shared.try_read().await?),
+            (Self::ReadWrite, Some(within)) => Guard::Write(shared.write(within).await?),
+            (Self::ReadWrite, None) => Guard::Write(shared.try_write().await?),
+            (Self::Semaphore, Some(within)) => {
+                Guard::Lock(semaphore.acquire(permits, within).await?)
+            }
+            (Self::Semaphore, None) => Guard::Lock(semaphore.try_acquire(permits).await?),
+            (Self::Election, _) => {
+                let election = Election::new(&session, NAME);
+                Guard::Leader(election.campaign("", within.unwrap_or(SETTLED)).await?)
+            }
+        })
+    }
+}
+
+enum Guard {
+    Lock(LockGuard),
+    Write(WriteGuard),
+    Leader(Leadership),
+}
+
+impl Guard {
+    fn lock(&self) -> Result<&LockGuard, &Leadership> {
+        match self {
+            Self::Lock(guard) => Ok(guard),
+            Self::Write(guard) => Ok(guard),
+            Self::Leader(leadership) => Err(leadership),
+        }
+    }
+
+    fn is_held(&self) -> bool {
+        self.lock()
+            .map_or_else(Leadership::is_leading, LockGuard::is_held)
+    }
+
+    async fn lost(&self) -> LossCause {
+        match self.lock() {
+            Ok(guard) => guard.lost().await,
+            Err(leadership) => leadership.lost().await,
+        }
+    }
+
+    async fn release(&self) -> Result<(), ReleaseError> {
+        match self.lock() {
+            Ok(guard) => guard.release().await,
+            Err(leadership) => leadership.resign().await,
+        }
+    }
+
+    /// Checks that all operations on a released or lost guard fail.
+    async fn expect_ended(&self) -> Checked {
+        expect_eq!("an ended guard is held", self.is_held(), false)?;
+        if let Self::Leader(leadership) = self {
+            let written = leadership.transact([Operation::put("guarded", "")]).await;
+            for result in [written.map(drop), leadership.proclaim("late").await] {
+                expect_matches!(
+                    "a former leader",
+                    result,
+                    Err(ElectionError::NotLeader { .. })
+                )?;
+            }
+        }
+        expect_matches!("a release after the end", self.release().await, Err(_))
+    }
+}
+
+/// One request in the queue.
+struct Entry {
+    client: usize,
+    permits: u64,
+    /// The value that it proclaims as leader.
+    value: Value,
+    is_asked_to_release: bool,
+    request: Polled<'static, Checked<Guard>>,
+    guard: Option<Guard>,
+}
+
+struct Model {
+    world: World,
+    recipe: Recipe,
+    store: Arc<FaultyStore>,
+    coordinator: Coordinator,
+    /// One session per client, plus one for the observer.
+    sessions: Vec<Session>,
+    queue: Vec<Entry>,
+    observer: LeaderObserver,
+    observed: Vec<Option<(Option<LeaseId>, Value)>>,
+}
+
+impl Model {
+    async fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
+        let client = draw.between(0, CLIENTS as u64 - 1) as usize;
+        let place = self.queue.iter().position(|entry| entry.client == client);
+        match (action, place) {
+            ("acquire" | "try" | "abandon", _) => {
+                self.request(action, client, place.is_some(), draw).await?;
+            }
+            ("release" | "drop", Some(place)) => {
+                self.store.disturb(draw);
+                if let (Some(guard), "release") = (self.queue.remove(place).guard, action) {
+                    guard.release().await?;
+                    guard.expect_ended().await?;
+                }
+            }
+            ("end_session", _) => self.end_session(client, place, draw).await?,
+            ("change", _) => self.change(draw).await?,
+            ("resume", None) => self.resume(client, draw).await?,
+            ("inspect", _) => self.inspect(draw).await?,
+            ("deliver_late", _) => self.store.deliver_late().await,
+            ("release" | "drop" | "resume", _) => {}
+            (other, _) => unknown(other)?,
+        }
+        Ok(())
+    }
+
+    async fn request(
+        &mut self,
+        action: &str,
+        client: usize,
+        is_queued: bool,
+        draw: &mut Draw,
+    ) -> Checked {
+        let (recipe, session) = (self.recipe, self.sessions[client].clone());
+        let permits = match recipe {
+            Recipe::Mutex | Recipe::MultiLock | Recipe::Election => CAPACITY,
+            Recipe::ReadWrite => draw.one_of(&[1, CAPACITY]),
+            Recipe::Semaphore => draw.between(1, CAPACITY),
+        };
+        if is_queued {
+            // A session may hold several permits, and a leader may campaign again.
+            let permits = match recipe {
+                Recipe::Election => return Ok(()),
+                Recipe::Semaphore => draw.one_of(&[0, CAPACITY + 1]),
+                Recipe::Mutex | Recipe::MultiLock | Recipe::ReadWrite => permits,
+            };
+            let result = Polled::start(recipe.acquire(session, permits, Some(LONG))).output();
+            return expect_matches!(
+                "an impossible request",
+                result.map(|it| it.map(drop)),
+                Some(Err(_))
+            );
+        }
+        self.store.disturb(draw);
+        if action == "try" {
+            let taken: u64 = self.queue.iter().map(|entry| entry.permits).sum();
+            let trying = recipe.acquire(session, permits, draw.chance(0.5).then_some(SETTLED));
+            let result = promptly(&self.world, "a try", SETTLED * 2, trying).await?;
+            let is_free = taken + permits <= CAPACITY;
+            return expect_matches!(
+                "free, result",
+                (is_free, result.map(drop)),
+                (true, Ok(())) | (false, Err(_))
+            );
+        }
+        let request = Polled::start(recipe.acquire(session, permits, Some(LONG)));
+        if action == "acquire" {
+            let value = "".into();
+            self.queue.push(Entry {
+                client,
+                permits,
+                value,
+                is_asked_to_release: false,
+                request,
+                guard: None,
+            });
+        }
+        Ok(())
+    }
+
+    async fn end_session(
+        &mut self,
+        client: usize,
+        place: Option<usize>,
+        draw: &mut Draw,
+    ) -> Checked {
+        let next = self.coordinator.session(SessionOptions::ttl(TTL)).await?;
+        let session = std::mem::replace(&mut self.sessions[client], next);
+        let entry = place.map(|place| self.queue.remove(place));
+        match draw.between(0, 2) {
+            0 => {
+                self.store.disturb(draw);
+                promptly(&self.world, "closing a session", SETTLED, session.close()).await??;
+            }
+            1 => drop(self.store.inner.revoke(session.id()).await?),
+            _ => session.orphan(),
+        }
+        let (guard, request) = entry.map(|it| (it.guard, it.request)).unzip();
+        let request = if let Some(Some(guard)) = &guard {
+            promptly(&self.world, "the news of a loss", SETTLED, guard.lost()).await?;
+            guard.expect_ended().await?;
+            None
+        } else {
+            request
+        };
+        self.world.sleep(TTL * 2).await;
+        expect_eq!("an ended session is alive", session.is_alive(), false)?;
+        let result = request.map(|mut request| request.output().map(|it| it.map(drop)));
+        expect_matches!(
+            "a request of an ended session",
+            result,
+            None | Some(Some(Err(_)))
+        )
+    }
+
+    /// Downgrades a writer to a reader, or makes a leader proclaim a value.
+    async fn change(&mut self, draw: &mut Draw) -> Checked {
+        let Some(first) = self.queue.first_mut() else {
+            return Ok(());
+        };
+        self.store.disturb(draw);
+        first.guard = match first.guard.take() {
+            Some(Guard::Write(guard)) => {
+                first.permits = 1;
+                Some(Guard::Lock(guard.downgrade().await?))
+            }
+            Some(Guard::Leader(leadership)) => {
+                first.value = draw.between(0, 999).to_string().into();
+                match draw.chance(0.5) {
+                    true => leadership.proclaim(first.value.clone()).await?,
+                    false => {
+                        let election = Election::new(leadership.session(), NAME);
+                        drop(election.campaign(first.value.clone(), SETTLED).await?);
+                    }
+                }
+                Some(Guard::Leader(leadership))
+            }
+            other => other,
+        };
+        Ok(())
+    }
+
+    /// Resumes the leadership under another session.
+    async fn resume(&mut self, client: usize, draw: &mut Draw) -> Checked {
+        let Some(first) = self.queue.first_mut() else {
+            return Ok(());
+        };
+        let Some(former @ Guard::Leader(leadership)) = &first.guard else {
+            return Ok(());
+        };
+        let record = leadership.record().ok_or("a leader has no record")?;
+        let election = Election::new(&self.sessions[client], NAME);
+        self.store.disturb(draw);
+        if draw.chance(0.3) {
+            leadership.resign().await?;
+            self.queue.remove(0);
+            let late = election.resume(&record, "").await.map(drop);
+            return expect_matches!(
+                "resuming an ended term",
+                late,
+                Err(ElectionError::NotLeader { .. })
+            );
+        }
+        let resumed = election.resume(&record, first.value.clone()).await?;
+        expect_eq!("the resumed term", resumed.term(), leadership.term())?;
+        promptly(
+            &self.world,
+            "the news of a takeover",
+            SETTLED,
+            former.lost(),
+        )
+        .await?;
+        former.expect_ended().await?;
+        (first.client, first.guard) = (client, Some(Guard::Leader(resumed)));
+        Ok(())
+    }
+
+    /// Requests revocation from the holders of a lock, or observes the leader.
+    async fn inspect(&mut self, draw: &mut Draw) -> Checked {
+        let session = &self.sessions[CLIENTS];
+        let asked = match self.recipe {
+            Recipe::Mutex | Recipe::MultiLock => {
+                Mutex::new(session, NAME).request_revocation().await?
+            }
+            Recipe::ReadWrite => {
+                ReadWriteLock::new(session, NAME)
+                    .request_revocation()
+                    .await?
+            }
+            Recipe::Semaphore => {
+                Semaphore::new(session, NAME, CAPACITY)
+                    .request_revocation()
+                    .await?
+            }
+            Recipe::Election => {
+                self.store.disturb(draw);
+                while let Some(change) = self.world.within(SETTLED, self.observer.next()).await {
+                    self.observed
+                        .push(change?.leader.map(|it| (it.session, it.value)));
+                }
+                return expect_eq!(
+                    "the observed leader",
+                    self.observed.last(),
+                    Some(&self.leader()),
+                );
+            }
+        };
+        for entry in &mut self.queue {
+            entry.is_asked_to_release = entry.guard.is_some();
+        }
+        let holders = self.queue.iter().filter(|entry| entry.guard.is_some());
+        expect_eq!("holders that were asked to release", asked, holders.count())
+    }
+
+    fn leader(&self) -> Option<(Option<LeaseId>, Value)> {
+        let first = self.queue.first()?;
+        Some((Some(self.sessions[first.client].id()), first.value.clone()))
+    }
+
+    async fn settle_and_compare(&mut self) -> Checked {
+        for _ in 0..10 {
+            self.world.sleep(SETTLED / 10).await;
+            for entry in &mut self.queue {
+                if let Some(guard) = entry.request.output() {
+                    entry.guard = Some(guard?);
+                }
+            }
+        }
+        self.store.heal()?;
+        let mut taken = 0;
+        for entry in &self.queue {
+            taken += entry.permits;
+            let (what, holds) = (
+                format!("the first in line hold: client {}", entry.client),
+                entry.guard.as_ref(),
+            );
+            expect_eq!(
+                &what,
+                holds.map(Guard::is_held),
+                (taken <= CAPACITY).then_some(true),
+            )?;
+            let Some(guard) = holds else { continue };
+            expect_eq!(
+                "a holder's loss",
+                Polled::start(guard.lost()).output(),
+                None,
+            )?;
+            if let Ok(guard) = guard.lock() {
+                let is_asked = Polled::start(guard.revocation_requested())
+                    .output()
+                    .is_some();
+                expect_eq!("is asked to release", is_asked, entry.is_asked_to_release)?;
+            }
+        }
+        if self.recipe == Recipe::Election {
+            let leader = Election::new(&self.sessions[CLIENTS], NAME).leader().await;
+            expect_eq!(
+                "the leader",
+                leader.ok().map(|it| (it.session, it.value)),
+                self.leader(),
+            )?;
+        }
+        expect_eq!(
+            "leases",
+            self.store.inner.leases().await?.len(),
+            CLIENTS + 1,
+        )
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let (store, coordinator) = FaultyStore::start(&world, context.node()).await?;
+    let mut sessions = Vec::new();
+    for _ in 0..=CLIENTS {
+        sessions.push(coordinator.session(SessionOptions::ttl(TTL)).await?);
+    }
+    let recipes = [
+        Recipe::Mutex,
+        Recipe::MultiLock,
+        Recipe::ReadWrite,
+        Recipe::Semaphore,
+        Recipe::Election,
+        Recipe::Election,
+    ];
+    let mut model = Model {
+        world: world.clone(),
+        recipe: Draw::new(world.plan().seed, "recipe").one_of(&recipes),
+        store,
+        coordinator,
+        observer: Election::new(&sessions[CLIENTS], NAME).observe(),
+        observed: Vec::new(),
+        sessions,
+        queue: Vec::new(),
+    };
+    for (action, mut draw) in operations(&world) {
+        model.perform(action, &mut draw).await?;
+        model.settle_and_compare().await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,64 @@
+//! The locks and sessions reported in a node's status.
+
+use std::sync::Arc;
+
+use steadfast::System;
+use steadfast::coordination::Semaphore;
+use steadfast::process::Context;
+use steadfast::status::QueuePlace;
+use steadfast_sim::{Scenario, World};
+
+use crate::common::model::{Checked, LONG, Polled, Workload, builder, expect_eq, ms, operations};
+
+const CAPACITY: u64 = 3;
+
+/// Each operation requests permits from the semaphore named by its action.
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 6,
+    actions: &["left", "right"],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "a node's status lists the holders and waiters of each semaphore";
+    builder("status_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let system = System::builder().store().start_on(context.node()).await?;
+    let mut requests = Vec::new();
+    for (name, mut draw) in operations(&world) {
+        let (session, permits) = (system.session().await?, draw.between(1, CAPACITY));
+        let semaphore = Semaphore::new(&session, name, CAPACITY);
+        let request = Polled::start(async move { semaphore.acquire(permits, LONG).await });
+        requests.push((name, permits, session.id(), request));
+        world.sleep(ms(50)).await;
+        let (mut expected, mut taken) = ([Vec::new(), Vec::new()], 0);
+        for (_, permits, session, _) in requests.iter().filter(|it| it.0 == name) {
+            taken += permits;
+            expected[usize::from(taken > CAPACITY)].push((
+                Some(*session),
+                Some(context.id().node),
+                Some(context.path().clone()),
+            ));
+        }
+        let lock = system
+            .status()
+            .await
+            .locks
+            .into_iter()
+            .find(|it| it.name == name);
+        let owners = |all: Vec<QueuePlace>| {
+            Vec::from_iter(all.into_iter().map(|it| (it.session, it.node, it.process)))
+        };
+        expect_eq!(
+            "holders, waiting",
+            lock.map(|it| [it.holders, it.waiting].map(owners)),
+            Some(expected),
+        )?;
+    }
+    Ok(())
+}

@@ -1,0 +1,303 @@
+//! Hand-written locks over a store, with one planted bug each. They emit the same events as
+//! the library's.
+
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::coordination::{FencingToken, LockKind, Session};
+use steadfast::event::{CoordinationEvent, Event, LockEvent};
+use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
+use steadfast::store::{
+    Compare, KeyRange, Operation, Order, Read, Revision, Store, TransactError, Transaction,
+};
+use steadfast_sim::SimRuntime;
+
+use crate::coordination::workload::LOCKS;
+
+/// Polling interval of a request.
+const PACE: Duration = Duration::from_millis(30);
+
+/// A bug planted in a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LockBug {
+    /// Checks that the lock is free and then takes it, non-atomically.
+    ChecksThenTakes,
+    /// A release deletes the key regardless of its owner, and is repeated after a delay.
+    ReleasesAnyone,
+    /// Excludes requests for different locks instead of requests for the same lock.
+    Inverted,
+    /// A timed-out request stays in the queue.
+    LeavesItsPlace,
+    /// Starts its watch after reading the queue, and misses changes in between.
+    MissesWakeUps,
+    /// Derives fencing tokens from the node's clock.
+    CountsByClock,
+    /// Does not check whether its session has expired.
+    OutlivesItsSession,
+}
+
+impl LockBug {
+    /// Returns whether requests queue, as opposed to retrying.
+    const fn queues(self) -> bool {
+        match self {
+            Self::LeavesItsPlace
+            | Self::MissesWakeUps
+            | Self::CountsByClock
+            | Self::OutlivesItsSession => true,
+            Self::ChecksThenTakes | Self::ReleasesAnyone | Self::Inverted => false,
+        }
+    }
+}
+
+/// A request for a broken lock.
+pub(crate) struct BrokenLock {
+    session: Session<SimRuntime>,
+    runtime: SimRuntime,
+    bug: LockBug,
+    name: &'static str,
+    kind: LockKind,
+    key: String,
+}
+
+fn line(name: &str) -> String {
+    format!("homemade/{name}/")
+}
+
+impl BrokenLock {
+    pub(super) fn new(
+        session: &Session<SimRuntime>,
+        runtime: &SimRuntime,
+        bug: LockBug,
+        name: &'static str,
+        kind: LockKind,
+    ) -> Self {
+        let place = if bug.queues() {
+            format!("{}-{}", session.id(), runtime.now().0)
+        } else {
+            "taken".to_owned()
+        };
+        Self {
+            session: session.clone(),
+            runtime: runtime.clone(),
+            bug,
+            name,
+            kind,
+            key: format!("{}{place}", line(name)),
+        }
+    }
+
+    fn store(&self) -> &Store {
+        self.session.store()
+    }
+
+    fn put(&self) -> Operation {
+        Operation::put_leased(self.key.as_str(), "here", self.session.id())
+    }
+
+    fn announce(&self, event: LockEvent) {
+        self.runtime
+            .observe(&Event::Coordination(CoordinationEvent::Lock(event)));
+    }
+
+    /// Acquires the lock, waiting at most `within`.
+    pub(super) async fn acquire(self, within: Duration) -> Option<Place> {
+        let began = self.runtime.now();
+        let deadline = began + within;
+        let (lock, kind, session) = (Label::from(self.name), self.kind, self.session.id());
+        self.announce(LockEvent::Requested {
+            lock: lock.clone(),
+            kind,
+            session,
+        });
+        let created = if self.bug.queues() {
+            self.stand_in_line(deadline).await
+        } else {
+            self.take(deadline).await
+        };
+        let Some(created) = created else {
+            let why = "it has given up".into();
+            self.announce(LockEvent::Refused {
+                lock,
+                kind,
+                session,
+                why,
+            });
+            return None;
+        };
+        let token = match self.bug {
+            LockBug::CountsByClock => self.runtime.unix_time().as_micros() as u64,
+            LockBug::ChecksThenTakes
+            | LockBug::ReleasesAnyone
+            | LockBug::Inverted
+            | LockBug::LeavesItsPlace
+            | LockBug::MissesWakeUps
+            | LockBug::OutlivesItsSession => created.0,
+        };
+        let place = Place {
+            lock: self,
+            token: FencingToken(Revision(token)),
+            created,
+            since: began,
+            released: false,
+        };
+        place.announce_grant(place.lock.runtime.now().since(began));
+        Some(place)
+    }
+
+    /// Polls until the lock's single key is free, and creates it.
+    async fn take(&self, deadline: Timestamp) -> Option<Revision> {
+        while self.runtime.now() < deadline {
+            let condition = match self.bug {
+                LockBug::Inverted => {
+                    let others = LOCKS.into_iter().filter(|other| *other != self.name);
+                    others
+                        .map(|other| Compare::empty(KeyRange::prefix(line(other))))
+                        .collect()
+                }
+                LockBug::ChecksThenTakes => {
+                    let free = self.store().get(self.key.as_str()).await;
+                    if free.is_ok_and(|found| found.is_none()) {
+                        Vec::new()
+                    } else {
+                        self.runtime.sleep(PACE).await;
+                        continue;
+                    }
+                }
+                LockBug::ReleasesAnyone
+                | LockBug::LeavesItsPlace
+                | LockBug::MissesWakeUps
+                | LockBug::CountsByClock
+                | LockBug::OutlivesItsSession => vec![Compare::missing(self.key.as_str())],
+            };
+            let change = Transaction::when(condition).then([self.put()]);
+            match self.store().transact(change).await {
+                Ok(done) if done.succeeded => return Some(done.revision),
+                // The write is indeterminate, so abandon the session.
+                Err(TransactError::Unknown(_)) => {
+                    self.session.orphan();
+                    return None;
+                }
+                Ok(_) | Err(_) => self.runtime.sleep(PACE).await,
+            }
+        }
+        None
+    }
+
+    async fn stand_in_line(&self, deadline: Timestamp) -> Option<Revision> {
+        let entered = self.store().transact(Transaction::of([self.put()])).await;
+        if entered.is_err() {
+            self.session.orphan();
+            return None;
+        }
+        loop {
+            let range = KeyRange::prefix(line(self.name));
+            let read = Read::new(range.clone()).order(Order::CreateRevision);
+            let mut first = None;
+            if let Ok(reading) = self.store().read(read).await {
+                first = reading.entries.into_iter().next();
+            }
+            if let Some(first) = first
+                && first.key.to_string() == self.key
+            {
+                return Some(first.create_revision);
+            }
+            let rest = deadline.since(self.runtime.now());
+            if rest.is_zero() || !self.session.is_alive() {
+                self.announce(LockEvent::Withdrawn {
+                    lock: self.name.into(),
+                    kind: self.kind,
+                    session: self.session.id(),
+                    token: None,
+                });
+                if self.bug != LockBug::LeavesItsPlace {
+                    self.leave(None).await;
+                }
+                return None;
+            }
+            if self.bug != LockBug::MissesWakeUps {
+                self.runtime.sleep(PACE.min(rest)).await;
+            } else if let Ok(mut watch) = self.store().watch(range).await {
+                // The predecessor may already have released the lock.
+                timeout(&self.runtime, rest * 100, watch.next()).await.ok();
+            }
+        }
+    }
+
+    async fn leave(&self, created: Option<Revision>) {
+        let gone = Operation::delete(self.key.as_str());
+        let condition = created.map(|at| Compare::create_revision(self.key.as_str(), at));
+        let change = Transaction::when(condition).then([gone]);
+        while let Err(TransactError::Unknown(_)) = self.store().transact(change.clone()).await {
+            self.runtime.sleep(PACE * 10).await;
+        }
+        self.announce(LockEvent::Removed {
+            lock: self.name.into(),
+            session: self.session.id(),
+            token: None,
+        });
+    }
+}
+
+/// A guard for a held broken lock.
+pub(crate) struct Place {
+    lock: BrokenLock,
+    token: FencingToken,
+    created: Revision,
+    since: Timestamp,
+    released: bool,
+}
+
+impl Drop for Place {
+    /// Emits the release event even if the holder is killed.
+    fn drop(&mut self) {
+        self.let_go();
+    }
+}
+
+impl Place {
+    pub(super) const fn token(&self) -> u64 {
+        self.token.0.0
+    }
+
+    fn announce_grant(&self, waited: Duration) {
+        self.lock.announce(LockEvent::Granted {
+            lock: Label::from(self.lock.name),
+            kind: self.lock.kind,
+            session: self.lock.session.id(),
+            token: self.token,
+            waited,
+            queue: 1,
+        });
+    }
+
+    fn let_go(&mut self) {
+        if std::mem::replace(&mut self.released, true) {
+            return;
+        }
+        self.lock.announce(LockEvent::Released {
+            lock: Label::from(self.lock.name),
+            kind: self.lock.kind,
+            session: self.lock.session.id(),
+            token: self.token,
+            held: self.lock.runtime.now().since(self.since),
+        });
+    }
+
+    pub(super) async fn release(mut self) {
+        self.let_go();
+        let created = match self.lock.bug {
+            LockBug::ReleasesAnyone => None,
+            LockBug::ChecksThenTakes
+            | LockBug::Inverted
+            | LockBug::LeavesItsPlace
+            | LockBug::MissesWakeUps
+            | LockBug::CountsByClock
+            | LockBug::OutlivesItsSession => Some(self.created),
+        };
+        self.lock.leave(created).await;
+        if self.lock.bug == LockBug::ReleasesAnyone {
+            self.lock.runtime.sleep(PACE * 10).await;
+            self.lock.leave(created).await;
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Coordination specimens. Each `broken_*` module implements one primitive with planted bugs.
+
+mod broken_barrier;
+mod broken_double_barrier;
+mod broken_election;
+mod broken_lock;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::supervision::ChildSpec;
+use steadfast_sim::check::{Barriers, DoubleBarriers};
+use steadfast_sim::fault::Episode;
+use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
+
+use crate::common::{fault_profiles, safety_ends, specimen};
+use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
+use crate::coordination::workload::{
+    ConsensusBug, ConsensusImpl, CounterBug, CounterImpl, ElectionImpl, Fixture, LockClient,
+    LockImpl, TTL,
+};
+use crate::{CaughtBy, Specimen};
+use broken_barrier::{BarrierBug, use_broken_barrier};
+use broken_double_barrier::{DoubleBarrierBug, use_broken_double_barrier};
+use broken_election::ElectionBug;
+use broken_lock::LockBug;
+
+/// Returns the coordination specimens.
+pub(crate) fn all() -> Vec<Specimen> {
+    [
+        broken_locks(),
+        vec![unfenced()],
+        broken_elections(),
+        broken_counters(),
+        broken_consensus(),
+        broken_barriers(),
+    ]
+    .concat()
+}
+
+/// A session TTL so long that, in most runs, only a crash makes the session expire.
+const LONG: Duration = Duration::from_secs(4);
+
+/// A session TTL so short that a brief outage makes the session expire.
+const SHORT: Duration = Duration::from_millis(600);
+
+/// Builds a scenario with a broken lock. A bug that appears on session expiry needs short
+/// sessions, long hold times and partitions; the other bugs need sessions that stay alive.
+fn lock_scenario(name: &'static str, story: &'static str, bug: LockBug) -> Arc<dyn Scenario> {
+    let connected: fn(&Plan) -> Vec<Episode> = fault_profiles::of_connected_replicas;
+    let (ttl, hold_max, faults) = match bug {
+        LockBug::OutlivesItsSession => (SHORT, 1_500, fault_profiles::of_punctual_replicas as _),
+        LockBug::ChecksThenTakes
+        | LockBug::ReleasesAnyone
+        | LockBug::Inverted
+        | LockBug::LeavesItsPlace
+        | LockBug::MissesWakeUps
+        | LockBug::CountsByClock => (LONG, 250, connected),
+    };
+    let client = LockClient {
+        implementation: LockImpl::Broken(bug),
+        ttl,
+        hold_max,
+        looks: false,
+        strict: true,
+    };
+    with_locks(name, story, faults, client)
+}
+
+fn broken_locks() -> Vec<Specimen> {
+    let lock = |name, story, bug, caught_by| specimen(lock_scenario(name, story, bug), caught_by);
+    let holders = |invariant| CaughtBy::Invariant {
+        checker: "lock_holders",
+        invariant,
+    };
+    vec![
+        lock(
+            "double_grant",
+            "check-then-act race: two clients find a lock free and both acquire it",
+            LockBug::ChecksThenTakes,
+            holders("holders_fit"),
+        ),
+        lock(
+            "late_unlock",
+            "a retried release removes the lock of the next holder",
+            LockBug::ReleasesAnyone,
+            holders("holders_fit"),
+        ),
+        lock(
+            "inverted_lock",
+            "an inverted conflict check excludes requests for different locks instead of the \
+             same lock",
+            LockBug::Inverted,
+            holders("holders_fit"),
+        ),
+        lock(
+            "zombie_request",
+            "a timed-out lock request stays in the queue and blocks later requests",
+            LockBug::LeavesItsPlace,
+            CaughtBy::Stalled,
+        ),
+        lock(
+            "lost_wake_up",
+            "a waiter misses a release that happened before it started to watch",
+            LockBug::MissesWakeUps,
+            CaughtBy::Stalled,
+        ),
+        lock(
+            "clock_token",
+            "fencing tokens are derived from skewed node clocks",
+            LockBug::CountsByClock,
+            holders("tokens_grow"),
+        ),
+        lock(
+            "stale_lease",
+            "a lock holder does not check whether its session has expired",
+            LockBug::OutlivesItsSession,
+            CaughtBy::Checker("lock_holders"),
+        ),
+    ]
+}
+
+/// Returns a specimen with correct locks and a resource that ignores fencing tokens.
+fn unfenced() -> Specimen {
+    let client = LockClient {
+        implementation: LockImpl::Library,
+        ttl: TTL,
+        hold_max: 250,
+        looks: false,
+        strict: false,
+    };
+    specimen(
+        with_locks(
+            "unfenced",
+            "the resource accepts stale fencing tokens from paused lock holders",
+            fault_profiles::of_replicas,
+            client,
+        ),
+        CaughtBy::Checker("fencing"),
+    )
+}
+
+fn broken_elections() -> Vec<Specimen> {
+    let election = |name, story, bug, checker, invariant| {
+        let caught_by = CaughtBy::Invariant { checker, invariant };
+        let implementation = ElectionImpl::Broken(bug);
+        let faults = fault_profiles::of_connected_replicas;
+        specimen(
+            with_election(name, story, faults, implementation),
+            caught_by,
+        )
+    };
+    vec![
+        election(
+            "two_leaders",
+            "check-then-act race: two candidates see no leader and both become leader",
+            ElectionBug::LeadsWhatSeemsFree,
+            "leaderships",
+            "one_leads",
+        ),
+        election(
+            "clock_term",
+            "election terms are derived from skewed node clocks",
+            ElectionBug::CountsByClock,
+            "leaderships",
+            "terms_grow",
+        ),
+        election(
+            "backward_observer",
+            "an observer whose read fails falls back to the first leader that it saw",
+            ElectionBug::ShowsThePast,
+            "observers",
+            "an_observer_never_goes_back",
+        ),
+    ]
+}
+
+fn broken_counters() -> Vec<Specimen> {
+    let counter = |name, story, bug| {
+        let implementation = CounterImpl::Broken(bug);
+        // Which bound is violated depends on the sign of the increment.
+        specimen(
+            with_counters(name, story, implementation),
+            CaughtBy::Checker("counter_bounds"),
+        )
+    };
+    vec![
+        counter(
+            "lost_increment",
+            "a counter uses a non-atomic read-modify-write, so concurrent increments are lost",
+            CounterBug::WritesWhatItRead,
+        ),
+        counter(
+            "increment_counted_twice",
+            "an indeterminate increment is retried and may be applied twice",
+            CounterBug::AddsAgain,
+        ),
+    ]
+}
+
+fn broken_consensus() -> Vec<Specimen> {
+    let consensus = |name, story, bug, invariant| {
+        let implementation = ConsensusImpl::Broken(bug);
+        let checker = "decisions";
+        let caught_by = CaughtBy::Invariant { checker, invariant };
+        specimen(with_consensus(name, story, implementation), caught_by)
+    };
+    vec![
+        consensus(
+            "lonely_decision",
+            "a proposer that sees no decision treats its own proposal as decided",
+            ConsensusBug::TrustsItsView,
+            "one_value_is_decided",
+        ),
+        consensus(
+            "decision_by_clock",
+            "the proposal with the earliest timestamp wins, although node clocks are skewed",
+            ConsensusBug::TrustsClocks,
+            "one_value_is_decided",
+        ),
+        consensus(
+            "aborted_and_decided",
+            "an indeterminate proposal is reported as aborted although it may have been decided",
+            ConsensusBug::TakesUnknownForNothing,
+            "what_came_to_nothing_is_not_decided",
+        ),
+    ]
+}
+
+/// The kind of barrier and its bug.
+#[derive(Clone, Copy)]
+enum Broken {
+    /// A double barrier, which a fixed number of participants enter together.
+    Double(DoubleBarrierBug),
+    /// A barrier that one client holds while others wait.
+    Single(BarrierBug),
+}
+
+/// Builds a scenario in which one client on each of three nodes uses a broken barrier.
+fn barrier_scenario(name: &'static str, story: &'static str, broken: Broken) -> Arc<dyn Scenario> {
+    ScenarioBuilder::new(name, story)
+        .plan(|plan| plan.episodes = fault_profiles::of_clocks(plan))
+        .boot(move |node, plan| async move { boot(node, &plan, broken).await })
+        .drive(safety_ends)
+        .settle(|world| async move { Fixture::settles(&world, |_| async { true }).await })
+        .checker(Barriers::new)
+        .checker(DoubleBarriers::new)
+        .build()
+}
+
+async fn boot(node: Node<SimRuntime>, plan: &Plan, broken: Broken) -> Result<(), TestError> {
+    let fixture = Fixture::new(node, plan);
+    let coordinator = fixture.coordinator.clone();
+    let guest = ChildSpec::worker("guest", move |context| {
+        let coordinator = coordinator.clone();
+        async move {
+            match broken {
+                Broken::Double(bug) => use_broken_double_barrier(context, coordinator, bug).await,
+                Broken::Single(bug) => use_broken_barrier(context, coordinator, bug).await,
+            }
+        }
+    });
+    fixture.run(vec![guest]).await
+}
+
+fn broken_barriers() -> Vec<Specimen> {
+    let barrier = |name, story, broken, invariant| {
+        let checker = match broken {
+            Broken::Double(_) => "assemblies",
+            Broken::Single(_) => "gates",
+        };
+        let caught_by = CaughtBy::Invariant { checker, invariant };
+        specimen(barrier_scenario(name, story, broken), caught_by)
+    };
+    vec![
+        barrier(
+            "barrier_ghosts",
+            "a participant that timed out is still counted, so the others pass the barrier \
+             without it",
+            Broken::Double(DoubleBarrierBug::CountsGhosts),
+            "nobody_passes_before_all_are_there",
+        ),
+        barrier(
+            "reset_drops_waiters",
+            "resetting a barrier does not notify its waiters",
+            Broken::Double(DoubleBarrierBug::ForgetsWhoWaits),
+            "a_reset_answers_all_who_wait",
+        ),
+        barrier(
+            "barrier_held_twice",
+            "check-then-act race: two clients find a barrier free and both hold it",
+            Broken::Single(BarrierBug::LooksThenHolds),
+            "one_holds_a_barrier",
+        ),
+        barrier(
+            "barrier_passed_early",
+            "a waiter treats any change to a barrier as its release",
+            Broken::Single(BarrierBug::TakesNewsForTheEnd),
+            "nobody_passes_a_held_barrier",
+        ),
+    ]
+}

@@ -1,0 +1,132 @@
+//! Nodes with a replicated store and a coordinator, and a scenario builder for their
+//! clients.
+
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, CoordinatorOptions};
+use steadfast::process::{Context, Node};
+use steadfast::runtime::NodeId;
+use steadfast::store::{Limits, RaftOptions, RaftStore};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast_sim::fault::Episode;
+use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
+
+use super::fenced_resources::FencedResources;
+use crate::common::{Handles, network, panics, safety_ends};
+
+/// Number of voters, unless the plan has more nodes.
+pub(crate) const NODES: u32 = 3;
+
+/// Timeout of the final calls of a run.
+pub(crate) const LAST: Duration = Duration::from_secs(8);
+
+/// Timeout of one store operation.
+const LIMIT: Duration = Duration::from_secs(1);
+
+/// The store and coordinator of one node.
+pub(crate) struct Fixture {
+    node: Node<SimRuntime>,
+    store: ChildSpec<SimRuntime>,
+    raft: RaftStore<SimRuntime>,
+    pub(crate) coordinator: Coordinator<SimRuntime>,
+}
+
+impl Fixture {
+    /// Creates the components of a node without starting them.
+    pub(crate) fn new(node: Node<SimRuntime>, plan: &Plan) -> Self {
+        // A shrunk plan may have fewer nodes than there are voters.
+        let voters = plan.topology.nodes.max(NODES);
+        // Keep the history and the log short, so that snapshots are created and sent.
+        let options = RaftOptions::new((1..=voters).map(NodeId))
+            .limits(Limits::default().history_len_max(400))
+            .snapshot_after(150, 50);
+        let (store, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+        let handle = raft.store().within(LIMIT);
+        let options = CoordinatorOptions::default();
+        let coordinator = Coordinator::new(&node, "coordination", handle, options);
+        Self {
+            node,
+            store,
+            raft,
+            coordinator,
+        }
+    }
+
+    /// Starts the node with the given clients.
+    pub(crate) async fn run(self, clients: Vec<ChildSpec<SimRuntime>>) -> Result<(), TestError> {
+        let mut spec = SupervisorSpec::new(Strategy::OneForOne)
+            .intensity(100, Duration::from_secs(1))
+            .child(self.store)
+            .child(self.coordinator.child_spec());
+        for client in clients {
+            spec = spec.child(client);
+        }
+        Supervisor::start(&self.node, "top", spec).await?;
+        Handles::offer(self.node.runtime(), self.raft);
+        Handles::offer(self.node.runtime(), self.coordinator);
+        Ok(())
+    }
+
+    /// Starts the node with two identical clients, `a` and `b`.
+    pub(crate) async fn run_two<F>(
+        self,
+        body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> F
+        + Copy
+        + Send
+        + Sync
+        + 'static,
+    ) -> Result<(), TestError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let clients = ["a", "b"].map(|name| {
+            let coordinator = self.coordinator.clone();
+            ChildSpec::worker(name, move |context| {
+                body(context, name, coordinator.clone())
+            })
+        });
+        self.run(clients.into()).await
+    }
+
+    /// Closes the workload, and retries `works` until it succeeds on one node of the healed
+    /// quorum.
+    pub(crate) async fn settles<F>(
+        world: &World,
+        works: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
+    ) -> Result<(), TestError>
+    where
+        F: Future<Output = bool> + Send,
+    {
+        world.shared_state::<FencedResources>().close();
+        Handles::works_somewhere(world, |_, coordinator| works(coordinator)).await;
+        Ok(())
+    }
+}
+
+/// Returns a builder for a scenario in which two clients on each of three nodes run `body`
+/// under faults. The run ends when `works` succeeds on one node of the healed quorum.
+pub(crate) fn builder<B, W>(
+    name: &'static str,
+    story: &'static str,
+    faults: fn(&Plan) -> Vec<Episode>,
+    body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> B
+    + Copy
+    + Send
+    + Sync
+    + 'static,
+    works: impl Fn(Coordinator<SimRuntime>) -> W + Copy + Send + Sync + 'static,
+) -> ScenarioBuilder
+where
+    B: Future<Output = ()> + Send + 'static,
+    W: Future<Output = bool> + Send + 'static,
+{
+    panics::builder(name, story)
+        .plan(move |plan| {
+            network(plan);
+            plan.episodes = faults(plan);
+        })
+        .takes_any_nodes()
+        .boot(move |node, plan| Fixture::new(node, &plan).run_two(body))
+        .drive(safety_ends)
+        .settle(move |world| async move { Fixture::settles(&world, works).await })
+}

@@ -1,0 +1,229 @@
+//! A common interface to the correct and the broken lock implementations.
+
+use std::time::Duration;
+
+use steadfast::coordination::{
+    LockError, LockGuard, LockKind, MultiLock, Mutex, ReadWriteLock, Semaphore, Session,
+};
+use steadfast::runtime::Clock as _;
+use steadfast_sim::SimRuntime;
+use steadfast_sim::check::{Claims, RequestAnswer};
+
+use crate::coordination::specimens::broken_lock::{BrokenLock, LockBug, Place};
+
+/// Names of the mutexes.
+pub(crate) const LOCKS: [&str; 2] = ["left", "right"];
+
+/// Name of the read-write lock.
+const BOOK: &str = "book";
+
+/// Name of the semaphore.
+const PERMITS_NAME: &str = "permits";
+
+/// Capacity of the semaphore.
+const PERMITS: u64 = 3;
+
+/// A lock request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wanted {
+    /// A mutex.
+    Mutex(&'static str),
+    /// Both mutexes at once.
+    Both,
+    /// A read lock.
+    Read,
+    /// A write lock.
+    Write,
+    /// A write lock that is then downgraded to a read lock.
+    WriteThenRead,
+    /// Semaphore permits.
+    Permits(u64),
+}
+
+impl Wanted {
+    /// Maps a random number to a request.
+    pub(crate) fn drawn(number: u64) -> Self {
+        match number % 9 {
+            0 | 1 => Self::Mutex(LOCKS[0]),
+            2 => Self::Mutex(LOCKS[1]),
+            3 => Self::Both,
+            4 => Self::Read,
+            5 => Self::Write,
+            6 => Self::WriteThenRead,
+            7 => Self::Permits(1),
+            _ => Self::Permits(2),
+        }
+    }
+
+    /// Returns the name of the lock, or of the first lock if there are two.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Mutex(name) => name,
+            Self::Both => LOCKS[0],
+            Self::Read | Self::Write | Self::WriteThenRead => BOOK,
+            Self::Permits(_) => PERMITS_NAME,
+        }
+    }
+
+    /// Returns the resources to which the request grants exclusive access.
+    pub(crate) fn guarded(self) -> Vec<&'static str> {
+        match self {
+            Self::Mutex(name) => vec![name],
+            Self::Both => LOCKS.into(),
+            Self::Write => vec![BOOK],
+            Self::Read | Self::WriteThenRead | Self::Permits(_) => Vec::new(),
+        }
+    }
+}
+
+/// The lock implementation under test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LockImpl {
+    /// The library's implementation.
+    Library,
+    /// An implementation with a planted bug.
+    Broken(LockBug),
+}
+
+/// A guard for a held lock.
+pub(crate) enum Held {
+    Guard(LockGuard<SimRuntime>),
+    Write(steadfast::coordination::WriteGuard<SimRuntime>),
+    Broken(Place),
+}
+
+impl Held {
+    pub(super) fn token(&self) -> u64 {
+        match self {
+            Self::Guard(guard) => guard.token().0.0,
+            Self::Write(guard) => guard.token().0.0,
+            Self::Broken(place) => place.token(),
+        }
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        match self {
+            Self::Guard(guard) => guard.is_held(),
+            Self::Write(guard) => guard.is_held(),
+            Self::Broken(_) => true,
+        }
+    }
+
+    /// Releases the lock and returns whether the release was confirmed. Otherwise the lock
+    /// is removed with the session.
+    pub(crate) async fn release(self) -> bool {
+        match self {
+            Self::Guard(guard) => guard.release().await.is_ok(),
+            Self::Write(guard) => guard.release().await.is_ok(),
+            Self::Broken(place) => {
+                place.release().await;
+                true
+            }
+        }
+    }
+}
+
+impl LockImpl {
+    /// Acquires a lock, waiting at most `within`.
+    pub(crate) async fn acquire(
+        self,
+        session: &Session<SimRuntime>,
+        runtime: &SimRuntime,
+        wanted: Wanted,
+        within: Duration,
+    ) -> Option<Held> {
+        if let Self::Broken(bug) = self {
+            let name = match wanted {
+                Wanted::Mutex(name) => name,
+                Wanted::Both
+                | Wanted::Read
+                | Wanted::Write
+                | Wanted::WriteThenRead
+                | Wanted::Permits(_) => LOCKS[0],
+            };
+            let lock = BrokenLock::new(session, runtime, bug, name, LockKind::Mutex);
+            return lock.acquire(within).await.map(Held::Broken);
+        }
+        wait(session, runtime, wanted, within).await
+    }
+
+    /// Acquires a lock if it is free. Broken locks do not support this.
+    pub(super) async fn try_acquire(
+        session: &Session<SimRuntime>,
+        runtime: &SimRuntime,
+        wanted: Wanted,
+    ) -> Option<Held> {
+        let permits_of = Semaphore::new(session, PERMITS_NAME, PERMITS);
+        let held = match wanted {
+            Wanted::Mutex(name) => Mutex::new(session, name).try_lock().await,
+            Wanted::Both => MultiLock::new(session, LOCKS).try_lock().await,
+            Wanted::Read => ReadWriteLock::new(session, BOOK).try_read().await,
+            Wanted::Permits(permits) => permits_of.try_acquire(permits).await,
+            Wanted::Write | Wanted::WriteThenRead => {
+                let write = ReadWriteLock::new(session, BOOK).try_write().await;
+                tell(session, runtime, wanted, &write);
+                return write.ok().map(Held::Write);
+            }
+        };
+        tell(session, runtime, wanted, &held);
+        held.ok().map(Held::Guard)
+    }
+}
+
+/// Records the result of a lock request as a trace note.
+fn tell<T>(
+    session: &Session<SimRuntime>,
+    runtime: &SimRuntime,
+    wanted: Wanted,
+    held: &Result<T, LockError>,
+) {
+    let word = match held {
+        Ok(_) => "granted",
+        Err(LockError::TimedOut { .. } | LockError::Locked { .. }) => "refused",
+        // Some other errors occur before a request is made.
+        Err(_) => return,
+    };
+    let (name, session) = (wanted.name(), session.id());
+    let answer = RequestAnswer {
+        name,
+        session,
+        word,
+    };
+    runtime.note(answer.to_string());
+}
+
+async fn wait(
+    session: &Session<SimRuntime>,
+    runtime: &SimRuntime,
+    wanted: Wanted,
+    within: Duration,
+) -> Option<Held> {
+    let began = runtime.now();
+    let guard = match wanted {
+        Wanted::Mutex(name) => Mutex::new(session, name).lock(within).await,
+        Wanted::Both => MultiLock::new(session, LOCKS).lock(within).await,
+        Wanted::Read => ReadWriteLock::new(session, BOOK).read(within).await,
+        Wanted::Permits(permits) => {
+            let permits_of = Semaphore::new(session, PERMITS_NAME, PERMITS);
+            permits_of.acquire(permits, within).await
+        }
+        Wanted::Write | Wanted::WriteThenRead => {
+            let write = ReadWriteLock::new(session, BOOK).write(within).await;
+            tell(session, runtime, wanted, &write);
+            let write = write.ok()?;
+            if wanted == Wanted::Write {
+                return Some(Held::Write(write));
+            }
+            return write.downgrade().await.ok().map(Held::Guard);
+        }
+    };
+    tell(session, runtime, wanted, &guard);
+    let passed = runtime.now().since(began);
+    if matches!(guard, Err(LockError::TimedOut { .. })) && passed < within {
+        let prefix = Claims::PREFIX;
+        runtime.note(format!(
+            "{prefix}requests wait as long as they may: {passed:?} of {within:?}"
+        ));
+    }
+    guard.ok().map(Held::Guard)
+}

@@ -1,0 +1,336 @@
+//! Membership under one specific link fault at a time, and with duplicate node IDs.
+
+use std::sync::Arc;
+
+use steadfast::membership::{LeaveError, MemberChange, MembershipConfig, MembershipError};
+use steadfast::runtime::SendError;
+use steadfast_sim::{Scenario, World};
+
+use super::lifecycle::{Cluster, DRIVER, SETTLED, checkers};
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_announced, expect_counts,
+    expect_eq, expect_matches, expect_some, kill, ms, operations, promptly, unknown,
+};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 2,
+    actions: &[
+        "join",
+        "partition",
+        "refute",
+        "indirect",
+        "forget",
+        "refuse",
+        "duplicate",
+        "step_back",
+        "bad_network",
+        "interrupt_leave",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "members are suspected, declared down and rediscovered on time; duplicate node \
+        IDs are reported";
+    builder("membership_fault_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    .checkers(checkers)
+    .build()
+}
+
+async fn run(world: World) -> Checked {
+    for (action, mut draw) in operations(&world) {
+        let mut cluster = Cluster::new(&world, &mut draw);
+        match action {
+            "join" => join(&mut cluster).await?,
+            "partition" => partition(&mut cluster).await?,
+            "refute" => refute(&mut cluster).await?,
+            "indirect" => indirect(&mut cluster).await?,
+            "forget" => forget(&mut cluster, draw.chance(0.5)).await?,
+            "refuse" => refuse(&mut cluster).await?,
+            "duplicate" => duplicate(&mut cluster).await?,
+            "step_back" => step_back(&mut cluster).await?,
+            "bad_network" => bad_network(&mut cluster).await?,
+            "interrupt_leave" => interrupt_leave(&mut cluster, &mut draw).await?,
+            other => unknown(other)?,
+        }
+        cluster.stop().await?;
+    }
+    Ok(())
+}
+
+/// Checks that an explicit join connects nodes without seeds immediately, and that
+/// steady-state traffic is low.
+async fn join(cluster: &mut Cluster<'_>) -> Checked {
+    cluster.config.seeds.clear();
+    let (first, _) = cluster.form(1).await?;
+    let second = cluster.start(NODES[1], cluster.config.clone()).await?;
+    cluster.expect_members(1, ms(10)).await?;
+    second.handle.join(first.id)?;
+    cluster.expect_members(2, ms(50)).await?;
+    expect_eq!(
+        "who is up",
+        NODES.map(|it| first.handle.is_up(it)),
+        [true, true, false],
+    )?;
+    cluster.expect_members(2, SETTLED * 3).await?;
+    first.take_sent(second.id);
+    cluster.expect_members(2, ms(9_000)).await?;
+    expect_counts(cluster.world, "failure", &[("incident", 0)]);
+    // Thirty probes, thirty acks, and one full member list exchange in each direction.
+    expect_matches!(
+        "messages in nine seconds",
+        first.take_sent(second.id),
+        58..=66
+    )
+}
+
+/// Checks that a partitioned member is suspected, declared down and rediscovered, and that
+/// a slow subscriber is resynchronized.
+async fn partition(cluster: &mut Cluster<'_>) -> Checked {
+    let (first, last) = cluster.form(2).await?;
+    let (world, own) = (cluster.world, last.handle.own());
+    let [mut changes, mut exact, mut slow] = [9, 3, 2].map(|it| first.handle.subscribe_with(it));
+    changes.next().await;
+    first.cut(&last);
+    let news = promptly(world, "a suspicion", ms(700), changes.next()).await?;
+    expect_eq!("the first news", news, MemberChange::Suspected(own))?;
+    let suspected = world.time();
+    first.take_sent(last.id);
+    let news = promptly(world, "giving up", ms(1_010), changes.next()).await?;
+    expect_eq!("the second news", news, MemberChange::Down(own))?;
+    expect_matches!(
+        "ms of suspicion",
+        (world.time() - suspected).as_millis(),
+        990..
+    )?;
+    expect_matches!("messages to a suspect", first.take_sent(last.id), 17..30)?;
+    expect_matches!(
+        "a full subscription",
+        exact.try_next(),
+        Some(MemberChange::Snapshot { resync: false, .. })
+    )?;
+    let anew = MemberChange::Snapshot {
+        peers: vec![],
+        resync: true,
+    };
+    expect_eq!(
+        "after an overflow",
+        [slow.try_next(), slow.try_next()],
+        [Some(anew), None],
+    )?;
+    cluster.expect_members(1, SETTLED).await?;
+    first.heal();
+    last.heal();
+    cluster.expect_members(2, ms(1_000)).await?;
+    expect_counts(world, "member", &[("up", 4), ("suspected", 2), ("down", 2)]);
+    expect_some(world, "membership.identity_renewed");
+    // A restarted driver keeps the renewed identity, so peers do not mistake it for the
+    // dead one.
+    for member in [first, last] {
+        kill(&member.node, &member.top, DRIVER).await?;
+    }
+    cluster.expect_members(2, SETTLED).await?;
+    expect_announced(world, 2, "membership.identity_renewed");
+    Ok(())
+}
+
+/// Checks that a suspect that becomes reachable again remains a member.
+async fn refute(cluster: &mut Cluster<'_>) -> Checked {
+    let (first, last) = cluster.form(2).await?;
+    let mut changes = first.handle.subscribe();
+    changes.next().await;
+    first.cut(&last);
+    promptly(cluster.world, "a suspicion", ms(700), changes.next()).await?;
+    first.heal();
+    last.heal();
+    let news = promptly(cluster.world, "a refutation", ms(130), changes.next()).await?;
+    expect_eq!("the news", news, MemberChange::Refuted(last.handle.own()))?;
+    cluster.expect_members(2, SETTLED).await?;
+    expect_some(cluster.world, "member.refuted");
+    expect_announced(cluster.world, 0, "member.down");
+    Ok(())
+}
+
+/// Checks that two members without a direct link probe each other through a third.
+async fn indirect(cluster: &mut Cluster<'_>) -> Checked {
+    let (first, last) = cluster.form(3).await?;
+    first.cut(&last);
+    cluster.expect_members(3, SETTLED).await?;
+    expect_announced(cluster.world, 0, "member.suspected");
+    Ok(())
+}
+
+/// Checks that a failed member is contacted until it is forgotten, and a member that left
+/// is not.
+async fn forget(cluster: &mut Cluster<'_>, leaves: bool) -> Checked {
+    cluster.config = cluster
+        .config
+        .clone()
+        .forget_after(SETTLED * 2)
+        .leaves_at_shutdown(leaves);
+    let (first, last) = cluster.form(2).await?;
+    last.top.terminate_child(DRIVER).await?;
+    for is_sought in [!leaves, false] {
+        cluster.expect_members(1, SETTLED).await?;
+        first.take_sent(last.id);
+        cluster.expect_members(1, SETTLED).await?;
+        expect_matches!(
+            "is sought, messages",
+            (is_sought, first.take_sent(last.id)),
+            (true, 12..=15) | (false, 0)
+        )?;
+    }
+    Ok(())
+}
+
+/// Checks that send errors are reported once per outage, even if messages from the peer
+/// still arrive.
+async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
+    let (first, last) = cluster.form(2).await?;
+    let peer = last.id;
+    for refusal in [
+        SendError::QueueFull { peer },
+        SendError::Unreachable { peer },
+    ] {
+        let before = first.handle.counts().refused;
+        first.take_sent(peer);
+        first.faults().refusal = Some(refusal);
+        cluster.world.sleep(ms(800)).await;
+        expect_announced(cluster.world, 1, &format!("reported {refusal}"));
+        expect_eq!(
+            "refused messages",
+            first.handle.counts().refused - before,
+            first.take_sent(peer) as u64,
+        )?;
+        first.heal();
+        cluster.expect_members(2, SETTLED).await?;
+    }
+    first.faults().refusal = Some(SendError::Unreachable { peer });
+    let left = promptly(cluster.world, "leaving", ms(5), first.handle.leave(LONG)).await?;
+    expect_eq!("leaving without a link", left, Err(LeaveError::Unanswered))
+}
+
+/// Checks that a node yields to a newer node with the same ID, and rejoins automatically
+/// after that node leaves.
+async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
+    let seeded = cluster.config.clone().leaves_at_shutdown(true);
+    cluster.config.seeds.clear();
+    let (first, _) = cluster.form(1).await?;
+    let earlier = cluster.start(NODES[1], cluster.config.clone()).await?;
+    earlier.handle.join(first.id)?;
+    cluster.expect_members(2, ms(50)).await?;
+    // The restart makes it forget the node through which it joined.
+    kill(&earlier.node, &earlier.top, DRIVER).await?;
+    first.faults().reaches_duplicates = true;
+    for _ in 0..2 {
+        let host = Host::new(cluster.world, earlier.id)?;
+        host.faults().is_duplicate = true;
+        let later = cluster.start_on(host, seeded.clone()).await?;
+        let (own, newer) = (earlier.handle.own(), later.handle.own());
+        cluster.world.sleep(ms(1_000)).await;
+        expect_eq!(
+            "the member of two",
+            first.handle.incarnation_of(later.id),
+            Some(newer.incarnation),
+        )?;
+        expect_eq!("peers of the earlier", earlier.handle.peers(), vec![])?;
+        expect_matches!("outdated messages", first.handle.counts().outdated, 1..)?;
+        cluster.world.sleep(SETTLED).await;
+        cluster.expect_reported(1, &MembershipError::Superseded { own, newer });
+        drop(later.top.stop(LONG).await?);
+        cluster.expect_members(2, ms(1_000)).await?;
+    }
+    Ok(())
+}
+
+/// Checks that both sides report a node that returns with a lower incarnation number.
+async fn step_back(cluster: &mut Cluster<'_>) -> Checked {
+    let lower = Host::new(cluster.world, NODES[1])?;
+    let (first, last) = cluster.form(2).await?;
+    drop(last.top.stop(LONG).await?);
+    cluster.members.pop();
+    let member = cluster
+        .start_on(lower, cluster.config.clone())
+        .await?
+        .handle
+        .own();
+    cluster.expect_members(2, SETTLED).await?;
+    cluster.expect_reported(
+        2,
+        &MembershipError::SteppedBack {
+            member,
+            before: last.handle.own(),
+        },
+    );
+    expect_eq!(
+        "the incarnation",
+        first.handle.incarnation_of(last.id),
+        Some(member.incarnation),
+    )
+}
+
+/// Checks that the driver fails if the maximum payload is too small or its inbox closes,
+/// and works at the minimum payload size.
+async fn bad_network(cluster: &mut Cluster<'_>) -> Checked {
+    cluster.form(1).await?;
+    let host = Host::new(cluster.world, NODES[1])?;
+    host.faults().payload_len_max = Some(MembershipConfig::MESSAGE_LEN_MIN - 1);
+    let started = cluster.start_on(host.clone(), cluster.config.clone()).await;
+    expect_matches!("a narrow network", started.map(drop), Err(_))?;
+    host.faults().payload_len_max = Some(MembershipConfig::MESSAGE_LEN_MIN);
+    host.faults().inboxes = Some(Vec::new());
+    let member = cluster.start_on(host, cluster.config.clone()).await?;
+    member.close_inboxes();
+    cluster.expect_members(2, SETTLED).await?;
+    expect_eq!("starts", member.top.which_child(DRIVER).await?.starts, 2)
+}
+
+/// Interrupts an unacknowledged leave by killing the driver or by restoring the link.
+async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked {
+    let (first, last) = cluster.form(2).await?;
+    let mut changes = last.handle.subscribe();
+    changes.next().await;
+    let mut next = Polled::start(changes.next());
+    last.faults().cut.insert(first.id);
+    // The later of the join and the leave takes effect.
+    last.handle.join(first.id)?;
+    let mut leaving = Polled::start(last.handle.leave(LONG));
+    cluster.world.sleep(ms(150)).await;
+    if draw.chance(0.5) {
+        kill(&last.node, &last.top, DRIVER).await?;
+        last.heal();
+        cluster.expect_members(2, SETTLED).await?;
+        return expect_eq!(
+            "an interrupted leave",
+            leaving.output(),
+            Some(Err(LeaveError::NotRunning)),
+        );
+    }
+    last.heal();
+    if draw.chance(0.5) {
+        last.handle.join(first.id)?;
+        cluster.world.sleep(SETTLED).await;
+        expect_eq!("a leave before a join", leaving.output(), Some(Ok(())))?;
+        return cluster.expect_members(2, ms(1)).await;
+    }
+    if cluster.config.leaves_at_shutdown && draw.chance(0.5) {
+        last.top.terminate_child(DRIVER).await?;
+        return cluster.expect_members(1, ms(1)).await;
+    }
+    cluster.expect_members(1, ms(200)).await?;
+    expect_eq!("a repeated leave", leaving.output(), Some(Ok(())))?;
+    expect_eq!("is up after leaving", last.handle.is_up(last.id), false)?;
+    expect_announced(cluster.world, 1, "membership.departed");
+    expect_announced(cluster.world, 1, "member.left");
+    expect_eq!(
+        "its last news",
+        next.output(),
+        Some(MemberChange::Snapshot {
+            peers: vec![],
+            resync: true,
+        }),
+    )
+}

@@ -1,0 +1,398 @@
+//! Members join and leave one at a time, and encounter foreign clusters and limits.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::membership::{
+    JoinError, LeaveError, MemberChange, Membership, MembershipConfig, MembershipError, PeerState,
+};
+use steadfast::runtime::{Network as _, NodeId};
+use steadfast_sim::check::{Checker, Membership as MembershipChecker};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Host, LONG, NODES, Polled, Service, Workload, builder, expect_announced, expect_eq,
+    expect_matches, kill, ms, node, operations, promptly, standard_except, unknown,
+};
+
+pub(super) const DRIVER: &str = "membership";
+/// Time within which a change reaches all members.
+pub(super) const SETTLED: Duration = Duration::from_secs(4);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 3,
+    actions: &[
+        "full_by_gossip",
+        "leave",
+        "stop",
+        "kill",
+        "leave_unheard",
+        "stranger",
+        "garbage",
+        "full",
+        "alone",
+        "rate",
+        "config",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "members leave, stop and rejoin promptly; foreign clusters and exceeded limits \
+        are reported once";
+    builder("membership_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    .checkers(checkers)
+    .build()
+}
+
+/// Omits the membership checker, which assumes one cluster per node; here each operation
+/// creates its own.
+pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
+    standard_except(&[MembershipChecker::new().name()])
+}
+
+type Member = Service<Membership>;
+
+/// The members of one operation.
+pub(super) struct Cluster<'a> {
+    pub(super) world: &'a World,
+    pub(super) config: MembershipConfig,
+    pub(super) members: Vec<Member>,
+}
+
+impl<'a> Cluster<'a> {
+    pub(super) fn new(world: &'a World, draw: &mut Draw) -> Self {
+        let config = MembershipConfig::fast("model")
+            .seeds([NODES[0]])
+            .leaves_at_shutdown(draw.chance(0.5));
+        Self {
+            world,
+            config,
+            members: Vec::new(),
+        }
+    }
+
+    pub(super) async fn start(&mut self, id: NodeId, config: MembershipConfig) -> Checked<Member> {
+        self.start_on(Host::new(self.world, id)?, config).await
+    }
+
+    pub(super) async fn start_on(
+        &mut self,
+        host: Host,
+        config: MembershipConfig,
+    ) -> Checked<Member> {
+        let membership = Membership::new(host.node.runtime(), config)?;
+        let member = host
+            .supervise(membership.child_spec(DRIVER), membership)
+            .await?;
+        self.members.push(member.clone());
+        Ok(member)
+    }
+
+    /// Stops all members and waits until none of their messages is in flight.
+    pub(super) async fn stop(self) -> Checked {
+        Host::stop_all(self.world).await?;
+        self.world.sleep(ms(50)).await;
+        self.members
+            .iter()
+            .try_for_each(|it| expect_eq!("messages to itself", it.take_sent(it.id), 0))
+    }
+
+    /// Starts `count` members and returns the first and the last.
+    pub(super) async fn form(&mut self, count: usize) -> Checked<(Member, Member)> {
+        for id in &NODES[..count] {
+            self.start(*id, self.config.clone()).await?;
+        }
+        self.expect_members(count, SETTLED).await?;
+        Ok((self.members[0].clone(), self.members[count - 1].clone()))
+    }
+
+    /// Waits for `after`, then checks that the first `count` nodes see exactly each other.
+    pub(super) async fn expect_members(&self, count: usize, after: Duration) -> Checked {
+        self.world.sleep(after).await;
+        for member in &self.members[..count] {
+            let found = member
+                .handle
+                .members()
+                .into_iter()
+                .map(|it| (it.member.node, it.state));
+            let expected = NODES[..count].iter().map(|id| (*id, PeerState::Alive));
+            expect_eq!("members", Vec::from_iter(found), expected.collect())?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn expect_reported(&self, count: usize, error: &MembershipError) {
+        expect_announced(self.world, count, &format!("reported {error}"));
+    }
+
+    /// Removes and rejoins a member twice, and checks the change that a peer receives.
+    async fn go_and_return(&mut self, leaves: bool) -> Checked {
+        let (first, last) = self.form(3).await?;
+        let own = last.handle.own();
+        for round in 0..2 {
+            let mut changes = first.handle.subscribe();
+            expect_matches!(
+                "the first change",
+                changes.try_next(),
+                Some(MemberChange::Snapshot { .. })
+            )?;
+            let mut next = Polled::start(changes.next());
+            if leaves {
+                promptly(self.world, "leaving", ms(100), last.handle.leave(LONG)).await??;
+                if round == 1 {
+                    kill(&last.node, &last.top, DRIVER).await?;
+                }
+            } else {
+                promptly(
+                    self.world,
+                    "stopping",
+                    ms(100),
+                    last.top.terminate_child(DRIVER),
+                )
+                .await??;
+                let left = promptly(self.world, "leaving", ms(5), last.handle.leave(LONG)).await?;
+                expect_eq!(
+                    "leaving without a driver",
+                    left,
+                    Err(LeaveError::NotRunning),
+                )?;
+            }
+            self.expect_members(2, SETTLED).await?;
+            let is_told = leaves || self.config.leaves_at_shutdown;
+            let change = if is_told {
+                MemberChange::Left(own)
+            } else {
+                MemberChange::Suspected(own)
+            };
+            expect_eq!("the news", next.output(), Some(change))?;
+            if leaves {
+                expect_eq!(
+                    "members of one that has left",
+                    last.handle.members(),
+                    vec![],
+                )?;
+                last.handle.join(NODES[0])?;
+            } else {
+                last.top.restart_child(DRIVER).await?;
+            }
+            self.expect_members(3, SETTLED).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that restarting the driver loses no member.
+    async fn kill(&mut self) -> Checked {
+        let (_, last) = self.form(3).await?;
+        kill(&last.node, &last.top, DRIVER).await?;
+        self.expect_members(3, ms(1)).await?;
+        expect_announced(self.world, 1, "membership.identity_renewed");
+        self.expect_members(3, SETTLED).await
+    }
+
+    async fn leave_unheard(&mut self) -> Checked {
+        self.config.leaves_at_shutdown = false;
+        let (first, last) = self.form(2).await?;
+        first.top.terminate_child(DRIVER).await?;
+        let begun = self.world.time();
+        let left = promptly(self.world, "leaving", ms(1_000), last.handle.leave(LONG)).await?;
+        expect_matches!(
+            "ms of trying",
+            (self.world.time() - begun).as_millis(),
+            500..
+        )?;
+        expect_eq!("leaving unheard", left, Err(LeaveError::Unanswered))
+    }
+
+    /// Checks that a node of another cluster is reported once, and again if it was a member
+    /// in between.
+    async fn stranger(&mut self) -> Checked {
+        let (first, _) = self.form(1).await?;
+        for is_foreign in [true, false, true] {
+            let mut config = self.config.clone().leaves_at_shutdown(true);
+            if is_foreign {
+                config.cluster = "other".into();
+            }
+            let other = self.start(NODES[1], config).await?;
+            self.expect_members(if is_foreign { 1 } else { 2 }, SETTLED)
+                .await?;
+            self.expect_reported(
+                is_foreign.into(),
+                &MembershipError::ForeignCluster { peer: NODES[1] },
+            );
+            expect_announced(self.world, is_foreign.into(), "membership.foreign_cluster");
+            drop(other.top.stop(LONG).await?);
+            self.members.pop();
+        }
+        expect_matches!("foreign messages", first.handle.counts().foreign, 2..)
+    }
+
+    async fn garbage(&mut self) -> Checked {
+        let (first, last) = self.form(2).await?;
+        for round in 1..=2 {
+            // A truncated message, one with a bad checksum, and one of protocol version 9.
+            for bytes in [vec![1; 5], vec![1; 40], vec![9; 40]] {
+                last.node
+                    .runtime()
+                    .send(NODES[0], self.config.port, bytes)?;
+            }
+            self.expect_members(2, ms(1_000)).await?;
+            let counts = first.handle.counts();
+            let found = [
+                counts.garbage,
+                counts.other_version,
+                counts.outdated,
+                counts.stood_still,
+            ];
+            expect_eq!(
+                "garbage, other version, outdated, stood still",
+                found,
+                [2 * round, round, 0, 0],
+            )?;
+            self.expect_reported(
+                1,
+                &MembershipError::OtherVersion {
+                    peer: NODES[1],
+                    version: 9,
+                },
+            );
+        }
+        Ok(())
+    }
+
+    async fn full(&mut self) -> Checked {
+        self.config = self.config.clone().members_max(1);
+        let (first, _) = self.form(2).await?;
+        self.start(NODES[2], self.config.clone()).await?;
+        self.expect_members(2, ms(500)).await?;
+        self.expect_reported(
+            1,
+            &MembershipError::TooManyMembers {
+                peer: NODES[2],
+                members_max: 1,
+            },
+        );
+        expect_matches!(
+            "messages that were not admitted",
+            first.handle.counts().unadmitted,
+            1..
+        )
+    }
+
+    /// Checks that the member limit also applies to a node that is known only through
+    /// gossip.
+    async fn full_by_gossip(&mut self) -> Checked {
+        let first = self
+            .start(NODES[0], self.config.clone().members_max(1))
+            .await?;
+        self.start(NODES[1], self.config.clone()).await?;
+        self.expect_members(2, ms(50)).await?;
+        let last = self
+            .start(NODES[2], self.config.clone().seeds([NODES[1]]))
+            .await?;
+        last.cut(&first);
+        self.world.sleep(ms(500)).await;
+        self.expect_reported(
+            1,
+            &MembershipError::TooManyMembers {
+                peer: last.id,
+                members_max: 1,
+            },
+        );
+        expect_eq!("peers", first.handle.peers().len(), 1)
+    }
+
+    /// Checks that a node whose seed never responds reports this once.
+    async fn alone(&mut self) -> Checked {
+        let config = self.config.clone().seeds([NODES[1]]);
+        let own = self.start(NODES[0], config).await?.handle.own();
+        self.expect_members(1, ms(60_000)).await?;
+        self.expect_reported(1, &MembershipError::Unanswered { own });
+        Ok(())
+    }
+
+    /// Checks that the send rate limit is enforced.
+    async fn rate(&mut self) -> Checked {
+        let per_second = 10;
+        let config = self
+            .config
+            .clone()
+            .seeds([NODES[0]])
+            .seek(ms(10), 1)
+            .probe(ms(20), ms(10));
+        let mut inbox = node(self.world, NODES[0])?
+            .runtime()
+            .bind(config.port, 1_000)?;
+        let member = self
+            .start(NODES[1], config.sends_per_second_max(per_second))
+            .await?;
+        self.world.sleep(ms(2_000)).await;
+        let sent = std::iter::from_fn(|| inbox.try_receive()).count();
+        expect_matches!("messages in two seconds", sent, 20..=30)?;
+        self.expect_reported(1, &MembershipError::RationExceeded { per_second });
+        expect_matches!("withheld messages", member.handle.counts().over_ration, 1..)
+    }
+
+    /// Checks that each setting is accepted at its bound and rejected one step beyond it.
+    fn config(&self) -> Checked {
+        type Config = MembershipConfig;
+        let node = node(self.world, NODES[0])?;
+        let valid = || self.config.clone();
+        let seeds = |more: u8| (0..Config::SEEDS_MAX as u32 + u32::from(more)).map(NodeId);
+        for step in [0_u8, 1] {
+            let time = ms(step.into());
+            for config in [
+                Config::lan(&"a"[step.into()..]),
+                valid().seeds(seeds(step)),
+                valid().probe(ms(100), ms(50) + time),
+                valid().suspicion(Config::PERIOD_MIN - time),
+                valid().forget_after(Config::PERIOD_MAX + time),
+                valid().gossip(ms(100), 1 - step),
+                valid().seek(ms(100), Config::FANOUT_MAX + step),
+                valid().members_max(Config::MEMBERS_MAX + u32::from(step)),
+                valid().message_len_max(Config::MESSAGE_LEN_MIN - usize::from(step)),
+                valid().message_len_max(Config::MESSAGE_LEN_MAX + usize::from(step)),
+            ] {
+                let what = format!("settings are valid: {config:?}");
+                expect_eq!(
+                    &what,
+                    Membership::new(node.runtime(), config).is_ok(),
+                    step == 0,
+                )?;
+            }
+        }
+        let idle = Membership::new(node.runtime(), valid())?;
+        seeds(0)
+            .chain(seeds(0))
+            .try_for_each(|seed| idle.join(seed))?;
+        expect_eq!(
+            "one join too many",
+            idle.join(NodeId(999)),
+            Err(JoinError::TooManyPending),
+        )
+    }
+}
+
+async fn run(world: World) -> Checked {
+    for (action, mut draw) in operations(&world) {
+        let mut cluster = Cluster::new(&world, &mut draw);
+        match action {
+            "leave" | "stop" => cluster.go_and_return(action == "leave").await?,
+            "kill" => cluster.kill().await?,
+            "leave_unheard" => cluster.leave_unheard().await?,
+            "stranger" => cluster.stranger().await?,
+            "garbage" => cluster.garbage().await?,
+            "full" => cluster.full().await?,
+            "alone" => cluster.alone().await?,
+            "rate" => cluster.rate().await?,
+            "config" => cluster.config()?,
+            "full_by_gossip" => cluster.full_by_gossip().await?,
+            other => unknown(other)?,
+        }
+        cluster.stop().await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,333 @@
+//! Cluster membership under all node and network faults.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use steadfast::membership::{
+    LeaveError, Member, MemberChange, Membership, MembershipConfig, MembershipSubscription, Peer,
+    PeerState,
+};
+use steadfast::process::Node;
+use steadfast::runtime::{Identity as _, NodeId, Port};
+use steadfast::supervision::{ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::check::Membership as MembershipChecker;
+use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::{Draw, fault_profiles, network, panics};
+
+const DRIVER: &str = "membership";
+/// Polling interval, in simulated time.
+const PACE: Duration = Duration::from_millis(100);
+
+/// A second membership instance on the same nodes, in which each node has its own cluster
+/// name.
+const STRANGER: &str = "stranger";
+
+#[derive(Clone)]
+struct View {
+    membership: Membership<SimRuntime>,
+    /// A second instance that rejects all peers. Present in some runs only.
+    stranger: Option<Membership<SimRuntime>>,
+    supervisor: SupervisorRef<SimRuntime>,
+    followers: Arc<Mutex<[Follower; 2]>>,
+}
+
+/// A view of the peers that is built only from change notifications.
+struct Follower {
+    changes: MembershipSubscription<SimRuntime>,
+    peers: BTreeMap<NodeId, Peer>,
+}
+
+impl Follower {
+    const fn new(changes: MembershipSubscription<SimRuntime>) -> Self {
+        Self {
+            changes,
+            peers: BTreeMap::new(),
+        }
+    }
+
+    /// Applies all pending changes and returns the resulting peers.
+    fn follow(&mut self) -> Vec<Peer> {
+        while let Some(change) = self.changes.try_next() {
+            let (member, state) = match change {
+                MemberChange::Snapshot { peers, .. } => {
+                    let peers = peers.into_iter().map(|peer| (peer.member.node, peer));
+                    self.peers = peers.collect();
+                    continue;
+                }
+                MemberChange::Up(member) | MemberChange::Refuted(member) => {
+                    (member, PeerState::Alive)
+                }
+                MemberChange::Suspected(member) => (member, PeerState::Suspect),
+                MemberChange::Down(member) | MemberChange::Left(member) => {
+                    self.peers.remove(&member.node);
+                    continue;
+                }
+            };
+            self.peers.insert(member.node, Peer { member, state });
+        }
+        self.peers.values().copied().collect()
+    }
+}
+
+impl View {
+    /// Checks that the membership's queries and subscriptions are consistent with each
+    /// other.
+    fn check(&self) -> Result<(), TestError> {
+        let peers = self.membership.peers();
+        let mut followers = self
+            .followers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        for follower in &mut *followers {
+            let told = follower.follow();
+            if told != peers {
+                return Err(
+                    format!("subscription yields peers {told:?}, expected {peers:?}").into(),
+                );
+            }
+        }
+        let own = self.membership.own();
+        for peer in &peers {
+            let member = peer.member;
+            let known = self.membership.incarnation_of(member.node);
+            if known != Some(member.incarnation) || !self.membership.is_up(member.node) {
+                return Err(format!(
+                    "{member} is listed as a peer, but the live incarnation is {known:?}"
+                )
+                .into());
+            }
+        }
+        let members = self.membership.members();
+        let is_own = |peer: &&Peer| peer.member == own;
+        let with_own = peers.len() + members.iter().filter(is_own).count();
+        if members.len() != with_own
+            || members.iter().any(|peer| is_own(&peer)) != self.membership.is_up(own.node)
+        {
+            return Err(
+                format!("members {members:?} of {own} do not match its peers {peers:?}").into(),
+            );
+        }
+        let counts = self.membership.counts();
+        let strange = counts.garbage + counts.foreign + counts.other_version + counts.unadmitted;
+        if strange > 0 {
+            return Err(format!("{own} rejected messages from its own cluster: {counts:?}").into());
+        }
+        match &self.stranger {
+            Some(stranger) if !stranger.peers().is_empty() => {
+                Err(format!("{own} admitted members of another cluster").into())
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+/// The membership of each node's latest incarnation.
+#[derive(Default)]
+struct Views(Mutex<BTreeMap<NodeId, View>>);
+
+impl Views {
+    fn with<T>(&self, action: impl FnOnce(&mut BTreeMap<NodeId, View>) -> T) -> T {
+        action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn of(&self, node: NodeId) -> Option<View> {
+        self.with(|views| views.get(&node).cloned())
+    }
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "membership",
+        "nodes crash, leave and are partitioned; membership views converge after healing",
+    )
+    .plan(plan)
+    .boot(boot)
+    .drive(drive)
+    .settle(settle)
+    .simulated_only("its final check compares the views of all nodes at a single instant")
+    .checker(|| MembershipChecker::new().agreeing().punctual())
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "membership");
+    let nodes = draw.between(3, 7) as u32;
+    plan.topology.nodes = nodes;
+    network(plan);
+    let count = draw.between(0, 6);
+    let actions = ["leave", "join", "crash_driver", "crash_driver"];
+    let until = Duration::from_secs(9);
+    if draw.chance(0.25) {
+        // No faults, except that one node may crash and stay down.
+        let node = Target::Node(NodeId(draw.between(1, u64::from(nodes)) as u32));
+        let from = draw.time(Duration::from_secs(1), Duration::from_secs(5));
+        let crash = Fault::Crash { wipe_disk: false };
+        let gone = Episode::during(crash, node, from..Duration::from_secs(15));
+        plan.episodes = draw.chance(0.7).then_some(gone).into_iter().collect();
+        return;
+    }
+    plan.operations = draw.operations(count, until, nodes, &actions, u64::from(nodes));
+    plan.episodes = fault_profiles::of_everything(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    // All nodes are seeds, because any of them may be the only survivor.
+    let config = MembershipConfig::fast("story").seeds(plan.topology.ids());
+    let membership = Membership::new(node.runtime(), config)?;
+    let followers = [membership.subscribe(), membership.subscribe_with(2)];
+    let followers = Arc::new(Mutex::new(followers.map(Follower::new)));
+    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(20, Duration::from_secs(1))
+        .child(membership.child_spec(DRIVER));
+    let mut stranger = None;
+    if plan.seed.is_multiple_of(4) {
+        // Its leave events would be indistinguishable from those of the main instance.
+        let alone = MembershipConfig::fast(format!("alone{}", node.runtime().node()))
+            .leaves_at_shutdown(false)
+            .port(Port(1_234))
+            .seeds(plan.topology.ids());
+        let other = Membership::new(node.runtime(), alone)?;
+        spec = spec.child(other.child_spec(STRANGER));
+        stranger = Some(other);
+    }
+    let supervisor = Supervisor::start(&node, "top", spec).await?;
+    let view = View {
+        membership,
+        stranger,
+        supervisor,
+        followers,
+    };
+    let views = node.runtime().shared_state::<Views>();
+    views.with(|views| views.insert(node.runtime().node(), view));
+    Ok(())
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let Some(view) = world.shared_state::<Views>().of(operation.node) else {
+            continue;
+        };
+        let here = operation.node;
+        let is_current = world.incarnation(here) == Some(view.membership.own().incarnation);
+        if !is_current || !world.is_up(here) {
+            continue;
+        }
+        view.check()?;
+        match &*operation.action {
+            "leave" => leave(&world, &view).await?,
+            "join" => join(&view, NodeId(1 + operation.value as u32))?,
+            "crash_driver" => crash_driver(&world, &view).await,
+            other => return Err(format!("unknown action {other}").into()),
+        }
+    }
+    Ok(())
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    let core = world.core();
+    for node in &core {
+        while world.shared_state::<Views>().of(*node).is_none() {
+            world.sleep(PACE).await;
+        }
+    }
+    while !core.iter().all(|node| sees(&world, *node, &core)) {
+        for view in core
+            .iter()
+            .filter_map(|node| world.shared_state::<Views>().of(*node))
+        {
+            view.check()?;
+            // Nodes that have left rejoin at the end.
+            if view.membership.members().is_empty() {
+                join(&view, core[0])?;
+            }
+        }
+        world.sleep(PACE).await;
+    }
+    let strangers = core
+        .iter()
+        .filter_map(|node| world.shared_state::<Views>().of(*node));
+    for stranger in strangers.filter_map(|view| view.stranger) {
+        while core.len() > 1 && stranger.counts().foreign == 0 {
+            world.sleep(PACE).await;
+        }
+    }
+    Ok(())
+}
+
+async fn leave(world: &World, view: &View) -> Result<(), TestError> {
+    let running = || async {
+        let driver = view.supervisor.which_child(DRIVER).await.ok();
+        driver.filter(|driver| driver.status == ChildStatus::Running)
+    };
+    let limit = Duration::from_secs(3);
+    let before = world.within(limit, running()).await.flatten();
+    let Some(answer) = world.within(limit, view.membership.leave(limit)).await else {
+        // The node is down or paused.
+        return Ok(());
+    };
+    let after = world.within(limit, running()).await.flatten();
+    match answer {
+        // The node may already have been requested to rejoin.
+        Ok(()) => Ok(()),
+        Err(LeaveError::NotRunning) if before.is_some() && before == after => {
+            Err("leave returned `NotRunning` although the driver is running".into())
+        }
+        // Faults may drop the leave message or take the node down.
+        Err(LeaveError::NotRunning | LeaveError::Unanswered) => Ok(()),
+        // A node that receives no acknowledgement leaves anyway.
+        Err(LeaveError::TimedOut { .. }) if keeps_time(world) => {
+            Err(format!("graceful leave took longer than {limit:?}").into())
+        }
+        Err(LeaveError::TimedOut { .. }) => Ok(()),
+        Err(other) => Err(other.into()),
+    }
+}
+
+/// Returns whether the plan has no fault that changes the rate of a node's time.
+fn keeps_time(world: &World) -> bool {
+    let mut episodes = world.plan().episodes.iter();
+    !episodes.any(|episode| {
+        matches!(
+            episode.fault,
+            Fault::Slow { .. } | Fault::Pause | Fault::ClockDrift { .. }
+        )
+    })
+}
+
+fn join(view: &View, through: NodeId) -> Result<(), TestError> {
+    Ok(view.membership.join(through)?)
+}
+
+async fn crash_driver(world: &World, view: &View) {
+    let child = view.supervisor.which_child(DRIVER).await;
+    if let Some(process) = child.ok().and_then(|child| child.process)
+        && let Some(node) = world.node(process.node)
+    {
+        node.kill(process);
+    }
+}
+
+/// Returns whether `observer` sees the latest incarnation of every node in `core` as alive.
+fn sees(world: &World, observer: NodeId, core: &[NodeId]) -> bool {
+    let Some(view) = world.shared_state::<Views>().of(observer) else {
+        return false;
+    };
+    let members = view.membership.members();
+    core.iter().all(|node| {
+        world.incarnation(*node).is_some_and(|incarnation| {
+            let member = Member {
+                node: *node,
+                incarnation,
+            };
+            members.contains(&Peer {
+                member,
+                state: PeerState::Alive,
+            })
+        })
+    })
+}

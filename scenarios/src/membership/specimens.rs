@@ -1,0 +1,238 @@
+//! A hand-written, heartbeat-based membership protocol that emits the same events as the
+//! real one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::event::{Event, MembershipEvent};
+use steadfast::failure::{Failure, Severity};
+use steadfast::membership::Member;
+use steadfast::process::{Context, ExitReason, Node};
+use steadfast::runtime::{
+    BindError, Clock as _, Identity as _, Incarnation, Message, Network as _, NodeId,
+    Observer as _, Port, Timestamp, timeout,
+};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast_sim::check::Membership as MembershipChecker;
+use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+
+use crate::common::{Draw, fault_profiles, specimen};
+use crate::{CaughtBy, Specimen};
+
+const PORT: Port = Port(7);
+/// Heartbeat interval.
+const BEAT: Duration = Duration::from_millis(200);
+/// Time without a heartbeat after which a member is declared down.
+const SILENCE: Duration = Duration::from_secs(1);
+
+/// A bug planted in the membership protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MembershipBug {
+    /// A member that was declared down stays down until it restarts.
+    NeverForgives,
+    /// A restarted node reuses its first incarnation number.
+    KeepsIncarnation,
+}
+
+/// Returns the membership specimens.
+pub(crate) fn all() -> Vec<Specimen> {
+    let membership = |name, story, bug, invariant| {
+        let checker = "membership";
+        let caught_by = CaughtBy::Invariant { checker, invariant };
+        specimen(scenario(name, story, Some(bug)), caught_by)
+    };
+    vec![
+        membership(
+            "unforgiving_membership",
+            "a live member that was wrongly declared down is never readmitted",
+            MembershipBug::NeverForgives,
+            "the_core_agrees",
+        ),
+        membership(
+            "kept_incarnation",
+            "a restarted node reuses its first incarnation number, so peers miss the restart",
+            MembershipBug::KeepsIncarnation,
+            "the_core_agrees",
+        ),
+    ]
+}
+
+/// Builds the scenario.
+fn scenario(
+    name: &'static str,
+    story: &'static str,
+    bug: Option<MembershipBug>,
+) -> Arc<dyn Scenario> {
+    ScenarioBuilder::new(name, story)
+        .plan(plan)
+        .boot(move |node, plan| boot(node, plan, bug))
+        .settle(settle)
+        .checker(|| MembershipChecker::new().agreeing())
+        .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "heartbeats");
+    plan.topology.nodes = draw.between(3, 5) as u32;
+    plan.episodes = fault_profiles::of_everything(plan);
+}
+
+async fn boot(
+    node: Node<SimRuntime>,
+    plan: Arc<Plan>,
+    bug: Option<MembershipBug>,
+) -> Result<(), TestError> {
+    let nodes = plan.topology.nodes;
+    let top = SupervisorSpec::new(Strategy::OneForOne)
+        .child(ChildSpec::worker("heartbeats", move |context| {
+            beat(context, nodes, bug)
+        }));
+    Supervisor::start(&node, "top", top).await?;
+    Ok(())
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    // Long enough for several heartbeats from every healed node, even if they are delayed.
+    world.sleep(SILENCE * 5).await;
+    Ok(())
+}
+
+/// The last known state of a peer.
+struct Known {
+    incarnation: Incarnation,
+    heard: Timestamp,
+    up: bool,
+}
+
+struct Table {
+    runtime: SimRuntime,
+    bug: Option<MembershipBug>,
+    known: BTreeMap<NodeId, Known>,
+}
+
+async fn beat(
+    context: Context<SimRuntime>,
+    nodes: u32,
+    bug: Option<MembershipBug>,
+) -> Result<ExitReason, Failure<BindError>> {
+    let runtime = context.runtime();
+    let own = runtime.node();
+    let mut inbox = context.track_failure(runtime.bind(PORT, 256))?;
+    let mut table = Table {
+        runtime: runtime.clone(),
+        bug,
+        known: BTreeMap::new(),
+    };
+    let mut next = runtime.now();
+    loop {
+        if runtime.now() >= next {
+            next = runtime.now() + BEAT;
+            for peer in (1..=nodes).map(NodeId).filter(|peer| *peer != own) {
+                let incarnation = match bug {
+                    Some(MembershipBug::KeepsIncarnation) => Incarnation(1),
+                    Some(MembershipBug::NeverForgives) | None => runtime.incarnation(),
+                };
+                let heartbeat = incarnation.0.to_be_bytes().to_vec();
+                if let Err(failure) = context.send(peer, PORT, heartbeat) {
+                    failure.report(Severity::Warning);
+                }
+            }
+        }
+        let rest = next.since(runtime.now());
+        match timeout(runtime, rest, inbox.receive()).await {
+            Ok(Some(message)) => table.hear(&message),
+            Ok(None) => return Ok(ExitReason::SHUTDOWN),
+            Err(_) => table.miss(),
+        }
+    }
+}
+
+impl Table {
+    fn announce(&self, event: MembershipEvent) {
+        self.runtime.observe(&Event::Membership(event));
+    }
+
+    fn hear(&mut self, message: &Message) {
+        let Some(incarnation) = message.payload.first_chunk() else {
+            return;
+        };
+        let incarnation = Incarnation(u32::from_be_bytes(*incarnation));
+        let node = message.from;
+        let member = Member { node, incarnation };
+        let heard = self.runtime.now();
+        let known = self.known.get(&node);
+        let (before, was_up) = (
+            known.map(|known| known.incarnation),
+            known.is_some_and(|known| known.up),
+        );
+        let is_old = before.is_some_and(|before| incarnation < before);
+        if is_old {
+            return;
+        }
+        let is_dead = before == Some(incarnation) && !was_up;
+        if is_dead && self.bug == Some(MembershipBug::NeverForgives) {
+            return;
+        }
+        if let Some(before) = before.filter(|before| was_up && *before != incarnation) {
+            let incarnation = before;
+            self.announce(MembershipEvent::MemberDown {
+                member: Member { node, incarnation },
+            });
+        }
+        if !was_up || before != Some(incarnation) {
+            self.announce(MembershipEvent::MemberUp { member });
+        }
+        let up = true;
+        self.known.insert(
+            node,
+            Known {
+                incarnation,
+                heard,
+                up,
+            },
+        );
+    }
+
+    /// Declares down every peer whose heartbeats have timed out.
+    fn miss(&mut self) {
+        let now = self.runtime.now();
+        let silent = |known: &&mut Known| known.up && now.since(known.heard) > SILENCE;
+        let mut dead = Vec::new();
+        for (node, known) in &mut self.known {
+            if silent(&known) {
+                known.up = false;
+                dead.push(Member {
+                    node: *node,
+                    incarnation: known.incarnation,
+                });
+            }
+        }
+        for member in dead {
+            self.announce(MembershipEvent::MemberDown { member });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast_sim::trace::Capture;
+    use steadfast_sim::{Outcome, run_plan};
+
+    use super::*;
+
+    #[test]
+    fn heartbeats_pass_without_a_flaw() {
+        for seed in 0..30 {
+            #[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
+            let run = std::thread::spawn(move || {
+                let scenario = scenario("heartbeats", "heartbeats that make no mistake", None);
+                run_plan(&*scenario, &scenario.plan(seed), Capture::Nothing)
+                    .report
+                    .outcome
+            });
+            let outcome = run.join().expect("a run does not panic");
+            assert_eq!(outcome, Outcome::Passed, "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! The consistent registry under store outages, lost responses and driver crashes.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::event::HealthStatus;
+use steadfast::process::{Context, ProcessId, ProcessSpec};
+use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
+use steadfast::registry::{
+    BackendConfig, BackendSpec, FailOver, Handle, Keys, MonitorConfig, Registration, Registry,
+    RegistryConfig, RegistryError, SwitchError, SwitchOptions,
+};
+use steadfast::store::{KeyRange, Read, Store};
+use steadfast::supervision::{SupervisorRef, Tree};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_announced,
+    expect_counts, expect_eq, expect_matches, ms, node, operations, supervise, unknown,
+};
+
+const NAMES: &str = "names";
+const TTL: Duration = ms(6_000);
+const SETTLED: Duration = ms(600);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 2,
+    operations: 1,
+    actions: &[
+        "outage",
+        "lapse",
+        "kill",
+        "exit",
+        "queue",
+        "switch",
+        "fail_over",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "store-backed names survive short outages and driver restarts, and expire with \
+        their session";
+    builder(
+        "consistent_name_model",
+        story,
+        WORKLOAD,
+        |world, context| Box::pin(run(world, context)),
+    )
+    .build()
+}
+
+/// The registry of one node, and a process that holds the name `a` in it.
+struct Site {
+    top: SupervisorRef,
+    registry: Registry,
+    holder: ProcessId,
+}
+
+impl Site {
+    async fn start(
+        world: &World,
+        place: usize,
+        backend: BackendSpec,
+        config: RegistryConfig,
+    ) -> Checked<Self> {
+        let node = node(world, NODES[place])?;
+        let registry = Registry::new_on(
+            &node,
+            "registry",
+            backend,
+            config.scope(NAMES, Keys::Unique),
+        )
+        .await?;
+        let top = supervise(&node, registry.child_spec()).await?;
+        let holder = node.start(ProcessSpec::new("holder"), |_| pending::<()>())?;
+        let site = Self {
+            top,
+            registry,
+            holder,
+        };
+        site.register("a").await?;
+        Ok(site)
+    }
+
+    async fn register(&self, name: &str) -> Result<(), RegistryError> {
+        self.registry
+            .register(Registration::new(NAMES, name, self.holder))
+            .await
+            .map(drop)
+    }
+
+    fn expect_names(&self, names: &str) -> Checked {
+        expect_eq!("names", &*self.registry.names(NAMES)?.join(""), names)
+    }
+}
+
+fn backend(store: &Arc<FaultyStore>, on_loss: OnLoss) -> Checked<BackendSpec> {
+    let mut config = ConsistentConfig::default().ttl(TTL).on_loss(on_loss);
+    config.queue_max = 2;
+    Ok(Consistent::spec(config, Store::new(store.clone()))?)
+}
+
+fn workers(tree: &Tree) -> Vec<ProcessId> {
+    match tree.children.is_empty() {
+        true => tree.process.into_iter().collect(),
+        false => tree.children.iter().flat_map(workers).collect(),
+    }
+}
+
+struct Model<'a> {
+    world: &'a World,
+    store: Arc<FaultyStore>,
+    on_loss: OnLoss,
+    site: Site,
+}
+
+impl Model<'_> {
+    /// Takes the store down and waits until the registry's watch detects the outage.
+    async fn take_down(&self) -> Checked {
+        self.store.fail_always(Fault::Outage);
+        self.store.break_watches();
+        self.world.sleep(SETTLED).await;
+        expect_announced(
+            self.world,
+            1,
+            "reported the store of registry registry is unavailable",
+        );
+        expect_eq!(
+            "health",
+            self.site.registry.health().status,
+            HealthStatus::Unhealthy,
+        )
+    }
+
+    async fn heal(&self) -> Checked {
+        self.store.heal()?;
+        self.world.sleep(SETTLED).await;
+        expect_eq!(
+            "health",
+            self.site.registry.health().status,
+            HealthStatus::Healthy,
+        )
+    }
+
+    /// Checks that each outage is reported once, and that a rejected registration drops the
+    /// caller's handle.
+    async fn outage(&self) -> Checked {
+        for _ in 0..2 {
+            self.store.fail_always(Fault::Outage);
+            let kept = Arc::new(());
+            let wanted =
+                Registration::new(NAMES, "b", self.site.holder).handle(Handle::new(kept.clone()));
+            expect_matches!(
+                "a registration",
+                self.site.registry.register(wanted).await,
+                Err(RegistryError::Unavailable { .. })
+            )?;
+            expect_eq!("references to its handle", Arc::strong_count(&kept), 1)?;
+            self.take_down().await?;
+            self.heal().await?;
+        }
+        self.site.expect_names("a")
+    }
+
+    async fn lapse(&self) -> Checked {
+        let Site {
+            registry, holder, ..
+        } = &self.site;
+        self.take_down().await?;
+        self.world.sleep(TTL).await;
+        expect_announced(
+            self.world,
+            1,
+            "reported the session of registry has ended (Lapsed); 1 names",
+        );
+        self.site.expect_names("")?;
+        self.heal().await?;
+        expect_eq!(
+            "the holder lives",
+            registry.node().is_alive(*holder),
+            self.on_loss == OnLoss::Tell,
+        )?;
+        expect_eq!(
+            "it registers again",
+            self.site.register("a").await.is_ok(),
+            self.on_loss == OnLoss::Tell,
+        )
+    }
+
+    /// Checks that a restarted driver resumes the session.
+    async fn kill(&self) -> Checked {
+        self.world.sleep(TTL * 2).await;
+        for worker in workers(&self.site.top.tree().await?) {
+            self.site.registry.node().kill(worker);
+        }
+        self.world.sleep(TTL * 2).await;
+        self.site.register("b").await?;
+        self.site.expect_names("ab")
+    }
+
+    /// Checks that the names of an exited process are removed locally at once, and from the
+    /// store when it recovers.
+    async fn exit(&self, draw: &mut Draw) -> Checked {
+        self.site.register("b").await?;
+        self.store.fail_always(draw.one_of(&[
+            Fault::Outage,
+            Fault::LostAnswer,
+            Fault::LateRequest,
+            Fault::Slow(ms(50)),
+        ]));
+        self.site.registry.node().kill(self.site.holder);
+        self.world.sleep(ms(5)).await;
+        self.site.expect_names("")?;
+        expect_eq!("findings of an audit", self.site.registry.audit(), vec![])?;
+        let inner = &self.store.inner;
+        let all = || inner.read(Read::new(KeyRange::all()));
+        if let Some(one) = all().await?.entries.iter().find(|it| it.lease.is_some()) {
+            inner.delete(KeyRange::key(&one.key)).await?;
+        }
+        self.heal().await?;
+        expect_eq!(
+            "names in the store",
+            all()
+                .await?
+                .entries
+                .iter()
+                .filter(|it| it.lease.is_some())
+                .count(),
+            0,
+        )
+    }
+
+    /// Checks that the write queue is bounded, and that a write cancelled while queued is
+    /// not applied.
+    async fn queue(&self) -> Checked {
+        let [abandoned, mut second, mut third] =
+            ["b", "c", "d"].map(|it| Polled::start(self.site.register(it)));
+        drop(abandoned);
+        expect_matches!(
+            "one change too many",
+            third.output(),
+            Some(Err(RegistryError::Unavailable { .. }))
+        )?;
+        second.wait(self.world).await?;
+        self.site.expect_names("ac")
+    }
+
+    /// Checks that a node switching to the store gives up a conflicting name only if the
+    /// switch options allow it.
+    async fn switch(&self) -> Checked {
+        let config = RegistryConfig::new();
+        let other = Site::start(self.world, 1, config.backend_spec()?, config).await?;
+        other.register("b").await?;
+        other.registry.put_meta("field", true).await?;
+        let (options, shared) = (SwitchOptions::within(LONG), || {
+            backend(&self.store, self.on_loss)
+        });
+        expect_matches!(
+            "a switch",
+            other.registry.switch_to(shared()?, options).await,
+            Err(SwitchError::NamesTaken { .. })
+        )?;
+        self.heal().await?;
+        self.site.expect_names("a")?;
+        let switched = other
+            .registry
+            .switch_to(shared()?, options.giving_up_taken_names())
+            .await?;
+        expect_eq!("moved, taken", (switched.entries, switched.taken), (1, 1))?;
+        self.heal().await?;
+        expect_announced(self.world, 1, "registry.conflict_lost");
+        self.site.expect_names(if self.on_loss == OnLoss::Tell {
+            "ab"
+        } else {
+            "a"
+        })?;
+        expect_eq!(
+            "a field",
+            self.site.registry.meta("field"),
+            Some(true.into()),
+        )?;
+        Ok(other.top.stop(LONG).await.map(drop)?)
+    }
+
+    /// Checks that the monitor fails over to the memory backend after exactly three
+    /// consecutive failed checks.
+    async fn fail_over(&self) -> Checked {
+        let registry = &self.site.registry;
+        for (seconds, kind) in [(2, "consistent"), (3, "memory")] {
+            self.take_down().await?;
+            self.world.sleep(ms(seconds * 1_000 - 300)).await;
+            self.heal().await?;
+            expect_eq!("the backend", registry.backend_kind(), kind)?;
+            self.world.sleep(ms(1_200)).await;
+        }
+        expect_counts(
+            self.world,
+            "registry",
+            &[("health_changed", 1), ("backend_switched", 1)],
+        );
+        self.world.sleep(TTL).await;
+        self.site.expect_names("a")
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let Some((action, mut draw)) = operations(&world).next() else {
+        return Ok(());
+    };
+    let (store, on_loss) = (
+        FaultyStore::new(&world, context.node())?,
+        draw.one_of(&[OnLoss::Exit, OnLoss::Tell]),
+    );
+    let mut config = RegistryConfig::new();
+    if action == "fail_over" {
+        config =
+            config.monitor(MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory())));
+    }
+    let site = Site::start(&world, 0, backend(&store, on_loss)?, config).await?;
+    let model = Model {
+        world: &world,
+        store,
+        on_loss,
+        site,
+    };
+    match action {
+        "outage" => model.outage().await?,
+        "lapse" => model.lapse().await?,
+        "kill" => model.kill().await?,
+        "exit" => model.exit(&mut draw).await?,
+        "queue" => model.queue().await?,
+        "switch" => model.switch().await?,
+        "fail_over" => model.fail_over().await?,
+        other => unknown(other)?,
+    }
+    expect_eq!("findings of an audit", model.site.registry.audit(), vec![])?;
+    drop(model.site.top.stop(LONG).await?);
+    expect_eq!(
+        "leases after the stop",
+        model.store.inner.leases().await?,
+        vec![],
+    )
+}

@@ -1,0 +1,434 @@
+//! Three replicated registries under one specific link fault at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::event::HealthStatus;
+use steadfast::process::{ProcessId, ProcessSpec};
+use steadfast::registry::replicated::{
+    ManualFeed, MemberUpdate, Replicated, ReplicatedConfig, ReplicationError,
+};
+use steadfast::registry::{
+    BackendConfig, Keys, Metadata, MonitorConfig, Query, Registration, Registry, RegistryConfig,
+    RegistryError, Removal, SwitchError, SwitchOptions, Update,
+};
+use steadfast::runtime::SendError;
+use steadfast_sim::{Scenario, World};
+
+use super::backends::{member, rows};
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Host, LONG, NODES, Service, Workload, builder, expect_announced, expect_counts,
+    expect_eq, expect_matches, ms, operations, unknown,
+};
+
+const NAMES: &str = "names";
+/// Time within which a pushed change arrives.
+const PUSHED: Duration = ms(100);
+/// Time within which anti-entropy repairs a lost change.
+const REPAIRED: Duration = ms(6_000);
+const LAG_MAX: Duration = ms(2_000);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 1,
+    actions: &[
+        "restart", "drain", "clash", "conflict", "meta", "repair", "repair", "lag", "large",
+        "refuse", "switch", "foreign",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "registry replicas recover missed changes, directly or through peers, and report \
+        when they lag";
+    builder("replication_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    .build()
+}
+
+struct Model<'a> {
+    world: &'a World,
+    replicas: [Service<Registry>; 3],
+    feeds: [ManualFeed; 3],
+    /// A process on the first replica's node.
+    holder: ProcessId,
+}
+
+async fn start(host: Host, name: &str, feed: ManualFeed) -> Checked<Service<Registry>> {
+    let mut config = ReplicatedConfig::default().log(16, 1 << 20);
+    (config.pending_max, config.apply_batch_max, config.lag_max) = (4, 20, LAG_MAX);
+    let backend = Replicated::spec(config, move || feed.reader())?;
+    let monitor = MonitorConfig::new().interval_ms(200).threshold(2);
+    let config = RegistryConfig::new()
+        .scope(NAMES, Keys::Unique)
+        .monitor(monitor);
+    let registry = Registry::new_on(&host.node, name, backend, config).await?;
+    expect_eq!(
+        "health without a driver",
+        registry.health().status,
+        HealthStatus::Unhealthy,
+    )?;
+    host.supervise(registry.child_spec(), registry).await
+}
+
+fn holder(host: &Host) -> Checked<ProcessId> {
+    Ok(host
+        .node
+        .start(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?)
+}
+
+impl Model<'_> {
+    /// Registers, updates and removes names at the first replica.
+    async fn change(&self, count: u64, draw: &mut Draw) -> Checked {
+        let registry = &self.replicas[0].handle;
+        for _ in 0..count {
+            let (name, metadata) = (
+                draw.between(0, 40).to_string(),
+                Metadata::new().with("n", draw.between(0, 1 << 40) as i64),
+            );
+            match registry.whereis(NAMES, &name)? {
+                None => drop(
+                    registry
+                        .register(Registration::new(NAMES, name, self.holder))
+                        .await?,
+                ),
+                Some(_) if draw.chance(0.5) => {
+                    drop(registry.unregister(Removal::new(NAMES, name)).await?);
+                }
+                Some(_) => drop(
+                    registry
+                        .update(Update::replace(NAMES, name, metadata))
+                        .await?,
+                ),
+            }
+            self.world.sleep(ms(15)).await;
+        }
+        Ok(())
+    }
+
+    async fn expect_agreement(&self, after: Duration) -> Checked {
+        self.world.sleep(after).await;
+        let expected = rows(&self.replicas[0].handle.list(NAMES)?);
+        for Service { handle, .. } in &self.replicas {
+            expect_eq!("names", &rows(&handle.list(NAMES)?), &expected)?;
+            expect_eq!("health", handle.health().status, HealthStatus::Healthy)?;
+            let counts = &handle.stats().partitions[0];
+            expect_eq!(
+                "registered and not removed",
+                counts.registered - counts.removed,
+                handle.stats().entries() as u64,
+            )?;
+            expect_eq!("findings of an audit", handle.audit(), vec![])?;
+        }
+        Ok(())
+    }
+
+    /// Checks that converged replicas send only one summary every half second.
+    async fn expect_quiet(&self) -> Checked {
+        self.replicas.iter().for_each(|it| it.heal());
+        self.expect_agreement(REPAIRED).await?;
+        let [first, _, last] = &self.replicas;
+        last.take_sent(first.id);
+        self.expect_agreement(ms(5_000)).await?;
+        expect_matches!("messages in five seconds", last.take_sent(first.id), 8..=14)
+    }
+
+    /// Checks that the last write to a field wins on all replicas, even if its message is
+    /// lost.
+    async fn meta(&self, draw: &mut Draw) -> Checked {
+        let mut value = None;
+        for number in 0..5_i64 {
+            let (writer, is_lost) = (
+                &self.replicas[draw.between(0, 2) as usize],
+                draw.chance(0.5),
+            );
+            writer
+                .faults()
+                .cut
+                .extend(NODES.into_iter().filter(|_| is_lost));
+            let next = draw.chance(0.7).then_some(number);
+            let before = match next {
+                Some(number) => writer.handle.put_meta("field", number).await?,
+                None => writer.handle.delete_meta("field").await?,
+            };
+            expect_eq!("the value before", before, value)?;
+            value = next.map(Into::into);
+            self.world.sleep(PUSHED).await;
+            writer.heal();
+            self.world.sleep(ms(700) * u32::from(is_lost)).await;
+            for replica in &self.replicas {
+                expect_eq!("a field", &replica.handle.meta("field"), &value)?;
+            }
+        }
+        self.expect_quiet().await
+    }
+
+    /// Checks that lost changes are recovered from the log, from a snapshot, or through the
+    /// third replica.
+    async fn repair(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        self.change(draw.one_of(&[5, 50]), draw).await?;
+        self.expect_agreement(PUSHED).await?;
+        first.cut(last);
+        let (count, is_relayed) = (draw.one_of(&[1, 16, 17, 40]), draw.chance(0.3));
+        self.change(count, draw).await?;
+        if !is_relayed {
+            first.heal();
+            last.heal();
+        }
+        self.expect_agreement(REPAIRED).await?;
+        expect_announced(
+            self.world,
+            (is_relayed || count > 16).into(),
+            "registry.peer_synced",
+        );
+        self.expect_quiet().await
+    }
+
+    /// Checks that a replica that cannot request a lost change becomes degraded, either
+    /// after a timeout or when too many later changes are pending.
+    async fn lag(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        last.faults().cut.extend(NODES);
+        first.cut(last);
+        self.change(1, draw).await?;
+        first.heal();
+        let waiting = draw.between(4, 5);
+        self.change(waiting, draw).await?;
+        expect_matches!(
+            "waiting changes, health",
+            (waiting, last.handle.health().status),
+            (4, HealthStatus::Healthy) | (5, HealthStatus::Degraded)
+        )?;
+        self.world.sleep(LAG_MAX * 2).await;
+        expect_eq!(
+            "health later",
+            last.handle.health().status,
+            HealthStatus::Degraded,
+        )?;
+        self.expect_quiet().await?;
+        expect_announced(self.world, 2, "registry.health_changed");
+        Ok(())
+    }
+
+    /// Checks that a snapshot with more chunks than are sent at once arrives, even if some
+    /// chunks are lost.
+    async fn large(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
+        let metadata = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX / 2));
+        let named = |it: u32| {
+            Registration::new(NAMES, it.to_string(), self.holder).metadata(metadata.clone())
+        };
+        first
+            .handle
+            .register_all((0..100).map(named).collect())
+            .await?;
+        self.world.sleep(ms(1_500)).await;
+        self.feeds[2].tell(MemberUpdate::Up(member(&first.node)));
+        if draw.chance(0.5) {
+            self.world.sleep(draw.time(ms(1), ms(20))).await;
+            first.cut(last);
+            self.world.sleep(PUSHED).await;
+        } else {
+            self.expect_agreement(PUSHED * 3).await?;
+        }
+        expect_announced(self.world, 1, "registry.peer_dropped");
+        self.expect_quiet().await
+    }
+
+    /// Checks that send errors are reported once per peer and period.
+    async fn refuse(&self) -> Checked {
+        let refusal = SendError::QueueFull { peer: NODES[1] };
+        self.replicas[0].faults().refusal = Some(refusal);
+        self.world.sleep(LAG_MAX * 2).await;
+        expect_announced(self.world, 4, &format!("reported {refusal}"));
+        self.expect_quiet().await
+    }
+
+    /// Checks that a switch to a local backend drops remote entries only if the switch
+    /// options allow it.
+    async fn switch(&self, draw: &mut Draw) -> Checked {
+        self.change(1, draw).await?;
+        self.expect_agreement(PUSHED).await?;
+        let (registry, options) = (&self.replicas[2].handle, SwitchOptions::within(LONG));
+        let local = || {
+            RegistryConfig::new()
+                .backend(BackendConfig::memory())
+                .backend_spec()
+        };
+        expect_matches!(
+            "a switch",
+            registry.switch_to(local()?, options).await,
+            Err(SwitchError::RemoteEntries { entries: 1 })
+        )?;
+        let switched = registry
+            .switch_to(local()?, options.giving_up_remote_entries())
+            .await?;
+        self.world.sleep(PUSHED).await;
+        expect_counts(
+            self.world,
+            "registry",
+            &[
+                ("switch_refused", 1),
+                ("backend_switched", 1),
+                ("unregistered", 1),
+                ("peer_dropped", 2),
+            ],
+        );
+        expect_eq!("names that were given up", switched.given_up, 1)
+    }
+
+    /// Checks that the higher priority wins between concurrent registrations, and that the
+    /// loser is terminated.
+    async fn conflict(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        let (rival, priority) = (holder(last)?, draw.one_of(&[-1, 1]));
+        first
+            .handle
+            .register(Registration::new(NAMES, "a", self.holder))
+            .await?;
+        last.handle
+            .register(Registration::new(NAMES, "a", rival).priority(priority))
+            .await?;
+        self.expect_agreement(PUSHED).await?;
+        expect_announced(self.world, 1, "registry.conflict_lost");
+        expect_eq!(
+            "who lives",
+            [first.node.is_alive(self.holder), last.node.is_alive(rival)],
+            [priority < 0, priority > 0],
+        )
+    }
+
+    /// Checks that a scope opened concurrently with both key kinds converges on one kind.
+    async fn clash(&self) -> Checked {
+        let [first, second, last] = &self.replicas;
+        first.handle.open_scope("new", Keys::Unique).await?;
+        last.handle.open_scope("new", Keys::Duplicate).await?;
+        self.expect_agreement(PUSHED).await?;
+        expect_announced(self.world, 3, "reported scope \"new\" has");
+        for replica in [first, second, last] {
+            replica
+                .handle
+                .register(Registration::new(
+                    "new",
+                    replica.id.to_string(),
+                    holder(replica)?,
+                ))
+                .await?;
+        }
+        self.expect_agreement(PUSHED).await?;
+        self.replicas
+            .iter()
+            .try_for_each(|it| expect_eq!("names in it", it.handle.list("new")?.len(), 3))
+    }
+
+    /// Checks that a drained replica releases its names and rejects all writes.
+    async fn drain(&self, draw: &mut Draw) -> Checked {
+        let registry = &self.replicas[0].handle;
+        self.change(1, draw).await?;
+        expect_eq!("drained names", registry.drain().await?, 1)?;
+        for error in [
+            registry
+                .register(Registration::new(NAMES, "a", self.holder))
+                .await
+                .err(),
+            registry.unregister(Removal::new(NAMES, "a")).await.err(),
+            registry
+                .unregister_matching(NAMES, &Query::all(), self.holder)
+                .await
+                .err(),
+            registry
+                .update(Update::replace(NAMES, "a", Metadata::new()))
+                .await
+                .err(),
+            registry.open_scope("new", Keys::Unique).await.err(),
+            registry.clear_scope(NAMES, LONG).await.err(),
+            registry.put_meta("field", true).await.err(),
+            registry.drain().await.err(),
+        ] {
+            expect_matches!(
+                "a change after draining",
+                error,
+                Some(RegistryError::Unavailable { .. })
+            )?;
+        }
+        self.expect_agreement(PUSHED).await
+    }
+
+    /// Checks that a restarted driver detects nodes that went down while it was stopped.
+    async fn restart(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        self.change(1, draw).await?;
+        last.top.terminate_child("registry").await?;
+        expect_eq!(
+            "health without a driver",
+            last.handle.health().status,
+            HealthStatus::Unhealthy,
+        )?;
+        self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
+        last.top.restart_child("registry").await?;
+        self.world.sleep(PUSHED).await;
+        expect_eq!(
+            "names of a node that has gone",
+            last.handle.names(NAMES)?,
+            vec![],
+        )
+    }
+
+    /// Checks that each replica reports a different registry on the same port once.
+    async fn foreign(&self) -> Checked {
+        let peer = self.replicas[2].id;
+        drop(self.replicas[2].top.stop(LONG).await?);
+        start(Host::new(self.world, peer)?, "other", self.feeds[2].clone()).await?;
+        self.world.sleep(REPAIRED).await;
+        expect_announced(
+            self.world,
+            2,
+            &format!("reported {}", ReplicationError::OtherRegistry { peer }),
+        );
+        Ok(())
+    }
+}
+
+async fn run(world: World) -> Checked {
+    let feeds: [ManualFeed; 3] = Default::default();
+    let replica = async |place: usize| {
+        let host = Host::new(&world, NODES[place])?;
+        host.faults().payload_len_max = Some(4 * Metadata::WEIGHT_MAX);
+        feeds
+            .iter()
+            .for_each(|feed| feed.tell(MemberUpdate::Up(member(&host.node))));
+        start(host, "registry", feeds[place].clone()).await
+    };
+    let replicas = [replica(0).await?, replica(1).await?, replica(2).await?];
+    let holder = holder(&replicas[0])?;
+    let model = Model {
+        world: &world,
+        replicas,
+        feeds,
+        holder,
+    };
+    model.expect_agreement(PUSHED).await?;
+    expect_counts(&world, "registry", &[("started", 3), ("peer_synced", 6)]);
+    // Wait until the snapshots made at startup are too old to be reused.
+    world.sleep(ms(1_000)).await;
+    let Some((action, mut draw)) = operations(&world).next() else {
+        return Ok(());
+    };
+    match action {
+        "meta" => model.meta(&mut draw).await,
+        "repair" => model.repair(&mut draw).await,
+        "lag" => model.lag(&mut draw).await,
+        "large" => model.large(&mut draw).await,
+        "refuse" => model.refuse().await,
+        "switch" => model.switch(&mut draw).await,
+        "foreign" => model.foreign().await,
+        "conflict" => model.conflict(&mut draw).await,
+        "clash" => model.clash().await,
+        "drain" => model.drain(&mut draw).await,
+        "restart" => model.restart(&mut draw).await,
+        other => unknown(other),
+    }
+}

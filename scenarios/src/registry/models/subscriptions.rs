@@ -1,0 +1,361 @@
+//! Subscriptions, limits, statistics and scope clearing on each registry backend.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use steadfast::process::{Context, ProcessId, ProcessSpec};
+use steadfast::registry::consistent::ConsistentConfig;
+use steadfast::registry::replicated::{ManualFeed, Replicated, ReplicatedConfig};
+use steadfast::registry::{
+    BackendConfig, Keys, Metadata, Notice, Query, Registration, Registry, RegistryConfig,
+    RegistryError, RegistryOperation, RegistrySubscription, Removal, Update,
+};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, LONG, Polled, Workload, builder, expect_announced, expect_eq, expect_matches, ms,
+    operations, supervise, unknown,
+};
+
+const NAMES: &str = "names";
+const WATCH_CAPACITY: usize = 3;
+const ENTRIES_MAX: usize = 8;
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 5,
+    actions: &[
+        "close", "filters", "overflow", "tie", "wait", "limit", "owner", "clear", "meta",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "subscribers receive exactly the changes that match their filters; limits and \
+        counts are exact";
+    builder("subscription_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+/// Drains the pending notices and returns a summary of them.
+fn notices(subscription: &mut RegistrySubscription) -> String {
+    let all = std::iter::from_fn(|| subscription.try_next()).map(|notice| match notice {
+        Notice::Snapshot(snapshot) => format!("snapshot of {}", snapshot.entries.len()),
+        Notice::Resync { snapshot, missed } => {
+            format!("resync of {} after {missed}", snapshot.entries.len())
+        }
+        Notice::Changes(changes) => changes.iter().map(|it| &*it.entry().key.name).collect(),
+    });
+    Vec::from_iter(all).join(", ")
+}
+
+struct Model<'a> {
+    world: &'a World,
+    context: &'a Context,
+    registry: &'a Registry,
+    /// A process that ignores exit requests.
+    holder: ProcessId,
+}
+
+impl Model<'_> {
+    /// Registers each letter as a name.
+    async fn register(&self, names: &str) -> Result<(), RegistryError> {
+        for name in names.chars() {
+            self.registry
+                .register(Registration::new(NAMES, name.to_string(), self.holder))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a duplicate filter counts once, and that removing a filter discards the
+    /// notices queued only for it.
+    async fn filters(&self, draw: &mut Draw) -> Checked {
+        let (all, one) = (
+            Query::all(),
+            [Query::all().name("a"), Query::all().prefix("a")][draw.between(0, 1) as usize].clone(),
+        );
+        let mut subscription = self.registry.watch(NAMES, all.clone())?;
+        subscription.add(NAMES, one.clone())?;
+        subscription.add(NAMES, one)?;
+        expect_matches!(
+            "a filter with a limit",
+            subscription.add(NAMES, Query::all().limit(1)),
+            Err(_)
+        )?;
+        expect_eq!("filters", self.registry.filter_count(), 2)?;
+        self.register("bac").await?;
+        expect_eq!(
+            "removals",
+            [(); 2].map(|()| subscription.remove(NAMES, &all)),
+            [true, false],
+        )?;
+        subscription.add(NAMES, Query::all().held_by(self.holder))?;
+        self.register("de").await?;
+        expect_eq!(
+            "notices",
+            &*notices(&mut subscription),
+            "snapshot of 0, a, snapshot of 3, d, e",
+        )
+    }
+
+    async fn overflow(&self) -> Checked {
+        let mut subscription = self.registry.watch(NAMES, Query::all())?;
+        self.register("abcde").await?;
+        expect_eq!(
+            "notices after an overflow",
+            &*notices(&mut subscription),
+            "resync of 5 after 5",
+        )?;
+        expect_announced(self.world, 1, "registry.watcher_resynced");
+        self.register("fgh").await?;
+        expect_eq!(
+            "as many notices as fit",
+            &*notices(&mut subscription),
+            "f, g, h",
+        )
+    }
+
+    /// Checks that a subscription closes when the process that it was last tied to exits.
+    async fn tie(&self) -> Checked {
+        let tied = || {
+            self.registry
+                .watch(NAMES, Query::all())?
+                .tied_to(self.holder)
+        };
+        let mut both = [tied()?, tied()?.tied_to(self.context.id())?];
+        let mut waiting = both.each_mut().map(|it| {
+            it.try_next();
+            Polled::start(it.next())
+        });
+        self.context.node().kill(self.holder);
+        self.context.sleep(ms(5)).await;
+        expect_matches!(
+            "subscriptions",
+            waiting.each_mut().map(Polled::output),
+            [Some(None), None]
+        )?;
+        expect_matches!(
+            "a tie to an ended process",
+            tied(),
+            Err(RegistryError::NoProcess { .. })
+        )
+    }
+
+    async fn wait(&self) -> Checked {
+        let wait = |name, limit| self.registry.await_registered(NAMES, name, limit);
+        expect_matches!(
+            "an invalid name",
+            wait("a/", ms(5)).await,
+            Err(RegistryError::InvalidKey { .. })
+        )?;
+        expect_matches!(
+            "a lock in no scope",
+            self.registry.lock("none", "a", ms(5)).await,
+            Err(RegistryError::UnknownScope { .. })
+        )?;
+        let mut waiting = Polled::start(wait("a", LONG));
+        expect_matches!(
+            "a wait in vain",
+            wait("a", ms(5)).await,
+            Err(RegistryError::DeadlineExceeded { .. })
+        )?;
+        self.register("ba").await?;
+        expect_matches!("a wait", waiting.output(), Some(Ok(entry)) if entry.key.name == "a")?;
+        Ok(wait("b", ms(5)).await.map(drop)?)
+    }
+
+    /// Checks that registrations over the limit are rejected and counted, and that a batch
+    /// is rejected as a whole.
+    async fn limit(&self) -> Checked {
+        let counts = || {
+            let mut all = self.registry.operation_stats().into_iter();
+            all.find(|it| it.operation == RegistryOperation::Register)
+                .map(|it| (it.count, it.refused))
+        };
+        let before = counts();
+        self.register("abcdefg").await?;
+        let batch = ["x", "y"].map(|name| Registration::new(NAMES, name, self.holder));
+        expect_matches!(
+            "a batch that does not fit",
+            self.registry.register_all(batch.into()).await,
+            Err(_)
+        )?;
+        self.register("h").await?;
+        expect_matches!(
+            "one name too many",
+            self.register("i").await,
+            Err(RegistryError::LimitReached {
+                limit: ENTRIES_MAX,
+                ..
+            })
+        )?;
+        expect_eq!(
+            "calls, refused",
+            counts(),
+            before.map(|it| (it.0 + 9, it.1 + 1)),
+        )?;
+        let stats = self.registry.stats();
+        expect_eq!(
+            "names",
+            stats.scopes.iter().map(|it| it.names).sum(),
+            ENTRIES_MAX,
+        )?;
+        expect_eq!(
+            "registered and not removed",
+            stats
+                .partitions
+                .iter()
+                .map(|it| it.registered - it.removed)
+                .sum(),
+            ENTRIES_MAX as u64,
+        )
+    }
+
+    /// Checks that only the holder can modify its name.
+    async fn owner(&self) -> Checked {
+        let (registry, by) = (self.registry, Some(self.context.id()));
+        self.register("a").await?;
+        for error in [
+            registry
+                .register(Registration::new(NAMES, "b", self.holder).by(by))
+                .await
+                .err(),
+            registry
+                .unregister(Removal::new(NAMES, "a").of(self.holder).by(by))
+                .await
+                .err(),
+            registry
+                .update(
+                    Update::replace(NAMES, "a", Metadata::new())
+                        .of(self.holder)
+                        .by(by),
+                )
+                .await
+                .err(),
+        ] {
+            expect_matches!(
+                "a change by another process",
+                error,
+                Some(RegistryError::NotOwner { .. })
+            )?;
+        }
+        Ok(registry
+            .unregister(Removal::new(NAMES, "a").of(self.holder))
+            .await
+            .map(drop)?)
+    }
+
+    /// Checks that holders receive an exit request and are killed after the timeout.
+    async fn clear(&self) -> Checked {
+        let willing = self
+            .context
+            .node()
+            .start(ProcessSpec::new("willing"), |_| pending::<()>())?;
+        self.registry
+            .register(Registration::new(NAMES, "c", willing))
+            .await?;
+        self.register("ab").await?;
+        let cleared = self.registry.clear_scope(NAMES, ms(50)).await?;
+        expect_eq!(
+            "stopped, killed, entries",
+            [cleared.stopped, cleared.killed, cleared.entries],
+            [1, 1, 3],
+        )?;
+        expect_eq!("scopes", self.registry.scopes(), vec![])?;
+        Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
+    }
+
+    /// Checks that the names of a closed scope are counted as removed.
+    async fn close(&self) -> Checked {
+        self.register("ab").await?;
+        self.registry.close_scope(NAMES).await?;
+        for counts in self.registry.stats().partitions {
+            expect_eq!("removed names", counts.removed, counts.registered)?;
+        }
+        Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
+    }
+
+    async fn meta(&self) -> Checked {
+        let registry = self.registry;
+        expect_matches!(
+            "a field without a name",
+            registry.put_meta("", 1_i64).await,
+            Err(_)
+        )?;
+        let values = [
+            registry.put_meta("a", 1_i64).await?,
+            registry.put_meta("a", 2_i64).await?,
+            registry.meta("a"),
+            registry.delete_meta("a").await?,
+            registry.meta("a"),
+        ];
+        expect_eq!(
+            "a field",
+            values,
+            [None, Some(1_i64), Some(2), Some(2), None].map(|it| it.map(Into::into)),
+        )
+    }
+}
+
+async fn start(context: &Context, draw: &mut Draw) -> Checked<Registry> {
+    let config = RegistryConfig::new()
+        .scope(NAMES, Keys::Unique)
+        .owner_only()
+        .entries_max(ENTRIES_MAX)
+        .watch_capacity(WATCH_CAPACITY);
+    let on = |backend| config.clone().backend(backend).backend_spec();
+    let backend = match draw.between(0, 3) {
+        0 => on(BackendConfig::memory())?,
+        1 => on(BackendConfig::partitioned(3))?,
+        2 => on(BackendConfig::consistent(ConsistentConfig::default()))?,
+        _ => {
+            let mut config = ReplicatedConfig::default().owner_only(true);
+            config.entries_max = ENTRIES_MAX;
+            Replicated::spec(config, || ManualFeed::default().reader())?
+        }
+    };
+    let registry = Registry::new_on(context.node(), "registry", backend, config).await?;
+    supervise(context.node(), registry.child_spec()).await?;
+    Ok(registry)
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let registry = &start(&context, &mut Draw::new(world.plan().seed, "backend")).await?;
+    for (action, mut draw) in operations(&world) {
+        let holder = context
+            .node()
+            .start(ProcessSpec::new("holder").trap_exit(true), |_| {
+                pending::<()>()
+            })?;
+        let model = Model {
+            world: &world,
+            context: &context,
+            registry,
+            holder,
+        };
+        match action {
+            "filters" => model.filters(&mut draw).await?,
+            "overflow" => model.overflow().await?,
+            "tie" => model.tie().await?,
+            "wait" => model.wait().await?,
+            "limit" => model.limit().await?,
+            "owner" => model.owner().await?,
+            "clear" => model.clear().await?,
+            "meta" => model.meta().await?,
+            "close" => model.close().await?,
+            other => unknown(other)?,
+        }
+        context.node().kill(holder);
+        context.sleep(ms(50)).await;
+        expect_eq!(
+            "names and filters that are left",
+            (registry.stats().entries(), registry.filter_count()),
+            (0, 0),
+        )?;
+        expect_eq!("findings of an audit", registry.audit(), vec![])?;
+    }
+    Ok(())
+}

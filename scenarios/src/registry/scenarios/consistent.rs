@@ -1,0 +1,206 @@
+//! A consistent registry backed by a replicated store, under all faults except disk loss.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::{Context, Node, ProcessId};
+use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
+use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
+use steadfast::runtime::{Clock as _, Entropy as _, Identity as _, Incarnation, NodeId};
+use steadfast::store::{Limits, RaftOptions, RaftStore};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast_sim::check::linearizability::{Linearizable, Register};
+use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+
+use crate::common::{Handles, fault_profiles, panics, safety_ends};
+
+/// Number of voters.
+const NODES: u32 = 3;
+/// Name of the history that the clients record, and of its checker.
+const HISTORY: &str = "names";
+/// Number of distinct names.
+const NAMES: u64 = 4;
+/// The scope of all names.
+const SCOPE: &str = "services";
+/// Timeout of a registry write.
+const LIMIT: Duration = Duration::from_secs(2);
+/// Maximum delay between two requests of a client, in milliseconds.
+const PAUSE_MAX: u64 = 150;
+/// Session TTL. It is longer than a run, so a crashed node keeps its names and every change
+/// of a name results from a client request.
+const TTL: Duration = Duration::from_secs(600);
+
+/// Encodes the holder of a name as a history value.
+fn holder(node: NodeId, incarnation: Incarnation) -> Value {
+    Value::from(u64::from(node.0) * 1_000 + u64::from(incarnation.0))
+}
+
+/// A client that registers and unregisters names and records each call in the history.
+struct LockClient {
+    id: ProcessId,
+    registry: Registry<SimRuntime>,
+    recorder: HistoryRecorder,
+    held: BTreeSet<Label>,
+}
+
+impl LockClient {
+    /// Records the invocation of a change of holder as a compare-and-set on a register.
+    fn asks(&self, name: &Label, from: Value, to: Value) -> RecordedCall {
+        let process = self.id.node.to_string();
+        let change: Value = (from, to).into();
+        self.recorder
+            .invoke(process, "cas", Some(name.as_str()), change)
+    }
+
+    fn me(&self) -> Value {
+        holder(self.id.node, self.id.incarnation)
+    }
+
+    /// Tries to register a name. After an indeterminate result the name counts as held, so
+    /// that it is unregistered later.
+    async fn take(&mut self, name: &Label) {
+        let call = self.asks(name, Value::Null, self.me());
+        let wanted = Registration::new(SCOPE, name, self.id);
+        match self.registry.register(wanted).await {
+            Ok(registered) => {
+                self.held.insert(name.clone());
+                if registered.fresh {
+                    call.ok(());
+                } else {
+                    // An earlier indeterminate registration took effect.
+                    call.ok(false);
+                }
+            }
+            Err(RegistryError::AlreadyRegistered { .. }) => call.ok(false),
+            Err(_) => {
+                self.held.insert(name.clone());
+                call.unknown();
+            }
+        }
+    }
+
+    /// Unregisters a name that the client holds or may hold.
+    async fn let_go(&mut self, name: &Label) {
+        let call = self.asks(name, self.me(), Value::Null);
+        let removal = Removal::new(SCOPE, name).of(self.id);
+        match self.registry.unregister(removal).await {
+            Ok(_) => {
+                self.held.remove(name);
+                call.ok(());
+            }
+            // An earlier indeterminate registration has not taken effect, or not yet.
+            Err(RegistryError::NotRegistered { .. } | RegistryError::Changed { .. }) => {
+                self.held.remove(name);
+                call.failed();
+            }
+            Err(_) => call.unknown(),
+        }
+    }
+}
+
+fn names() -> Vec<Label> {
+    (0..NAMES).map(|name| format!("n{name}").into()).collect()
+}
+
+/// Records that names held by earlier incarnations of this node may be released at any
+/// later time.
+fn record_releases(runtime: &SimRuntime) {
+    let (recorder, node) = (HistoryRecorder::of_node(runtime, HISTORY), runtime.node());
+    for before in 1..runtime.incarnation().0 {
+        for name in names() {
+            let change: Value = (holder(node, Incarnation(before)), Value::Null).into();
+            recorder
+                .invoke(node.to_string(), "cas", Some(name.as_str()), change)
+                .unknown();
+        }
+    }
+}
+
+async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
+    let id = context.id();
+    let runtime = context.runtime();
+    let mut client = LockClient {
+        id,
+        registry,
+        recorder: HistoryRecorder::of_node(runtime, HISTORY),
+        held: BTreeSet::new(),
+    };
+    let names = names();
+    let mut draw = runtime.stream(&format!("player {}", id.node));
+    loop {
+        let pause = Duration::from_millis(1 + draw.below(PAUSE_MAX));
+        runtime.sleep(pause).await;
+        let name = &names[draw.below(NAMES) as usize];
+        if client.held.contains(name) {
+            client.let_go(name).await;
+        } else {
+            client.take(name).await;
+        }
+    }
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "registry_consistent",
+        "names are registered in a Raft store; the history of each name is checked for \
+         linearizability",
+    )
+    .plan(|plan| plan.episodes = fault_profiles::of_replicas(plan))
+    .boot(|node, _plan| boot(node))
+    .drive(safety_ends)
+    .single_threaded()
+    .settle(settle)
+    .checker(|| Linearizable::new(HISTORY, Register))
+    .build()
+}
+
+async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+    let runtime = node.runtime();
+    let options = RaftOptions::new((1..=NODES).map(NodeId))
+        .limits(Limits::default().history_len_max(150))
+        .snapshot_after(60, 20);
+    let (child, raft) = RaftStore::child_spec(runtime, "store", options);
+    let store = raft.store().within(LIMIT / 2);
+    let mut backend = None;
+    let registry = Registry::with_backend(&node, HISTORY, |host| {
+        let config = ConsistentConfig::default().ttl(TTL).on_loss(OnLoss::Tell);
+        let made = Consistent::new(host, runtime, config).expect("the configuration is valid");
+        backend.insert(made).clone()
+    });
+    let registry = registry.with_limit(LIMIT);
+    registry.open_scope(SCOPE, Keys::Unique).await?;
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(child);
+    let top = Supervisor::start(&node, "top", spec).await?;
+    Handles::offer(runtime, raft);
+    Handles::offer(runtime, registry.clone());
+    record_releases(runtime);
+    // The session cannot start until a quorum is available.
+    let backend = backend.ok_or("the registry backend was not created")?;
+    let session = || backend.child_spec("session", store.clone());
+    while let Err(error) = top.start_child(session()).await {
+        if !node.is_alive(top.id()) {
+            return Err(error.into());
+        }
+        runtime.sleep(Duration::from_millis(100)).await;
+    }
+    let client = ChildSpec::worker("player", move |context| play(context, registry.clone()));
+    top.start_child(client).await?;
+    Ok(())
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    Handles::works_somewhere(&world, answers).await;
+    Ok(())
+}
+
+/// Returns whether the registry can complete a write to its store.
+async fn answers(node: NodeId, registry: Registry<SimRuntime>) -> bool {
+    let value = i64::from(node.0);
+    registry.put_meta("settled", value).await.is_ok()
+}

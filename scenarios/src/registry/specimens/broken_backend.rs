@@ -1,0 +1,494 @@
+//! A registry backend with one planted bug.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+
+use steadfast::Label;
+use steadfast::process::{Node, ProcessId};
+use steadfast::registry::{
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, EntryParts, Host as _, Keys,
+    Local, MetadataUpdate, MetadataValue, Query, Registered, Registration, Registry, RegistryEntry,
+    RegistryError, RegistryKey, Removal, SharedHost, Update, Updated,
+};
+use steadfast_sim::SimRuntime;
+
+use super::bug::RegistryBug;
+use super::filtering_host::FilteringHost;
+use super::second_table::SecondTable;
+use crate::registry::workload::{GROUPS, NAMES, Opened, Setup};
+
+type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
+
+/// The extra state that the planted bugs use.
+#[derive(Default)]
+struct Memory {
+    first_caller: Option<ProcessId>,
+    /// Cached lookup results, by scope and name.
+    cache: BTreeMap<(String, String), RegistryEntry>,
+    /// Every entry ever registered, as it was at registration.
+    index: Vec<RegistryEntry>,
+    /// Every name ever registered, by process.
+    reverse: BTreeMap<ProcessId, Vec<RegistryKey>>,
+    second_table: SecondTable,
+}
+
+/// A wrapper that adds one bug to a correct backend.
+pub(super) struct BrokenBackend {
+    bug: RegistryBug,
+    right: Arc<dyn Backend>,
+    host_filter: Arc<FilteringHost>,
+    memory: Mutex<Memory>,
+}
+
+/// Opens a registry with one bug.
+pub(super) fn open(
+    node: &Node<SimRuntime>,
+    setup: &Setup,
+    bug: RegistryBug,
+) -> Result<Opened, String> {
+    let flawed = |host| BrokenBackend::new(host, node, setup, bug);
+    Ok(Registry::with_backend(node, NAMES, flawed).into())
+}
+
+/// Yields to the executor once.
+async fn breathe() {
+    let mut breathed = false;
+    std::future::poll_fn(|context| {
+        if std::mem::replace(&mut breathed, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+impl BrokenBackend {
+    pub(super) fn new(
+        host: SharedHost,
+        node: &Node<SimRuntime>,
+        setup: &Setup,
+        bug: RegistryBug,
+    ) -> Self {
+        let host_filter = Arc::new(FilteringHost::new(host, bug));
+        let right = Local::memory(host_filter.clone(), node.runtime(), setup.options());
+        Self::around(Arc::new(right), host_filter, bug)
+    }
+
+    /// Wraps a backend that uses `host_filter` as its host.
+    pub(super) fn around(
+        right: Arc<dyn Backend>,
+        host_filter: Arc<FilteringHost>,
+        bug: RegistryBug,
+    ) -> Self {
+        let memory = Mutex::default();
+        Self {
+            bug,
+            right,
+            host_filter,
+            memory,
+        }
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn remember(&self, wanted: &Registration) {
+        let mut memory = self.memory();
+        memory.first_caller.get_or_insert(wanted.process);
+        let names = memory.reverse.entry(wanted.process).or_default();
+        if !names.contains(&wanted.key) {
+            names.push(wanted.key.clone());
+            names.sort();
+        }
+        memory.index.push(RegistryEntry::from(EntryParts {
+            key: wanted.key.clone(),
+            process: wanted.process,
+            metadata: wanted.metadata.clone(),
+            revision: 0,
+            priority: wanted.priority,
+            handle: None,
+        }));
+    }
+
+    /// Returns the cached entry for a name, if its holder is alive.
+    fn cached(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
+        if self.bug != RegistryBug::StaleCache {
+            return None;
+        }
+        let place = (scope.to_owned(), name.to_owned());
+        let entry = self.memory().cache.get(&place).cloned()?;
+        self.host_filter.admits(entry.process).then_some(entry)
+    }
+
+    fn insert_all_the_same(
+        &self,
+        wanted: Registration,
+    ) -> Answer<Result<Registered, RegistryError>> {
+        let (right, host_filter) = (self.right.clone(), self.host_filter.clone());
+        Answer::Later(Box::pin(async move {
+            // The bug: the earlier check is not repeated after yielding.
+            breathe().await;
+            let RegistryKey { scope, name } = wanted.key.clone();
+            if let Ok(Some(other)) = right.whereis(&scope, &name) {
+                let removal = Removal::new(scope, name).by(Some(other));
+                host_filter
+                    .silently(|| right.unregister(removal).now())
+                    .ok();
+            }
+            right.register(wanted).await
+        }))
+    }
+
+    /// Clears all other scopes whose names start with `scope`.
+    fn clear_like(&self, scope: &Label) {
+        for (other, keys) in self.right.scopes() {
+            if other != *scope && other.starts_with(&**scope) {
+                self.right.close_scope(&other).now().ok();
+                self.right.open_scope(&other, keys).now().ok();
+            }
+        }
+    }
+
+    /// Removes all entries, as if every holder had exited.
+    fn lose_everything(&self) {
+        let mut holders = Vec::new();
+        for (scope, _) in self.right.scopes() {
+            let entries = self.right.select(&scope, &Query::all());
+            holders.extend(entries.into_iter().flatten().map(|entry| entry.process));
+        }
+        for holder in holders {
+            self.right.process_exited(holder);
+        }
+    }
+
+    /// Registers in the first table, then in the second.
+    fn register_twice(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
+        let done = self.right.register(wanted);
+        if let Answer::Now(Ok(registered)) = &done {
+            self.memory().second_table.registered(&registered.entry);
+        }
+        done
+    }
+
+    const fn has_stale_rows(&self) -> bool {
+        matches!(self.bug, RegistryBug::ZombieRow | RegistryBug::LostDelete)
+    }
+
+    /// Returns whether a query is served from the second table.
+    fn is_for_back_up(&self, scope: &str, query: &Query) -> bool {
+        self.bug == RegistryBug::TwoTables && *scope != *GROUPS && query.holder().is_none()
+    }
+
+    /// Returns the error for registering a name that has a stale row.
+    fn haunted(&self, key: &RegistryKey) -> Option<RegistryError> {
+        let ghost = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
+        let (key, holder) = (key.clone(), ghost.process);
+        Some(RegistryError::AlreadyRegistered { key, holder })
+    }
+
+    /// Returns the error for modifying a name that has a stale row.
+    fn out_of_reach(&self, key: &RegistryKey) -> Option<RegistryError> {
+        let ghost = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
+        let process = ghost.process;
+        Some(RegistryError::NotLocal { process })
+    }
+
+    /// Evaluates a query against an index that is updated only on registration.
+    fn found_by_index(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
+        let memory = self.memory();
+        let entries = memory.index.iter().rev();
+        let mut latest = BTreeMap::new();
+        for entry in entries.filter(|entry| *entry.key.scope == *scope) {
+            latest.entry(entry.key.clone()).or_insert(entry.clone());
+        }
+        let lives =
+            |entry: &RegistryEntry| self.host_filter.admits(entry.process) && query.matches(entry);
+        let most = query.most().unwrap_or(usize::MAX);
+        latest.into_values().filter(lives).take(most).collect()
+    }
+}
+
+impl Backend for BrokenBackend {
+    fn kind(&self) -> &'static str {
+        "flawed"
+    }
+
+    fn open_scope(&self, scope: &Label, keys: Keys) -> Answer<Result<(), RegistryError>> {
+        self.right.open_scope(scope, keys)
+    }
+
+    fn close_scope(&self, scope: &Label) -> Answer<Result<usize, RegistryError>> {
+        if self.bug == RegistryBug::WideClear {
+            self.clear_like(scope);
+        }
+        self.memory().second_table.clear(scope);
+        self.right.close_scope(scope)
+    }
+
+    fn sees_other_nodes(&self) -> bool {
+        self.right.sees_other_nodes()
+    }
+
+    fn scopes(&self) -> Vec<(Label, Keys)> {
+        self.right.scopes()
+    }
+
+    fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
+        self.remember(&wanted);
+        if let Some(error) = self.haunted(&wanted.key) {
+            return Answer::Now(Err(error));
+        }
+        let RegistryKey { scope, name } = &wanted.key;
+        match (self.bug, self.right.lookup(scope, name)) {
+            (RegistryBug::CheckThenInsert, Ok(None)) => self.insert_all_the_same(wanted),
+            (RegistryBug::KeptMetadata, Ok(Some(entry))) if entry.process == wanted.process => {
+                Answer::Now(Ok(Registered {
+                    entry,
+                    fresh: false,
+                }))
+            }
+            (RegistryBug::TwoTables, _) if **scope != *GROUPS => self.register_twice(wanted),
+            _ => self.right.register(wanted),
+        }
+    }
+
+    fn register_all(&self, wanted: Vec<Registration>) -> Answer<Rows<Registered>> {
+        wanted.iter().for_each(|wanted| self.remember(wanted));
+        let mut rows = (0..).zip(&wanted);
+        let error = rows.find_map(|(row, wanted)| Some((row, self.haunted(&wanted.key)?)));
+        if let Some(error) = error {
+            return Answer::Now(Err(error));
+        }
+        if self.bug != RegistryBug::HalfBulk {
+            return self.right.register_all(wanted);
+        }
+        let mut registered = Vec::new();
+        for (row, wanted) in wanted.into_iter().enumerate() {
+            match self.right.register(wanted).now() {
+                Ok(Ok(one)) => registered.push(one),
+                Ok(Err(error)) => return Answer::Now(Err((row, error))),
+                Err(_) => return Answer::Taken,
+            }
+        }
+        Answer::Now(Ok(registered))
+    }
+
+    fn unregister(&self, mut removal: Removal) -> Answer<Result<RegistryEntry, RegistryError>> {
+        if let Some(error) = self.out_of_reach(&removal.key) {
+            return Answer::Now(Err(error));
+        }
+        let RegistryKey { scope, name } = &removal.key;
+        match (self.bug, removal.process) {
+            (RegistryBug::OwnerIgnored, None) => {
+                removal.by = self.right.whereis(scope, name).ok().flatten();
+            }
+            (RegistryBug::LostJoins, Some(process)) => {
+                let joins = self.right.members(scope, name).unwrap_or_default();
+                let more = joins.iter().filter(|join| join.process == process).skip(1);
+                for _ in more {
+                    self.right.unregister(removal.clone()).now().ok();
+                }
+            }
+            _ => {}
+        }
+        let by = removal.by;
+        let done = self.right.unregister(removal);
+        if let Answer::Now(Ok(entry)) = &done
+            && by == Some(entry.process)
+        {
+            self.memory().second_table.let_go(entry);
+        }
+        done
+    }
+
+    fn unregister_matching(
+        &self,
+        scope: &Label,
+        query: &Query,
+        owner: ProcessId,
+    ) -> Answer<Result<Vec<RegistryEntry>, RegistryError>> {
+        self.right.unregister_matching(scope, query, owner)
+    }
+
+    fn update(&self, mut update: Update) -> Answer<Result<Updated, RegistryError>> {
+        if self.bug == RegistryBug::BlindSwap
+            && let MetadataUpdate::CompareAndSet(_, wanted) = update.revision
+        {
+            update.revision = MetadataUpdate::Replace(wanted);
+        }
+        if let Some(error) = self.out_of_reach(&update.key) {
+            return Answer::Now(Err(error));
+        }
+        let done = self.right.update(update);
+        if let Answer::Now(Ok(updated)) = &done {
+            self.memory().second_table.updated(&updated.entry);
+        }
+        done
+    }
+
+    fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
+        let entry = self.lookup(scope, name)?;
+        Ok(entry.map(|entry| entry.process))
+    }
+
+    fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
+        if let Some(entry) = self.cached(scope, name) {
+            return Ok(Some(entry));
+        }
+        if let Some(ghost) = self.host_filter.stale_rows.of(scope, name) {
+            return Ok(Some(ghost));
+        }
+        let entry = self.right.lookup(scope, name)?;
+        if self.bug == RegistryBug::TwoTables && entry.is_none() {
+            let lives = |process| self.host_filter.admits(process);
+            return Ok(self.memory().second_table.find(scope, name, lives));
+        }
+        if let Some(entry) = &entry {
+            let place = (scope.to_owned(), name.to_owned());
+            self.memory().cache.insert(place, entry.clone());
+            if self.bug == RegistryBug::LazyCleanUp && !self.host_filter.admits(entry.process) {
+                self.right.process_exited(entry.process);
+                return Ok(None);
+            }
+        }
+        Ok(entry)
+    }
+
+    fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
+        let cached = self.cached(scope, name);
+        if let Some(entry) = cached.or_else(|| self.host_filter.stale_rows.of(scope, name)) {
+            return Ok(vec![entry]);
+        }
+        if self.bug == RegistryBug::TwoTables && *scope != *GROUPS {
+            return Ok(self.lookup(scope, name)?.into_iter().collect());
+        }
+        self.right.members(scope, name)
+    }
+
+    fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
+        let by_index = self.bug == RegistryBug::StaleIndex && query.equalities().next().is_some();
+        if by_index && self.right.members(scope, "").is_ok() {
+            return Ok(self.found_by_index(scope, query));
+        }
+        if self.is_for_back_up(scope, query) {
+            query.check()?;
+            self.right.count(scope, &Query::all())?;
+            let lives = |process| self.host_filter.admits(process);
+            return Ok(self.memory().second_table.select(scope, query, lives));
+        }
+        if self.has_stale_rows() {
+            let all = self.right.select(scope, &Query::all())?;
+            return Ok(self.host_filter.stale_rows.among(scope, query, all));
+        }
+        self.right.select(scope, query)
+    }
+
+    fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
+        if self.has_stale_rows() {
+            return Ok(self.select(scope, query)?.len());
+        }
+        self.right.count(scope, query)
+    }
+
+    fn frozen(
+        &self,
+        scope: &str,
+        query: &Query,
+        action: &mut dyn FnMut(),
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
+        if !self.has_stale_rows() {
+            return self.right.frozen(scope, query, action);
+        }
+        let all = self.right.frozen(scope, &Query::all(), action)?;
+        Ok(self.host_filter.stale_rows.among(scope, query, all))
+    }
+
+    fn held_by(&self, process: ProcessId) -> Vec<RegistryKey> {
+        if self.bug == RegistryBug::StaleReverse && self.host_filter.admits(process) {
+            let memory = self.memory();
+            return memory.reverse.get(&process).cloned().unwrap_or_default();
+        }
+        let mut held = self.right.held_by(process);
+        if self.has_stale_rows() {
+            held.extend(self.host_filter.stale_rows.held_by(process));
+            held.sort();
+            held.dedup();
+        }
+        held
+    }
+
+    fn put_meta(
+        &self,
+        field: Label,
+        value: MetadataValue,
+    ) -> Answer<Result<Option<MetadataValue>, RegistryError>> {
+        self.right.put_meta(field, value)
+    }
+
+    fn meta(&self, field: &str) -> Option<MetadataValue> {
+        self.right.meta(field)
+    }
+
+    fn delete_meta(&self, field: &str) -> Answer<Result<Option<MetadataValue>, RegistryError>> {
+        self.right.delete_meta(field)
+    }
+
+    fn process_exited(&self, process: ProcessId) {
+        if self.bug == RegistryBug::LazyCleanUp {
+            return;
+        }
+        let owns_the_table = self.memory().first_caller == Some(process);
+        if self.bug == RegistryBug::TableOfFirstCaller && owns_the_table {
+            self.memory().first_caller = None;
+            self.lose_everything();
+        }
+        self.right.process_exited(process);
+    }
+
+    fn health(&self) -> BackendHealth {
+        self.right.health()
+    }
+
+    fn stats(&self) -> BackendStats {
+        let mut stats = self.right.stats();
+        if self.has_stale_rows() {
+            for scope in &mut stats.scopes {
+                let seen = self.count(&scope.scope, &Query::all());
+                scope.entries = seen.unwrap_or(scope.entries);
+            }
+        }
+        stats
+    }
+
+    fn audit(&self) -> Vec<Label> {
+        self.right.audit()
+    }
+
+    fn export(&self) -> Result<BackendSnapshot, RegistryError> {
+        let mut transfer = self.right.export()?;
+        if self.bug == RegistryBug::LostInMigration {
+            transfer.entries.pop();
+        }
+        Ok(transfer)
+    }
+
+    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
+        self.right.import(transfer)
+    }
+
+    fn retire(&self) {
+        self.right.retire();
+    }
+}
+
+impl fmt::Debug for BrokenBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Flawed")
+            .field("flaw", &self.bug)
+            .finish_non_exhaustive()
+    }
+}

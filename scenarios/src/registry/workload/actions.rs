@@ -1,0 +1,560 @@
+//! Client operations on names, groups, metadata and messages, each with a check of its
+//! result.
+
+use std::time::Duration;
+
+use steadfast::process::ProcessId;
+use steadfast::registry::{
+    Metadata, MetadataUpdate, MetadataValue, Outcome, Query, RegisterAllError, Registered,
+    Registration, RegistryEntry, RegistryError, Removal, Update, ViaError,
+};
+use steadfast::runtime::Clock as _;
+
+use super::client::{Player, home};
+use super::command::{Action, Command};
+use super::fixture::Fixture;
+use super::setup::{GROUPS, SERVICES, TEST, TESTS};
+
+impl Player {
+    /// Registers a name.
+    pub(super) async fn claim(&self, command: Command) {
+        let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
+        let before = self.entry(scope, &name).map(|entry| entry.process);
+        let registration = Registration::new(scope, &name, self.id())
+            .metadata(wanted.clone())
+            .address(&self.address);
+        self.reader.wants(&registration.key, self.id());
+        match self.registry().register(registration).await {
+            Ok(Registered { entry, fresh }) => {
+                if entry.process != self.id() || fresh != (before != Some(self.id())) {
+                    let detail = format!(
+                        "{} registered {entry:?} with fresh = {fresh}, but the previous holder \
+                         was {before:?}",
+                        self.id()
+                    );
+                    self.failed("a winner is told what it won", detail);
+                }
+                self.is(&entry, &wanted);
+            }
+            Err(RegistryError::AlreadyRegistered { holder, .. }) => {
+                let now = self.reader.holder(scope, &name);
+                // The names of a joining node become visible together, slightly later.
+                let comes = now.is_none() && holder.node != self.id().node;
+                if !comes && now != Some(holder) || holder == self.id() {
+                    let detail = format!(
+                        "{} failed to register {name} with reported holder {holder}, but the \
+                         holder is {now:?}",
+                        self.id()
+                    );
+                    self.failed("a loser learns the holder", detail);
+                }
+            }
+            Err(error) => self.unexpected("claim", &error),
+        }
+        self.reader.holder(scope, &name);
+        self.reader.keys(self.id());
+    }
+
+    /// Unregisters a name if this client holds it.
+    pub(super) async fn release(&self, command: Command) {
+        let (scope, name) = (command.scope(), command.name());
+        let before = self.entry(scope, &name).map(|entry| entry.process);
+        let mine = before == Some(self.id());
+        let removal = Removal::new(scope, &name).of(self.id());
+        self.reader.leaves(&removal.key, self.id());
+        match self.registry().unregister(removal).await {
+            Ok(entry) => {
+                if !mine || entry.process != self.id() {
+                    let detail = format!(
+                        "{} unregistered {entry:?}, which it did not hold",
+                        self.id()
+                    );
+                    self.failed("only what it holds", detail);
+                }
+            }
+            Err(
+                RegistryError::NotRegistered { .. }
+                | RegistryError::Changed { .. }
+                | RegistryError::NotLocal { .. }
+                | RegistryError::NotOwner { .. },
+            ) if !mine => {}
+            Err(error) => self.unexpected("release", &error),
+        }
+        if mine && self.reader.holder(scope, &name) == Some(self.id()) {
+            let detail = format!("{} unregistered {name} but still holds it", self.id());
+            self.failed("what is let go of is gone", detail);
+        }
+        self.reader.keys(self.id());
+    }
+
+    /// Registers several names atomically.
+    pub(super) async fn bulk(&self, command: Command) {
+        let scope = command.scope();
+        let wanted: Vec<_> = command
+            .names()
+            .into_iter()
+            .map(|name| Registration::new(scope, name, self.id()).metadata(command.metadata()))
+            .collect();
+        for wanted in &wanted {
+            self.reader.wants(&wanted.key, self.id());
+        }
+        let count = wanted.len();
+        let before = self.registry().held_by(self.id());
+        match self.registry().register_all(wanted).await {
+            Ok(registered) => {
+                if registered.len() != count {
+                    let detail =
+                        format!("requested {count} names, registered {}", registered.len());
+                    self.failed("all or none", detail);
+                }
+                for registered in &registered {
+                    self.is(&registered.entry, &command.metadata());
+                }
+            }
+            Err(RegisterAllError::Row {
+                row, key, error, ..
+            }) => {
+                if row >= count || command.names()[row] != key.name {
+                    self.failed("the row that failed is named", format!("{row} {key}"));
+                }
+                let after = self.registry().held_by(self.id());
+                if after != before {
+                    let detail = format!("{} held {before:?} and holds {after:?}", self.id());
+                    self.failed("all or none", detail);
+                }
+                if !matches!(error, RegistryError::AlreadyRegistered { .. }) {
+                    self.unexpected("bulk", &error);
+                }
+            }
+            Err(error) => self.failed("only errors that can be", error),
+        }
+        self.reader.keys(self.id());
+        for name in command.names() {
+            self.reader.holder(scope, &name);
+        }
+    }
+
+    /// Registers many uncontended names atomically.
+    pub(super) async fn hoard(&self, command: Command) {
+        let count = 8 + command.variant() % 25;
+        let wanted = (0..count).map(|index| {
+            let (node, local) = (self.id().node, self.id().local);
+            let name = format!("hoard/{node}.{local}/{index}");
+            Registration::new(SERVICES, name, self.id()).metadata(command.metadata())
+        });
+        if let Err(error) = self.registry().register_all(wanted.collect()).await {
+            self.failed("only errors that can be", error);
+        }
+        self.reader.keys(self.id());
+    }
+
+    /// Unregisters all of this client's names that have a prefix.
+    pub(super) async fn sweep(&self, command: Command) {
+        let scope = command.scope();
+        let query = Query::all().prefix("w/");
+        let mine = query.clone().held_by(self.id());
+        let before = self.registry().select(scope, &mine);
+        let swept = self
+            .registry()
+            .unregister_matching(scope, &query, self.id());
+        match (before, swept.await) {
+            (Ok(before), Ok(gone)) if before == gone => {}
+            (Err(RegistryError::UnknownScope { .. }), Err(RegistryError::UnknownScope { .. })) => {}
+            (before, gone) => {
+                let detail = format!("held {before:?}, but {gone:?} were removed");
+                self.failed("a sweep takes what is meant", detail);
+            }
+        }
+        if self.registry().count(scope, &mine).unwrap_or(0) > 0 {
+            let detail = format!(
+                "{} still holds matching names in {scope} after unregistering them",
+                self.id()
+            );
+            self.failed("what is let go of is gone", detail);
+        }
+        self.reader.keys(self.id());
+    }
+
+    /// Unregisters a name regardless of its holder, with this client as the caller.
+    pub(super) async fn steal(&self, command: Command) {
+        let (scope, name) = (command.scope(), command.name());
+        let Some(before) = self.entry(scope, &name) else {
+            return;
+        };
+        let mine = before.process == self.id();
+        let removal = Removal::new(scope, &name).by(Some(self.id()));
+        match self.registry().unregister(removal).await {
+            Ok(_) if self.owner_only && !mine => {
+                let detail = format!("{} took {name} from {}", self.id(), before.process);
+                self.failed("only the owner lets go", detail);
+            }
+            Ok(entry) if entry == before => {}
+            Ok(entry) => {
+                let detail = format!("the entry was {before:?}, but {entry:?} was removed");
+                self.failed("what goes is what was held", detail);
+            }
+            Err(RegistryError::NotOwner { .. }) if self.owner_only && !mine => {}
+            Err(RegistryError::NotLocal { .. }) if before.process.node != self.id().node => {}
+            Err(error) => self.unexpected("steal", &error),
+        }
+        self.reader.holder(scope, &name);
+        self.reader.keys(before.process);
+    }
+
+    /// Closes and reopens a scope, and checks that no other scope is affected.
+    pub(super) async fn clear(&self) {
+        use steadfast::registry::Keys;
+        // A replicated backend first finishes applying pending snapshots from other nodes.
+        let is_replicated = self.registry().backend_kind() == "replicated";
+        let count = |scope| {
+            let entries = self.registry().list(scope)?;
+            let certain = entries
+                .iter()
+                .filter(|it| !is_replicated || it.process.node == self.id().node);
+            Ok::<_, RegistryError>(certain.count())
+        };
+        let before = (count(TEST), count(TESTS), count(SERVICES));
+        let cleared = self.registry().close_scope(TEST).await;
+        if let (Ok(held), Ok(gone)) = (&before.0, &cleared)
+            && (gone < held || gone > held && !is_replicated)
+        {
+            let detail = format!("the scope had {held} entries, but {gone} were removed");
+            self.failed("a clear takes everything", detail);
+        }
+        let after = (count(TESTS), count(SERVICES));
+        if after != (before.1.clone(), before.2.clone()) {
+            let detail = format!("{before:?} before, {after:?} after");
+            self.failed("no other scope is touched", detail);
+        }
+        match self.registry().open_scope(TEST, Keys::Unique).await {
+            Ok(()) => {}
+            Err(error) => self.failed("a scope opens again", error),
+        }
+        self.reader.look_at_all(&[self.id()]);
+    }
+
+    fn unexpected(&self, what: &str, error: &RegistryError) {
+        if !matches!(error, RegistryError::UnknownScope { .. }) {
+            let detail = format!("{what}: {error}");
+            self.failed("only errors that can be", detail);
+        }
+    }
+}
+
+impl Player {
+    fn joins(&self, group: &str) -> usize {
+        let members = self.reader.members(group);
+        members
+            .iter()
+            .filter(|member| **member == self.id())
+            .count()
+    }
+
+    /// Joins a group, even if this client is already a member.
+    pub(super) async fn join(&self, command: Command) {
+        let group = command.group();
+        let before = self.joins(&group);
+        let registration = Registration::new(GROUPS, &group, self.id())
+            .metadata(command.metadata())
+            .address(&self.address);
+        match self.registry().register(registration).await {
+            Ok(registered) => {
+                let after = self.joins(&group);
+                if after != before + 1 || registered.entry.metadata != command.metadata() {
+                    let detail = format!("{before} joins of {}, then {after}", self.id());
+                    self.failed("a join counts once", detail);
+                }
+            }
+            Err(error) => self.failed("only errors that can be", error),
+        }
+        self.reader.keys(self.id());
+    }
+
+    /// Leaves a group once, if this client is a member.
+    pub(super) async fn leave(&self, command: Command) {
+        let group = command.group();
+        let before = self.joins(&group);
+        let removal = Removal::new(GROUPS, &group).of(self.id());
+        match self.registry().unregister(removal).await {
+            Ok(entry) => {
+                let after = self.joins(&group);
+                if entry.process != self.id() || after + 1 != before {
+                    let detail = format!("{before} joins of {}, then {after}", self.id());
+                    self.failed("a leave ends one join", detail);
+                }
+            }
+            Err(RegistryError::NotJoined { .. }) if before == 0 => {}
+            Err(error) => self.failed("only errors that can be", error),
+        }
+        self.reader.keys(self.id());
+    }
+}
+
+/// The metadata field that clients increment.
+const COUNT: &str = "count";
+
+fn count(metadata: &Metadata) -> i64 {
+    match metadata.get(COUNT) {
+        Some(MetadataValue::Int(count)) => *count,
+        Some(
+            MetadataValue::Null
+            | MetadataValue::Bool(_)
+            | MetadataValue::Text(_)
+            | MetadataValue::List(_),
+        )
+        | None => 0,
+    }
+}
+
+impl Player {
+    /// Replaces the metadata of a name, with or without requiring this client to be the
+    /// holder.
+    pub(super) async fn update(&self, command: Command) {
+        let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
+        let before = self.entry(scope, &name);
+        let revision = MetadataUpdate::Replace(wanted.clone());
+        let mut update = Update::new(scope, &name, revision);
+        if self.owner_only || command.variant().is_multiple_of(2) {
+            update = update.of(self.id());
+        }
+        let expects_me = update.process.is_some();
+        match self.registry().update(update).await {
+            Ok(updated) => {
+                self.must_be_mine(expects_me, &before);
+                self.was(&before, &updated.before);
+                self.is(&updated.entry, &wanted);
+            }
+            Err(error) => self.refused_change("update", &before, expects_me, &error),
+        }
+        self.reader.holder(scope, &name);
+    }
+
+    /// Runs a compare-and-set on a name's metadata, expecting either the current value or
+    /// one that it never had.
+    pub(super) async fn swap(&self, command: Command) {
+        let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
+        let Some(before) = self.entry(scope, &name) else {
+            return;
+        };
+        let stale = command.variant().is_multiple_of(3);
+        let expected = if stale {
+            before.metadata.clone().with("never", true)
+        } else {
+            before.metadata.clone()
+        };
+        let revision = MetadataUpdate::CompareAndSet(expected, wanted.clone());
+        let by = Some(before.process);
+        let update = Update::new(scope, &name, revision).by(by);
+        match self.registry().update(update).await {
+            Ok(_) if stale => {
+                let detail = format!("{scope}:{name} was swapped, but was {}", before.metadata);
+                self.failed("a swap compares first", detail);
+            }
+            Ok(updated) => self.is(&updated.entry, &wanted),
+            Err(RegistryError::Changed { actual, .. }) => {
+                // On a single thread with no await point, no other write can have
+                // intervened.
+                if !stale {
+                    let detail = format!("{scope}:{name} is {actual}, not {}", before.metadata);
+                    self.failed("a swap succeeds if it may", detail);
+                }
+            }
+            Err(error) => self.refused_change("swap", &Some(before), false, &error),
+        }
+        self.reader.holder(scope, &name);
+    }
+
+    /// Increments a counter in a name's metadata, regardless of its holder.
+    pub(super) async fn count(&self, command: Command) {
+        let (scope, name) = (command.scope(), command.name());
+        let before = self.entry(scope, &name);
+        let add = |metadata: &Metadata| metadata.clone().with(COUNT, count(metadata) + 1);
+        let by = before.as_ref().map(|entry| entry.process);
+        let update = Update::new(scope, &name, MetadataUpdate::With(Box::new(add))).by(by);
+        match self.registry().update(update).await {
+            Ok(updated) => {
+                self.was(&before, &updated.before);
+                let wanted = add(&updated.before);
+                self.is(&updated.entry, &wanted);
+            }
+            Err(error) => self.refused_change("count", &before, false, &error),
+        }
+        self.reader.holder(scope, &name);
+    }
+
+    fn must_be_mine(&self, expects_me: bool, before: &Option<RegistryEntry>) {
+        let mine = before
+            .as_ref()
+            .is_some_and(|entry| entry.process == self.id());
+        if expects_me && !mine {
+            let detail = format!("{} changed {before:?}", self.id());
+            self.failed("only what it holds", detail);
+        }
+    }
+
+    /// Checks that an update's previous metadata equals the metadata just read.
+    fn was(&self, read: &Option<RegistryEntry>, before: &Metadata) {
+        if read.as_ref().map(|entry| &entry.metadata) != Some(before) {
+            let detail = format!("an update found {before}, a look-up {read:?}");
+            self.failed("no update is lost", detail);
+        }
+    }
+
+    /// Checks that an entry has the requested metadata, and that a lookup returns the same
+    /// entry.
+    pub(super) fn is(&self, entry: &RegistryEntry, wanted: &Metadata) {
+        let key = &entry.key;
+        if entry.metadata != *wanted {
+            let detail = format!("{key} has {}, not {wanted}", entry.metadata);
+            self.failed("metadata are what was asked for", detail);
+        }
+        let read = self.entry(&key.scope, &key.name);
+        if read.as_ref() != Some(entry) {
+            let detail = format!("{key} was returned as {entry:?}, but read as {read:?}");
+            self.failed("what was answered is read", detail);
+        }
+    }
+
+    fn refused_change(
+        &self,
+        what: &str,
+        before: &Option<RegistryEntry>,
+        expects_me: bool,
+        error: &RegistryError,
+    ) {
+        let holder = before.as_ref().map(|entry| entry.process);
+        let others = holder.filter(|holder| *holder != self.id());
+        let elsewhere = others.filter(|holder| holder.node != self.id().node);
+        let fits = matches!(error, RegistryError::UnknownScope { .. })
+            || matches!(error, RegistryError::NotRegistered { .. } if holder.is_none())
+            || matches!(error, RegistryError::NotLocal { .. } if elsewhere.is_some())
+            || matches!(
+                error,
+                RegistryError::Changed { .. } | RegistryError::NotOwner { .. }
+                    if expects_me && others.is_some()
+            );
+        if !fits {
+            let detail = format!("{what} of {before:?}: {error}");
+            self.failed("only errors that can be", detail);
+        }
+    }
+}
+
+/// Timeout for locking a name.
+const PATIENCE: Duration = Duration::from_millis(400);
+
+impl Player {
+    /// Sends a message to the holder of a name, either a client's private name or a
+    /// contended one.
+    pub(super) fn send(&self, command: Command) {
+        let is_home = command.variant().is_multiple_of(2);
+        let (scope, name) = if is_home {
+            (SERVICES, home(self.id().node, command.variant() / 2 % 4))
+        } else {
+            (command.scope(), command.name())
+        };
+        let entry = self.entry(scope, &name);
+        let value = entry.as_ref().map_or(0, |entry| entry.process.local);
+        let action = Action::Hear;
+        let sent = self.registry().via::<Command>(scope, &name);
+        let sent = sent.try_send(Command { action, value });
+        let must_arrive = is_home || entry.as_ref().is_some_and(|entry| entry.handle.is_some());
+        let fits = match &sent {
+            // Delivery fails if the mailbox is full or its process is exiting.
+            Ok(()) | Err(ViaError::Delivery(_)) => {
+                must_arrive && entry.as_ref().is_some_and(|entry| self.is_here(entry))
+            }
+            Err(ViaError::Registry { error, .. }) => match (error, &entry) {
+                (RegistryError::UnknownScope { .. }, _)
+                | (RegistryError::NotRegistered { .. }, None) => true,
+                (RegistryError::NotLocal { process }, Some(entry)) => {
+                    *process == entry.process && !self.is_here(entry)
+                }
+                (RegistryError::NoHandle { .. }, Some(entry)) => {
+                    !must_arrive && self.is_here(entry)
+                }
+                _ => false,
+            },
+            Err(_) => false,
+        };
+        if !fits {
+            let sent = sent.map_err(|error| error.to_string());
+            let detail = format!("to {scope}:{name} of {entry:?}: {sent:?}");
+            self.reader
+                .failed("a message goes to whoever holds the name", detail);
+        }
+    }
+
+    fn is_here(&self, entry: &RegistryEntry) -> bool {
+        entry.process.node == self.id().node
+    }
+
+    /// Checks that a message sent by name or to a group reached the intended process.
+    pub(super) fn hear(&self, command: Command) {
+        if command.value != 0 && command.value != self.id().local {
+            let detail = format!(
+                "{} received a message intended for process {}",
+                self.id(),
+                command.value
+            );
+            self.reader
+                .failed("a message goes to whoever holds the name", detail);
+        }
+    }
+
+    /// Sends a message to all members of a group.
+    pub(super) fn tell(&self, command: Command) {
+        let group = command.group();
+        let members = self.reader.members(&group);
+        let (action, value) = (Action::Hear, 0);
+        let told = match self
+            .registry()
+            .dispatch(GROUPS, &group, &Command { action, value })
+        {
+            Ok(told) => told,
+            Err(error) => return self.reader.failed("a group can be told", error),
+        };
+        let reached: Vec<ProcessId> = told.iter().map(|one| one.process).collect();
+        if reached != members {
+            let detail =
+                format!("{group} has members {members:?}, but the dispatch reached {reached:?}");
+            self.reader.failed("every member is told once", detail);
+        }
+        for one in told {
+            let outcome = &one.outcome;
+            let fits = if one.process.node == self.id().node {
+                matches!(
+                    outcome,
+                    Outcome::Delivered | Outcome::Full | Outcome::Closed
+                )
+            } else {
+                *outcome == Outcome::Elsewhere
+            };
+            if !fits {
+                let detail = format!("{} of {group}: {:?}", one.process, one.outcome);
+                self.reader.failed("every member is told once", detail);
+            }
+        }
+    }
+
+    /// Locks a name for a while and checks mutual exclusion.
+    pub(super) async fn guard(&self, command: Command) {
+        let name = command.name();
+        let locked = self.registry().lock(SERVICES, &name, PATIENCE).await;
+        let _guard = match locked {
+            Ok(guard) => guard,
+            Err(RegistryError::DeadlineExceeded { .. }) => return,
+            Err(error) => return self.reader.failed("a name can be locked", error),
+        };
+        let fixture = self.context.runtime().shared_state::<Fixture>();
+        let Some(_inside) = fixture.enter_room(self.id(), &name) else {
+            let detail = format!(
+                "{} locked {name} while another process held the lock",
+                self.id()
+            );
+            return self.reader.failed("a lock has one holder", detail);
+        };
+        let time = Duration::from_millis(command.variant() % 150);
+        self.context.runtime().sleep(time).await;
+    }
+}

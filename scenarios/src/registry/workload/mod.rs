@@ -1,0 +1,30 @@
+//! Code that the registry scenarios share.
+//!
+//! - `scenario` builds a scenario, `process_tree` starts its processes, and `convergence` is
+//!   its settle phase. `fixture` is their shared state.
+//! - `setup`, `replicated`, `backend_switch` and `unhealthy_backend` open the registries.
+//! - A `client` executes each `command` of the plan, with `actions` and `edge_cases`.
+//! - `reader` and `watcher` record the results of each `query` for the checkers.
+
+mod actions;
+mod backend_switch;
+mod client;
+mod command;
+mod convergence;
+mod edge_cases;
+mod fixture;
+mod process_tree;
+mod query;
+mod reader;
+mod replicated;
+mod scenario;
+mod setup;
+mod unhealthy_backend;
+mod watcher;
+
+pub(crate) use backend_switch::{monitored, sometimes_over_a_store, sometimes_shared};
+pub(crate) use command::VALUES;
+pub(crate) use process_tree::ProcessTree;
+pub(crate) use replicated::{replicated, replicated_behind, replicated_with};
+pub(crate) use scenario::RegistryScenario;
+pub(crate) use setup::{GROUPS, Make, NAMES, Open, Opened, Setup, local};

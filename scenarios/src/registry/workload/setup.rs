@@ -1,0 +1,160 @@
+//! Registry setup for scenarios.
+
+use std::sync::Arc;
+
+use steadfast::process::Node;
+use steadfast::registry::{
+    BackendSpec, Keys, Local, MemoryOptions, Registry, RegistryConfig, RegistryError, SharedHost,
+};
+use steadfast::runtime::Identity as _;
+use steadfast::supervision::ChildSpec;
+use steadfast_sim::SimRuntime;
+
+use super::fixture::Fixture;
+use crate::common::Draw;
+
+/// Name of the registry in every scenario.
+pub(crate) const NAMES: &str = "names";
+/// A scope of unique names that is never cleared.
+pub(crate) const SERVICES: &str = "services";
+/// A scope of groups that is never cleared.
+pub(crate) const GROUPS: &str = "groups";
+/// A scope of unique names that is cleared occasionally.
+pub(crate) const TEST: &str = "test";
+/// A scope whose name has the cleared scope's name as a prefix.
+pub(crate) const TESTS: &str = "test/other";
+
+/// A function that creates the registry of a node.
+pub(crate) type Make = fn(&Node<SimRuntime>, &Setup) -> Result<Opened, String>;
+
+/// The constructor of a node's registry.
+#[derive(Clone, Copy)]
+pub(crate) enum Open {
+    /// A registry without processes of its own.
+    Bare(Make),
+    /// A configured registry, with the processes that it needs.
+    Configured(fn(&Node<SimRuntime>, &Setup) -> Result<Configured, String>),
+}
+
+/// The parts of a registry that has processes of its own.
+pub(crate) struct Configured {
+    pub(crate) backend: BackendSpec<SimRuntime>,
+    pub(crate) config: RegistryConfig,
+    /// Children to start before the registry.
+    pub(crate) children: Vec<ChildSpec<SimRuntime>>,
+    /// The backends that operations can switch to.
+    pub(crate) switches: Switches,
+    /// The kind of the shared backend.
+    pub(crate) shared: &'static str,
+}
+
+/// A function that maps an operation's value to the backend to switch to.
+pub(crate) type Switches = Arc<dyn Fn(u64) -> BackendSpec<SimRuntime> + Send + Sync>;
+
+impl Open {
+    /// Creates the registry and records its switch targets for the workload.
+    pub(super) async fn registry(
+        self,
+        node: &Node<SimRuntime>,
+        setup: &Setup,
+    ) -> Result<Opened, String> {
+        let make = match self {
+            Self::Bare(make) => return make(node, setup),
+            Self::Configured(make) => make,
+        };
+        let made = make(node, setup)?;
+        let runtime = node.runtime();
+        let fixture = runtime.shared_state::<Fixture>();
+        fixture.offer(runtime.node(), made.switches, made.shared);
+        let registry = Registry::new_on(node, NAMES, made.backend, made.config);
+        let registry = registry.await.map_err(|e| e.to_string())?;
+        let mut children = made.children;
+        children.push(registry.child_spec());
+        Ok(Opened { registry, children })
+    }
+}
+
+/// A registry and the children that it needs, which must start before all others.
+pub(crate) struct Opened {
+    pub(crate) registry: Registry<SimRuntime>,
+    pub(crate) children: Vec<ChildSpec<SimRuntime>>,
+}
+
+impl From<Registry<SimRuntime>> for Opened {
+    fn from(registry: Registry<SimRuntime>) -> Self {
+        let children = Vec::new();
+        Self { registry, children }
+    }
+}
+
+/// The registry settings of a run. They are generated from the seed and identical on all
+/// nodes.
+#[derive(Clone)]
+pub(crate) struct Setup {
+    /// Number of nodes in the run.
+    pub(crate) nodes: u32,
+    /// Whether the loser of a conflict keeps running without the name.
+    pub(crate) losers_live: bool,
+    /// Number of partitions. One selects the `memory` backend.
+    pub(crate) partitions: usize,
+    /// Whether only the holder may modify an entry.
+    pub(crate) owner_only: bool,
+    /// The indexed metadata fields.
+    pub(crate) indexed: Vec<&'static str>,
+    /// Queue capacity of each watcher, in configured registries.
+    pub(crate) watch_capacity: usize,
+    /// Whether replication uses small batches and a short change log.
+    pub(crate) narrow: bool,
+}
+
+impl Setup {
+    /// Generates the setup for a seed.
+    pub(crate) fn of(seed: u64, nodes: u32) -> Self {
+        let mut draw = Draw::new(seed, "registry");
+        let indexes: [&[&str]; 3] = [&[], &["tier"], &["roles", "tier"]];
+        Self {
+            partitions: draw.one_of(&[1, 1, 2, 3, 8]),
+            owner_only: draw.chance(0.3),
+            indexed: draw.one_of(&indexes).to_vec(),
+            nodes,
+            losers_live: draw.chance(0.5),
+            watch_capacity: draw.one_of(&[2, 4, 16, 1_024]),
+            narrow: draw.chance(0.4),
+        }
+    }
+
+    /// Creates the local backend that the setup selects.
+    pub(crate) fn backend(&self, node: &Node<SimRuntime>, host: SharedHost) -> Local {
+        let (runtime, options) = (node.runtime(), self.options());
+        match self.partitions {
+            1 => Local::memory(host, runtime, options),
+            partitions => Local::partitioned(host, runtime, options, partitions),
+        }
+    }
+
+    /// Returns the options of a local backend.
+    pub(crate) fn options(&self) -> MemoryOptions {
+        let mut options = MemoryOptions::new();
+        for field in &self.indexed {
+            options = options.indexed(*field);
+        }
+        if self.owner_only {
+            options = options.owner_only();
+        }
+        options
+    }
+}
+
+/// Opens a registry with the local backend that the setup selects.
+pub(crate) fn local(node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
+    let backend = |host| setup.backend(node, host);
+    Ok(Registry::with_backend(node, NAMES, backend).into())
+}
+
+/// Opens the scopes that the scenarios use.
+pub(crate) async fn open_scopes(registry: &Registry<SimRuntime>) -> Result<(), RegistryError> {
+    for scope in [SERVICES, TEST, TESTS] {
+        registry.open_scope(scope, Keys::Unique).await?;
+    }
+    registry.open_scope(GROUPS, Keys::Duplicate).await
+}

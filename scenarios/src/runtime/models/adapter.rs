@@ -1,0 +1,135 @@
+//! The building blocks that core provides to runtime adapters, used in ways that the
+//! simulator does not cover.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::sync::Arc;
+
+use steadfast::runtime::{
+    EntropyStream, FileName, Inbox, Message, NodeId, Offer, TaskEnd, supervised_task,
+};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{Checked, Polled, Workload, builder, expect_eq, operations, unknown};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 20,
+    actions: &["inbox", "task", "file_name", "shuffle"],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "inboxes and tasks terminate in every way and wake their waiters; invalid file \
+        names are rejected";
+    builder("adapter_model", story, WORKLOAD, |world, _| {
+        Box::pin(async move { run(&world) })
+    })
+    .build()
+}
+
+fn run(world: &World) -> Checked {
+    operations(world).try_for_each(|(action, mut draw)| match action {
+        "inbox" => inbox(&mut draw),
+        "task" => task(&mut draw),
+        "file_name" => file_name(&mut draw),
+        "shuffle" => shuffle(&mut draw),
+        other => unknown(other),
+    })
+}
+
+fn inbox(draw: &mut Draw) -> Checked {
+    let (capacity, count) = (draw.between(1, 3) as u8, draw.between(0, 4) as u8);
+    let message = |number| Message {
+        from: NodeId(1),
+        payload: vec![number],
+    };
+    let (sender, mut inbox) = Inbox::new(capacity.into());
+    let mut receiving = Polled::start(async move {
+        let mut all = Vec::new();
+        while let Some(message) = inbox.receive().await {
+            all.extend(message.payload);
+        }
+        all
+    });
+    for number in 0..count {
+        let expected = if number < capacity {
+            Offer::Taken
+        } else {
+            Offer::Full
+        };
+        expect_eq!("an offer", sender.offer(message(number)), expected)?;
+    }
+    if draw.chance(0.7) {
+        sender.close();
+        expect_eq!(
+            "messages",
+            receiving.output(),
+            Some((0..count.min(capacity)).collect()),
+        )?;
+    }
+    drop(receiving);
+    expect_eq!(
+        "an ended inbox",
+        (sender.is_open(), sender.offer(message(0))),
+        (false, Offer::Closed),
+    )
+}
+
+/// Checks a task that is aborted, or dropped by its executor.
+fn task(draw: &mut Draw) -> Checked {
+    let (task, handle) = supervised_task(pending());
+    let (mut task, is_seen) = (Polled::start(task), handle.end_is_seen());
+    let watcher = draw.chance(0.3).then(|| Polled::start(handle.ended()));
+    expect_eq!("a task that runs", (handle.end(), is_seen()), (None, false))?;
+    if draw.chance(0.5) {
+        handle.abort();
+        expect_eq!("an aborted task", task.output(), Some(TaskEnd::Aborted))?;
+    }
+    drop(task);
+    expect_eq!("the end is seen", is_seen(), watcher.is_some())?;
+    let end = match watcher {
+        Some(mut watcher) => watcher.output(),
+        None if draw.chance(0.5) => Polled::start(handle.ended()).output(),
+        None => handle.end(),
+    };
+    expect_eq!(
+        "an ended task",
+        (end, is_seen()),
+        (Some(TaskEnd::Aborted), true),
+    )
+}
+
+fn file_name(draw: &mut Draw) -> Checked {
+    let long = "x".repeat(FileName::LEN_MAX - 2);
+    let (good, bad) = (
+        ["a", "A9", "._-", "...", &long],
+        ["", ".", "..", "a b", "é"],
+    );
+    let segments = [0.8, 0.8].map(|chance| {
+        let choice = if draw.chance(chance) { &good } else { &bad };
+        draw.one_of(choice)
+    });
+    let name = segments.join("/");
+    let is_valid = name.len() <= FileName::LEN_MAX && segments.iter().all(|it| good.contains(it));
+    expect_eq!(
+        &format!("a file name is valid: {name}"),
+        FileName::new(name).is_ok(),
+        is_valid,
+    )
+}
+
+/// Checks that shuffling produces every permutation.
+fn shuffle(draw: &mut Draw) -> Checked {
+    let mut stream = EntropyStream::from_seed([draw.between(0, 255) as u8; 32]);
+    let orders = (0..200).map(|_| {
+        let mut items = [1, 2, 3];
+        stream.shuffle(&mut items);
+        items
+    });
+    expect_eq!(
+        "orders of three items",
+        BTreeSet::from_iter(orders).len(),
+        6,
+    )
+}

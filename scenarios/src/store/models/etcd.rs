@@ -1,0 +1,293 @@
+//! The etcd client: failover between members, limits and errors.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Context;
+use steadfast::runtime::{Port, SendError};
+use steadfast::store::etcd::{EtcdOptions, EtcdStore};
+use steadfast::store::{
+    Compare, KeyRange, Limits, LocalOptions, LocalStore, Operation, Read, ReadError, Revision,
+    Store, TransactError, Transaction, Unavailable, Unknown, WatchError,
+};
+use steadfast_sim::etcd::{Member, MemberWire};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_eq, expect_matches, ms,
+    operations, promptly, unknown,
+};
+
+const MEMBER: Port = Port(2_379);
+const KEY: &str = "key";
+const ATTEMPT: Duration = ms(300);
+const PAUSE: Duration = ms(100);
+const WATCH_PATIENCE: Duration = ms(2_000);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 1,
+    actions: &[
+        "options",
+        "disconnect",
+        "invalid",
+        "fail_over",
+        "unreachable",
+        "watch",
+        "limits",
+        "leases",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "the etcd client fails over to the next member, never retries a write and \
+        respects timeouts";
+    builder("etcd_client_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+struct Model<'a> {
+    world: &'a World,
+    client: Host,
+    store: Store,
+    /// The store behind both members.
+    inner: Store,
+}
+
+impl Model<'_> {
+    /// Checks that a read is retried on the next member and a write is not, and that later
+    /// calls use that member directly.
+    async fn fail_over(&self, draw: &mut Draw) -> Checked {
+        self.client.faults().cut.insert(NODES[1]);
+        if draw.chance(0.5) {
+            promptly(
+                self.world,
+                "a read",
+                ATTEMPT + PAUSE + ms(50),
+                self.store.get(KEY),
+            )
+            .await??;
+        } else {
+            let limit = ATTEMPT * 3;
+            expect_eq!(
+                "a write",
+                self.store.within(limit).put(KEY, "").await,
+                Err(Unknown::TimedOut { limit }.into()),
+            )?;
+        }
+        expect_eq!(
+            "the key",
+            promptly(self.world, "the next read", ms(50), self.store.get(KEY)).await??,
+            None,
+        )
+    }
+
+    async fn unreachable(&self) -> Checked {
+        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        let read = self.store.within(PAUSE * 10).get(KEY).await;
+        expect_matches!(
+            "a read",
+            read,
+            Err(ReadError::Unavailable(Unavailable::Unreachable { .. }))
+        )?;
+        expect_eq!(
+            "attempts",
+            NODES.map(|it| self.client.take_sent(it)),
+            [0, 5, 5],
+        )
+    }
+
+    /// Checks that a watch resumes on the next member, and fails if no member responds.
+    async fn watch(&self) -> Checked {
+        let mut watch = self.store.watch(KeyRange::key(KEY)).await?;
+        for _ in 0..2 {
+            let revision = self.inner.put(KEY, "").await?;
+            let changes = promptly(self.world, "a change", ms(10_000), watch.next()).await??;
+            expect_eq!(
+                "revision, position",
+                (changes.revision, watch.position()),
+                (revision, revision.next()),
+            )?;
+            self.client.faults().cut.insert(NODES[1]);
+        }
+        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[2] });
+        self.client.faults().sent.clear();
+        let begun = self.world.time();
+        let end = promptly(
+            self.world,
+            "a watch without members",
+            WATCH_PATIENCE + PAUSE,
+            watch.next(),
+        )
+        .await?;
+        expect_matches!(
+            "its end",
+            end,
+            Err(WatchError::Unavailable(Unavailable::Unreachable { .. }))
+        )?;
+        expect_matches!(
+            "attempts",
+            NODES.map(|it| self.client.take_sent(it)),
+            [0, 5..15, 5..15]
+        )?;
+        expect_matches!(
+            "ms of trying",
+            (self.world.time() - begun).as_millis(),
+            1_900..
+        )
+    }
+
+    /// Checks that a write is not retried after its connection is lost.
+    async fn disconnect(&self) -> Checked {
+        self.client.faults().cut.insert(NODES[1]);
+        let mut writing = Polled::start(self.store.put(KEY, ""));
+        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        expect_matches!(
+            "a write",
+            writing.wait(self.world).await,
+            Err(TransactError::Unknown(Unknown::ConnectionLost { .. }))
+        )
+    }
+
+    /// Checks that invalid requests are rejected before they are sent.
+    async fn invalid(&self) -> Checked {
+        let (store, long) = (&self.store, "x".repeat(self.store.limits().key_len_max + 1));
+        for range in [
+            KeyRange::key(""),
+            KeyRange::key(&*long),
+            KeyRange::prefix(&*long),
+        ] {
+            let range = || range.clone();
+            let results = [
+                store.read(Read::new(range())).await.is_ok(),
+                store.watch(range()).await.is_ok(),
+                store.watch_from(range(), Revision::FIRST).await.is_ok(),
+                store.delete(range()).await.is_ok(),
+                store
+                    .transact(Transaction::when([Compare::empty(range())]))
+                    .await
+                    .is_ok(),
+                store
+                    .transact(Transaction::of([Operation::Read(Read::new(range()))]))
+                    .await
+                    .is_ok(),
+            ];
+            expect_eq!(
+                "requests with an invalid range succeed",
+                results,
+                [false; 6],
+            )?;
+        }
+        expect_eq!("messages", self.client.take_sent(NODES[1]), 0)?;
+        Ok(store.delete(KeyRange::prefix(&long[1..])).await.map(drop)?)
+    }
+
+    /// Checks that requests are validated against the configured limits, and that retries
+    /// are delayed even if the configured pause is zero.
+    async fn options(&self) -> Checked {
+        let runtime = self.client.node.runtime();
+        let wire = MemberWire::open(runtime, [NODES[1]], MEMBER, Port(2))?;
+        let mut limits = Limits::default();
+        limits.value_len_max = 1;
+        let store = EtcdStore::over(
+            runtime.clone(),
+            Arc::new(wire),
+            EtcdOptions::default().limits(limits).pause(ms(0)),
+        );
+        expect_matches!(
+            "a long value",
+            store.put(KEY, "ab").await,
+            Err(TransactError::Invalid(_))
+        )?;
+        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        expect_matches!("a read", store.within(ms(20)).get(KEY).await, Err(_))?;
+        expect_eq!("attempts in 20 ms", self.client.take_sent(NODES[1]), 20)
+    }
+
+    async fn limits(&self) -> Checked {
+        for _ in 0..2 {
+            let watch = || self.store.watch(KeyRange::all());
+            let _watches = (watch().await?, watch().await?);
+            expect_eq!(
+                "one watch too many",
+                watch().await.err(),
+                Some(WatchError::TooMany { limit: 2 }),
+            )?;
+            let mut reads = [KEY; 3].map(|key| Polled::start(self.store.get(key)));
+            let refused = Err(Unavailable::TooManyInFlight { limit: 2 }.into());
+            expect_eq!(
+                "three reads",
+                reads.each_mut().map(Polled::output),
+                [None, None, Some(refused)],
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the error of a transaction identifies which of its leases is missing.
+    async fn leases(&self, draw: &mut Draw) -> Checked {
+        let leases = [
+            self.inner.grant(LONG).await?.lease,
+            self.inner.grant(LONG).await?.lease,
+        ];
+        let used = ["a", "b", "c"].map(|key| (key, draw.one_of(&leases)));
+        let (_, lease) = draw.one_of(&used);
+        self.inner.revoke(lease).await?;
+        let puts = Transaction::of(used.map(|(key, lease)| Operation::put_leased(key, "", lease)));
+        expect_eq!(
+            "a transaction",
+            self.store.transact(puts).await,
+            Err(TransactError::LeaseNotFound { lease }),
+        )?;
+        expect_matches!(
+            "has one lease, requests",
+            (
+                used.iter().all(|it| it.1 == lease),
+                self.client.take_sent(NODES[1])
+            ),
+            (true, 1) | (false, 2..=3)
+        )
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let inner = LocalStore::start(context.node(), "store", LocalOptions::default())?;
+    let members = [NODES[1], NODES[2]];
+    for id in members {
+        Member::start(&Host::new(&world, id)?.node, "etcd", inner.clone(), MEMBER)?;
+    }
+    let client = Host::new(&world, NODES[0])?;
+    let wire = MemberWire::open(client.node.runtime(), members, MEMBER, Port(1))?;
+    let mut options = EtcdOptions::default()
+        .attempt(ATTEMPT)
+        .pause(PAUSE)
+        .watch_timeout(WATCH_PATIENCE);
+    (options.in_flight_max, options.watches_max) = (2, 2);
+    let store = EtcdStore::over(client.node.runtime().clone(), Arc::new(wire), options);
+    // Connect to the first member.
+    store.get(KEY).await?;
+    client.take_sent(members[0]);
+    let model = Model {
+        world: &world,
+        client,
+        store,
+        inner,
+    };
+    let Some((action, mut draw)) = operations(&world).next() else {
+        return Ok(());
+    };
+    match action {
+        "fail_over" => model.fail_over(&mut draw).await,
+        "unreachable" => model.unreachable().await,
+        "watch" => model.watch().await,
+        "limits" => model.limits().await,
+        "leases" => model.leases(&mut draw).await,
+        "invalid" => model.invalid().await,
+        "disconnect" => model.disconnect().await,
+        "options" => model.options().await,
+        other => unknown(other),
+    }
+}

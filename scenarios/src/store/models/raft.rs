@@ -1,0 +1,371 @@
+//! Operator tasks on a healthy Raft store. Each step must succeed promptly and lose no
+//! data.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::runtime::{NodeId, Port, Storage as _};
+use steadfast::store::{
+    Backup, ChangeMembersError, FoundError, Limits, RaftOptions, RaftStatus, RaftStore, Revision,
+    TransferError, Unavailable,
+};
+use steadfast_sim::check::{Checker, RaftLogs, RaftTerms};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Host, LONG, NODES, Service, Workload, builder, expect_eq, expect_matches, ms, node,
+    operations, promptly, standard_except, unknown,
+};
+
+pub(super) const STORE: &str = "store";
+pub(super) const KEY: &str = "key";
+/// Shorter than an election.
+pub(super) const SOON: Duration = ms(150);
+/// Enough for several elections.
+pub(super) const LIMIT: Duration = Duration::from_secs(5);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 4,
+    actions: &[
+        "write",
+        "transfer",
+        "ask_follower",
+        "stop",
+        "wipe",
+        "remove",
+        "voters",
+        "restore",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story =
+        "an operator transfers leadership, replaces nodes and restores backups; each step succeeds";
+    builder("raft_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    .checkers(checkers)
+    .build()
+}
+
+/// Omits the Raft checkers, which assume one cluster per run and that only crashes wipe
+/// disks.
+pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
+    standard_except(&[RaftLogs::new().name(), RaftTerms::new().name()])
+}
+
+fn options() -> RaftOptions {
+    RaftOptions::join(NODES)
+        .limits(Limits::default().history_len_max(4))
+        .snapshot_after(8, 2)
+}
+
+pub(super) type Member = Service<RaftStore>;
+
+impl Member {
+    pub(super) async fn start(world: &World, id: NodeId, options: RaftOptions) -> Checked<Self> {
+        let host = Host::new(world, id)?;
+        let (child, raft) = RaftStore::child_spec(host.node.runtime(), STORE, options);
+        host.supervise(child, raft).await
+    }
+
+    pub(super) fn status(&self) -> Checked<RaftStatus> {
+        Ok(self.handle.status().ok_or("a member has no status")?)
+    }
+
+    pub(super) async fn read(&self) -> Checked<Option<Revision>> {
+        Ok(self
+            .handle
+            .store()
+            .get(KEY)
+            .await?
+            .map(|entry| entry.mod_revision))
+    }
+
+    async fn stop_and_wipe(&self, prefix: &str) -> Checked {
+        drop(self.top.stop(LONG).await?);
+        for file in self.node.runtime().list(prefix).await? {
+            self.node.runtime().remove(&file).await?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) struct Model<'a> {
+    pub(super) world: &'a World,
+    /// The leader first, after [`converge`](Self::converge).
+    pub(super) members: Vec<Member>,
+    pub(super) revision: Revision,
+}
+
+impl<'a> Model<'a> {
+    pub(super) async fn start(world: &'a World, options: RaftOptions) -> Checked<Self> {
+        let mut members = Vec::new();
+        for id in NODES {
+            members.push(Member::start(world, id, options.clone()).await?);
+        }
+        let revision = members[0].handle.store().put(KEY, "").await?;
+        let mut model = Self {
+            world,
+            members,
+            revision,
+        };
+        model.converge().await?;
+        Ok(model)
+    }
+
+    /// Waits for convergence, then checks that every member reads the last write.
+    pub(super) async fn converge_and_read(&mut self) -> Checked {
+        self.converge().await?;
+        for member in &self.members {
+            let read = promptly(self.world, "a read", SOON, member.read()).await??;
+            expect_eq!("the last write", read, Some(self.revision))?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all members are voters, follow the same leader and have applied the same
+    /// entries.
+    pub(super) async fn converge(&mut self) -> Checked {
+        let deadline = self.world.time() + LIMIT;
+        loop {
+            self.world.sleep(ms(50)).await;
+            let all = Vec::from_iter(self.members.iter().filter_map(|it| it.handle.status()));
+            let agrees = |it: &RaftStatus| {
+                (it.leader, it.applied_index, it.cluster)
+                    == (all[0].leader, all[0].last_index, all[0].cluster)
+                    && (it.voters.len(), &it.changing_to) == (NODES.len(), &None)
+            };
+            if all.len() == NODES.len()
+                && all.iter().all(agrees)
+                && let Some(leader) = all[0].leader
+            {
+                self.members.sort_by_key(|member| member.id != leader);
+                return Ok(());
+            }
+            if self.world.time() > deadline {
+                return Err(format!("the members do not converge: {all:?}").into());
+            }
+        }
+    }
+
+    pub(super) async fn write(&mut self, by: &Member, len: usize, limit: Duration) -> Checked {
+        let store = by.handle.store();
+        let revision =
+            promptly(self.world, "a write", limit, store.put(KEY, vec![0; len])).await??;
+        self.revision = self.revision.next();
+        expect_eq!("the revision of a write", revision, self.revision)
+    }
+
+    /// Checks that writes cause no election, and that old entries and snapshots are deleted
+    /// from disk.
+    async fn write_much(&mut self, by: &Member) -> Checked {
+        let term = by.status()?.term;
+        for _ in 0..40 {
+            self.write(by, 5_000, SOON).await?;
+        }
+        self.converge().await?;
+        expect_eq!("the term", by.status()?.term, term)?;
+        let (runtime, mut bytes) = (by.node.runtime(), 0);
+        for file in runtime.list(STORE).await? {
+            bytes += runtime.read(&file).await?.len();
+        }
+        expect_matches!("bytes on a disk", bytes, ..200_000)
+    }
+
+    async fn ask_follower(&self, leader: &Member, follower: &Member) -> Checked {
+        let elsewhere = Unavailable::NotLeader {
+            node: follower.id,
+            leader: Some(leader.id),
+        };
+        let (raft, node) = (&follower.handle, NodeId(9));
+        for changed in [
+            raft.change_voters([node], SOON).await,
+            raft.add_learner(node, SOON).await,
+            raft.remove_learner(node, SOON).await,
+        ] {
+            expect_eq!(
+                "a change at a follower",
+                changed,
+                Err(elsewhere.clone().into()),
+            )?;
+        }
+        expect_eq!(
+            "a transfer at a follower",
+            raft.transfer_lead(follower.id, SOON).await,
+            Err(elsewhere.into()),
+        )?;
+        let unknown = leader.handle.transfer_lead(node, SOON).await;
+        expect_eq!(
+            "a transfer to a stranger",
+            unknown,
+            Err(TransferError::NoVoter { node }),
+        )?;
+        for voters in [vec![], vec![node]] {
+            let changed = promptly(
+                self.world,
+                "a refusal",
+                ms(1_000),
+                leader.handle.change_voters(voters, LIMIT),
+            )
+            .await?;
+            expect_matches!(
+                "impossible voters",
+                changed,
+                Err(ChangeMembersError::Refused { .. })
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the cluster stays available without a member, and that the member then
+    /// catches up.
+    async fn stop(&mut self, member: &Member, other: &Member, writes: u32) -> Checked {
+        let before = member.status()?;
+        member.top.terminate_child(STORE).await?;
+        expect_eq!(
+            "the status of a stopped member",
+            member.handle.status(),
+            None,
+        )?;
+        let backup = RaftStore::backup_stopped(member.node.runtime(), &options()).await?;
+        expect_eq!(
+            "a backup from files",
+            (backup.revision(), backup.cluster()),
+            (self.revision, before.cluster),
+        )?;
+        for _ in 0..writes {
+            self.write(other, 1, LIMIT).await?;
+        }
+        let RaftStatus {
+            term, purged_index, ..
+        } = other.status()?;
+        member.top.restart_child(STORE).await?;
+        self.converge().await?;
+        // The member receives nothing while the leader waits on a lost snapshot chunk, and
+        // may start an election.
+        if purged_index >= before.last_index {
+            return Ok(());
+        }
+        expect_eq!(
+            "the term after a member's return",
+            other.status()?.term,
+            term,
+        )
+    }
+
+    /// Removes the third member from the voters, adds it as a learner, and promotes it
+    /// again.
+    async fn change_voters(&self, leader: &Member) -> Checked {
+        let (pair, third) = (
+            BTreeSet::from([leader.id, self.members[1].id]),
+            self.members[2].id,
+        );
+        promptly(
+            self.world,
+            "a change of voters",
+            SOON * 2,
+            leader.handle.change_voters(pair.clone(), LIMIT),
+        )
+        .await??;
+        expect_eq!("voters", leader.status()?.voters, pair)?;
+        leader.handle.add_learner(third, LIMIT).await?;
+        Ok(leader.handle.change_voters(NODES, LIMIT).await?)
+    }
+
+    /// Checks that restoring a backup creates a new cluster whose revisions are above all
+    /// of the original's.
+    async fn restore(&self, member: &Member, draw: &mut Draw) -> Checked {
+        let mut bytes = member.handle.backup(LIMIT).await?.to_bytes();
+        let backup = Backup::from_bytes(&bytes)?;
+        expect_eq!(
+            "a backup",
+            (backup.revision(), backup.cluster()),
+            (self.revision, member.status()?.cluster),
+        )?;
+        bytes[draw.between(0, 60) as usize] ^= 1;
+        expect_matches!("a damaged backup", Backup::from_bytes(&bytes), Err(_))?;
+        let mut options = RaftOptions::join([member.id]);
+        (options.files, options.port) = ("restored".into(), Port(100));
+        let cluster = RaftStore::restore(member.node.runtime(), &options, &backup).await?;
+        let again = RaftStore::bootstrap(member.node.runtime(), &options).await;
+        expect_eq!("founding twice", again, Err(FoundError::Exists { cluster }))?;
+        let restored = Member::start(self.world, member.id, options).await?;
+        expect_eq!(
+            "a restored key",
+            restored.read().await?,
+            Some(self.revision),
+        )?;
+        let revision = restored.handle.store().put(KEY, "").await?;
+        expect_matches!("skipped revisions", revision.0 - self.revision.0, 1_000..)?;
+        expect_eq!("the new cluster", restored.status()?.cluster, Some(cluster))?;
+        restored.stop_and_wipe("restored").await
+    }
+
+    async fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
+        let place = draw.between(0, 2) as usize;
+        let [leader, member, other] =
+            [0, place, (place + 1) % 3].map(|it| self.members[it].clone());
+        match action {
+            "write" => self.write_much(&member).await,
+            "transfer" => {
+                promptly(
+                    self.world,
+                    "a transfer",
+                    SOON,
+                    leader.handle.transfer_lead(member.id, LIMIT),
+                )
+                .await??;
+                expect_eq!("the leader", member.status()?.leader, Some(member.id))?;
+                self.write(&other, 1, SOON).await
+            }
+            "ask_follower" => self.ask_follower(&leader, &self.members[1]).await,
+            "stop" => self.stop(&member, &other, draw.one_of(&[1, 12])).await,
+            "wipe" | "remove" => {
+                if action == "remove" {
+                    other.handle.remove_node(member.id, LIMIT).await?;
+                    self.world.sleep(ms(1_000)).await;
+                    self.write(&member, 1, LIMIT).await?;
+                    // The removed node is not notified of elections and must query for the
+                    // new leader.
+                    let third = self.members[(place + 2) % 3].clone();
+                    let (from, to) = match other.status()?.leader == Some(other.id) {
+                        true => (&other, &third),
+                        false => (&third, &other),
+                    };
+                    from.handle.transfer_lead(to.id, LIMIT).await?;
+                    self.write(&member, 1, LIMIT).await?;
+                    let status = other.status()?;
+                    expect_eq!(
+                        "voters, learners",
+                        (status.voters.len(), status.learners.len()),
+                        (2, 0),
+                    )?;
+                }
+                member.stop_and_wipe(STORE).await?;
+                // Drop its handles, which keep its port bound.
+                let id = self.members.remove(place).id;
+                drop((leader, member));
+                self.members
+                    .push(Member::start(self.world, id, options()).await?);
+                Ok(())
+            }
+            "voters" => self.change_voters(&leader).await,
+            "restore" => self.restore(&member, draw).await,
+            other => unknown(other),
+        }
+    }
+}
+
+async fn run(world: World) -> Checked {
+    RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
+    let mut model = Model::start(&world, options()).await?;
+    for (action, mut draw) in operations(&world) {
+        model.perform(action, &mut draw).await?;
+        model.converge_and_read().await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! Bootstrap of a Raft store: when it happens, and which problems are reported to
+//! operators.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::SpawnError;
+use steadfast::runtime::{NodeId, Port};
+use steadfast::store::{RaftOptions, RaftStore};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::model::{
+    Checked, NODES, Workload, builder, expect_announced, expect_eq, expect_matches, ms, node,
+    operations, promptly, unknown,
+};
+
+/// A node waits two seconds for missing voters, and three before it reports that it cannot join.
+const WAITED: Duration = ms(3_500);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 1,
+    actions: &[
+        "all",
+        "majority",
+        "minority",
+        "other_voters",
+        "no_cluster",
+        "options",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story =
+        "a Raft store bootstraps once all or a majority of voters are up; obstacles are reported";
+    builder("raft_start_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    .build()
+}
+
+fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
+    Ok(RaftStore::start(
+        &node(world, NodeId(id))?,
+        "store",
+        options,
+    )?)
+}
+
+fn expect_unfounded(raft: &RaftStore) -> Checked {
+    expect_eq!(
+        "the last entry before the founding",
+        raft.status().map(|it| it.last_index),
+        Some(None),
+    )
+}
+
+/// Checks that invalid options are rejected with the option's name, and that very large
+/// values are accepted.
+async fn options(world: &World) -> Checked {
+    let node = node(world, NODES[0])?;
+    for name in ["port", "files", "heartbeat", "election", "in_flight_max"] {
+        let mut options = RaftOptions::new(NODES).in_flight_max(1);
+        (options.port, options.heartbeat, options.election) = (Port(u16::MAX - 1), ms(1), ms(4));
+        options.check()?;
+        match name {
+            "port" => options.port.0 += 1,
+            "files" => options.files = "..".into(),
+            "heartbeat" => options.heartbeat /= 2,
+            "election" => options.election = ms(3),
+            _ => options.in_flight_max = 0,
+        }
+        let error = RaftStore::start(&node, "store", options).err();
+        expect_matches!("an invalid option", error, Some(SpawnError::InvalidOption { option, .. }) if *option == name)?;
+    }
+    let mut huge = RaftOptions::new([NODES[0]]).snapshot_after(u64::MAX, u64::MAX);
+    huge.election = Duration::MAX;
+    Ok(start(world, 1, huge)?
+        .store()
+        .put("key", "")
+        .await
+        .map(drop)?)
+}
+
+async fn run(world: World) -> Checked {
+    let Some((action, _)) = operations(&world).next() else {
+        return Ok(());
+    };
+    let voter = |id| start(&world, id, RaftOptions::new(NODES));
+    match action {
+        "all" => {
+            let [first, ..] = [voter(1)?, voter(2)?, voter(3)?];
+            promptly(
+                &world,
+                "the first write",
+                ms(1_900),
+                first.store().put("key", ""),
+            )
+            .await??;
+        }
+        "majority" => {
+            let first = voter(1)?;
+            world.sleep(ms(1_000)).await;
+            voter(2)?;
+            world.sleep(ms(900)).await;
+            expect_unfounded(&first)?;
+            first.store().put("key", "").await?;
+            expect_announced(&world, 1, "reported n1 bootstrapped a new store without n3");
+            expect_matches!(
+                "a key at a late voter",
+                voter(3)?.store().get("key").await?,
+                Some(_)
+            )?;
+        }
+        "minority" | "other_voters" => {
+            let (first, differs) = (voter(1)?, action == "other_voters");
+            if differs {
+                start(&world, 2, RaftOptions::new([NODES[0], NODES[1]]))?;
+            }
+            world.sleep(WAITED).await;
+            expect_unfounded(&first)?;
+            expect_announced(
+                &world,
+                differs.into(),
+                "reported n1 was started with the voters",
+            );
+        }
+        "no_cluster" => {
+            let joining = start(&world, 1, RaftOptions::join(NODES))?;
+            world.sleep(WAITED).await;
+            expect_unfounded(&joining)?;
+            expect_announced(&world, 1, "reported n1 ");
+        }
+        "options" => options(&world).await?,
+        other => unknown(other)?,
+    }
+    Ok(())
+}

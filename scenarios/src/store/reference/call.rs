@@ -1,0 +1,268 @@
+//! Store requests and responses as plain types, so that the checker shares no code with the
+//! library.
+
+use serde::{Deserialize, Serialize};
+
+/// A key range. Each character of a key represents one byte.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Keys {
+    One(String),
+    Prefix(String),
+    /// A half-open range that excludes the second key.
+    Between(String, String),
+    Since(String),
+}
+
+impl Keys {
+    pub(crate) fn contains(&self, key: &str) -> bool {
+        match self {
+            Self::One(one) => one == key,
+            Self::Prefix(prefix) => key.starts_with(prefix.as_str()),
+            Self::Between(first, end) => first.as_str() <= key && key < end.as_str(),
+            Self::Since(first) => first.as_str() <= key,
+        }
+    }
+}
+
+/// A key with its value and metadata.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) key: String,
+    pub(crate) value: String,
+    pub(crate) created: u64,
+    pub(crate) changed: u64,
+    pub(crate) version: u64,
+    pub(crate) lease: Option<u64>,
+}
+
+/// The sort order of rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum By {
+    Key,
+    Created,
+    Changed,
+}
+
+/// A read request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Search {
+    pub(crate) keys: Keys,
+    pub(crate) at: Option<u64>,
+    pub(crate) created_until: Option<u64>,
+    pub(crate) limit: Option<usize>,
+    pub(crate) by: By,
+    pub(crate) descending: bool,
+    /// Whether the read may be served from the local replica.
+    pub(crate) local: bool,
+}
+
+/// The response to a read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Found {
+    pub(crate) revision: u64,
+    pub(crate) rows: Vec<Row>,
+    pub(crate) count: usize,
+    pub(crate) more: bool,
+}
+
+/// The operator of a comparison.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Is {
+    Same,
+    Other,
+    Less,
+    More,
+}
+
+/// The operand of a comparison.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Property {
+    Value(String),
+    Version(u64),
+    Created(u64),
+    Changed(u64),
+    Lease(Option<u64>),
+}
+
+/// A condition of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Test {
+    pub(crate) keys: Keys,
+    pub(crate) is: Is,
+    pub(crate) property: Property,
+}
+
+/// A step of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Step {
+    Put {
+        key: String,
+        value: String,
+        lease: Option<u64>,
+    },
+    Delete(Keys),
+    Read(Search),
+}
+
+/// The result of a step.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Done {
+    /// A put, with the previous row.
+    Put(Option<Row>),
+    Deleted(usize),
+    Read(Found),
+}
+
+/// A request to a store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Call {
+    Read(Search),
+    Change {
+        tests: Vec<Test>,
+        then: Vec<Step>,
+        otherwise: Vec<Step>,
+    },
+    Grant {
+        lease: Option<u64>,
+        ttl_ms: u64,
+    },
+    Renew(u64),
+    Revoke(u64),
+    Lease(u64),
+    Leases,
+    Compact(u64),
+    /// A watch on a key range, starting at a revision.
+    Watch(Keys, u64),
+}
+
+/// The reason for which a store definitely rejected a request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    Invalid(String),
+    NoLease(u64),
+    LeaseExists(u64),
+    TooManyLeases(usize),
+    Full { bytes: usize, bytes_max: usize },
+    Compacted { asked: u64, oldest: u64 },
+    Future { asked: u64, newest: u64 },
+    TooManyWatches(usize),
+}
+
+/// The result of a call.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Told {
+    Found(Found),
+    Changed {
+        succeeded: bool,
+        revision: u64,
+        done: Vec<Done>,
+    },
+    Granted {
+        lease: u64,
+        ttl_ms: u64,
+        revision: u64,
+    },
+    /// A lease was granted to a client that keeps it alive automatically.
+    Kept(u64),
+    Renewed(u64),
+    Revoked(u64),
+    Lease {
+        ttl_ms: u64,
+        left_ms: u64,
+        keys: Vec<String>,
+    },
+    Leases(Vec<u64>),
+    Compacted,
+    /// A watch started at this revision.
+    Watching(u64),
+    Refused(Refusal),
+    /// The limit on in-flight requests was reached.
+    Busy,
+    /// The store was unavailable, and the request had no effect.
+    Nothing(String),
+    /// The request is indeterminate: it may have been applied, or may be applied later.
+    Unknown(String),
+}
+
+/// A change to a key, as reported by a watch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Put { row: Row, before: Option<Row> },
+    Deleted { key: String, before: Option<Row> },
+}
+
+impl Change {
+    pub(crate) fn key(&self) -> &str {
+        match self {
+            Self::Put { row, .. } => &row.key,
+            Self::Deleted { key, .. } => key,
+        }
+    }
+
+    pub(crate) const fn before(&self) -> Option<&Row> {
+        match self {
+            Self::Put { before, .. } | Self::Deleted { before, .. } => before.as_ref(),
+        }
+    }
+}
+
+/// The limits of a store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bounds {
+    pub(crate) key_len: usize,
+    pub(crate) value_len: usize,
+    pub(crate) steps: usize,
+    pub(crate) transaction_bytes: usize,
+    pub(crate) rows: usize,
+    pub(crate) bytes: usize,
+    pub(crate) history: usize,
+    pub(crate) history_bytes: usize,
+    pub(crate) leases: usize,
+    pub(crate) ttl_min_ms: u64,
+    pub(crate) ttl_max_ms: u64,
+    pub(crate) watches: usize,
+    /// Whether the store retains so few responses that a client's may be forgotten.
+    pub(crate) forgets: bool,
+}
+
+/// A trace note that the store workload records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Note {
+    /// The limits of the store in this run.
+    Bounds(Bounds),
+    /// A call is about to be made. Call names are unique.
+    Asks { call: String, what: Call },
+    /// A call returned. A call without this note may have been applied.
+    Told { call: String, answer: Told },
+    /// A watch reported the changes of a revision, the first matching ones at or after
+    /// `from`.
+    Heard {
+        keys: Keys,
+        from: u64,
+        revision: u64,
+        changes: Vec<Change>,
+    },
+    /// The watch on all keys resynchronized from these rows, because changes were
+    /// compacted.
+    Anew { revision: u64, rows: Vec<Row> },
+    /// A lease that was being kept alive ended unexpectedly.
+    Lapsed(u64),
+}
+
+impl Note {
+    /// Prefix of these notes.
+    const PREFIX: &str = "store: ";
+
+    /// Parses a note. Returns `None` if it is not a store note.
+    pub(crate) fn parse(text: &str) -> Option<Result<Self, String>> {
+        let text = text.strip_prefix(Self::PREFIX)?;
+        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+    }
+}
+
+impl std::fmt::Display for Note {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let text = serde_json::to_string(self).map_err(|_| std::fmt::Error)?;
+        write!(f, "{}{text}", Self::PREFIX)
+    }
+}

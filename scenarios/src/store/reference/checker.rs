@@ -1,0 +1,710 @@
+//! Checks every store response against a reference model.
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "what is not named is no answer about the past"
+)]
+
+use std::collections::BTreeMap;
+
+use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::trace::{FaultEvent, Record, RunEvent, TraceEvent};
+
+use super::call::{Bounds, Call, Change, Done, Keys, Note, Refusal, Step, Told};
+use super::leases::Leases;
+use super::state::{Rows, bytes, bytes_with_puts, carry_out, find, holds, makes_sense};
+
+/// The note that the workload records when it stops a store process to force a restart.
+pub(crate) const RESTARTS: &str = "the store is restarted";
+
+/// Maximum delay between the acknowledgement of a revision and its delivery to a watch, in
+/// nanoseconds.
+const TOLD_WITHIN: u64 = 8_000_000_000;
+
+/// The result that a client receives if the store did not retain its response.
+const FORGOTTEN: &str = "Unknown(Forgotten)";
+
+/// The revision of an empty store.
+const FIRST: u64 = 1;
+
+/// A call that is in flight or indeterminate.
+#[derive(Debug, Clone)]
+struct Asked {
+    what: Call,
+    /// The time of invocation.
+    at: u64,
+    /// The highest revision returned to any client before the invocation.
+    newest: u64,
+    /// The last compaction acknowledged before the invocation.
+    compacted: u64,
+}
+
+/// A watch event, to be checked once all revisions up to its own are known.
+struct Glance {
+    keys: Keys,
+    from: u64,
+    revision: u64,
+    changes: Vec<Change>,
+}
+
+/// Checks the calls that store clients record against a reference model: a map from keys to
+/// rows.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `an_answer_follows_from_the_state` | the result of a read or transaction differs from the model's at the revision in the response |
+/// | `nobody_sees_the_past` | a response is older than one that any client received before the request |
+/// | `every_change_was_asked_for` | a revision is explained neither by a call that may have been applied nor by the end of a lease; each call creates at most one revision |
+/// | `watches_agree` | two watches report different changes for one revision, or changes that do not follow from the previous state |
+/// | `a_watch_misses_nothing` | a watch skips a revision that changes its keys, or reports other changes |
+/// | `limits_hold` | a request that exceeds a limit is applied, or one within all limits is rejected |
+/// | `leases_last` | a lease expires early, has a TTL other than the requested one, or exists after its end |
+/// | `history_is_kept` | a compacted revision can be read or watched, or a retained one is rejected as compacted |
+/// | `a_healthy_store_answers` | a call is unavailable or indeterminate before any fault has occurred |
+///
+/// Memory use is bounded by the number of revisions in the run.
+#[derive(Default)]
+pub(crate) struct StoreAnswers {
+    bounds: Option<Bounds>,
+    /// The changes of each revision, and the time at which a watch first reported them.
+    told: BTreeMap<u64, (Vec<Change>, u64)>,
+    /// The full state at each revision, without gaps since the last resync.
+    rows: BTreeMap<u64, Rows>,
+    known: u64,
+    /// The oldest revision that the history limits retain, by current revision.
+    kept: BTreeMap<u64, u64>,
+    newest: u64,
+    /// The highest requested and the highest acknowledged compaction revision.
+    compaction_asked: u64,
+    compacted: u64,
+    /// The revisions that the store reported as its oldest.
+    oldest_told: Vec<u64>,
+    open: BTreeMap<String, Asked>,
+    waiting: BTreeMap<(u64, String), (Asked, Told, u64)>,
+    glances: Vec<Glance>,
+    /// The call that created each revision, where known.
+    causes: BTreeMap<u64, String>,
+    /// The revisions that may be the end of a lease, and whether that end would be
+    /// premature.
+    ends: BTreeMap<u64, bool>,
+    leases: Leases,
+    serves: bool,
+    disturbed: bool,
+}
+
+fn without_before(changes: &[Change]) -> Vec<Change> {
+    let changes = changes.iter().cloned();
+    let bare = changes.map(|change| match change {
+        Change::Put { row, .. } => Change::Put { row, before: None },
+        Change::Deleted { key, .. } => Change::Deleted { key, before: None },
+    });
+    bare.collect()
+}
+
+/// Returns the revision that a response refers to.
+const fn revision_of(answer: &Told) -> Option<u64> {
+    match answer {
+        Told::Found(found) => Some(found.revision),
+        Told::Changed { revision, .. }
+        | Told::Granted { revision, .. }
+        | Told::Revoked(revision) => Some(*revision),
+        Told::Kept(_)
+        | Told::Renewed(_)
+        | Told::Lease { .. }
+        | Told::Leases(_)
+        | Told::Compacted
+        | Told::Watching(_)
+        | Told::Refused(_)
+        | Told::Busy
+        | Told::Nothing(_)
+        | Told::Unknown(_) => None,
+    }
+}
+
+fn has_changed(done: &[Done]) -> bool {
+    done.iter().any(|done| match done {
+        Done::Put(_) => true,
+        Done::Deleted(count) => *count > 0,
+        Done::Read(_) => false,
+    })
+}
+
+impl StoreAnswers {
+    /// The name of the checker.
+    pub(crate) const NAME: &str = "store_answers";
+
+    fn asks(&mut self, call: String, what: Call, now: u64) {
+        match what {
+            Call::Compact(revision) => {
+                self.compaction_asked = self.compaction_asked.max(revision);
+            }
+            Call::Revoke(lease) => self.leases.revoke(lease),
+            Call::Read(_)
+            | Call::Change { .. }
+            | Call::Grant { .. }
+            | Call::Renew(_)
+            | Call::Lease(_)
+            | Call::Leases
+            | Call::Watch(..) => {}
+        }
+        let asked = Asked {
+            what,
+            at: now,
+            newest: self.newest,
+            compacted: self.compacted,
+        };
+        self.open.insert(call, asked);
+    }
+
+    fn answered(&mut self, call: String, answer: Told, now: u64, findings: &mut Findings) {
+        let Some(asked) = self.open.remove(&call) else {
+            return;
+        };
+        let Some(bounds) = self.bounds.clone() else {
+            return;
+        };
+        let is_invalid = matches!(answer, Told::Refused(Refusal::Invalid(_)));
+        if makes_sense(&asked.what, &bounds).is_some_and(|sense| sense == is_invalid) {
+            let detail = format!("{:?} returned {answer:?}", asked.what);
+            findings.violated("limits_hold", detail);
+        }
+        if let Told::Nothing(why) | Told::Unknown(why) = &answer
+            && self.serves
+            && !self.disturbed
+            && !(bounds.forgets && why == FORGOTTEN)
+        {
+            findings.violated("a_healthy_store_answers", format!("{call}: {why}"));
+        }
+        if let Told::Unknown(_) = answer {
+            self.open.insert(call, asked);
+            return;
+        }
+        self.judge_lease(&asked, &answer, now, &bounds, findings);
+        self.judge_history(&asked, &answer, findings);
+        let Some(revision) = revision_of(&answer) else {
+            return;
+        };
+        let changed = matches!(&answer, Told::Changed { done, .. } if has_changed(done));
+        let local = matches!(&asked.what, Call::Read(search) if search.local);
+        let least = asked.newest + u64::from(changed);
+        if revision < least && !local {
+            let detail = format!(
+                "{call} returned revision {revision} after revision {} was observed",
+                asked.newest
+            );
+            findings.violated("nobody_sees_the_past", detail);
+        }
+        self.serves |= changed;
+        self.newest = self.newest.max(revision);
+        if changed && let Some(other) = self.causes.insert(revision, call.clone()) {
+            let detail = format!("{call} and {other} both created revision {revision}");
+            findings.violated("every_change_was_asked_for", detail);
+        }
+        self.waiting.insert((revision, call), (asked, answer, now));
+        self.judge_waiting(findings);
+    }
+
+    fn judge_lease(
+        &mut self,
+        asked: &Asked,
+        answer: &Told,
+        now: u64,
+        bounds: &Bounds,
+        findings: &mut Findings,
+    ) {
+        let mut uncertain = 0;
+        for other in self.open.values() {
+            if let Call::Grant { lease, ttl_ms } = &other.what {
+                uncertain += 1;
+                if let Some(lease) = lease {
+                    let ttl_ms = (*ttl_ms).max(bounds.ttl_min_ms);
+                    self.leases.may_be_granted(*lease, ttl_ms);
+                }
+            }
+        }
+        let times = (asked.at, now);
+        let wrong = match &asked.what {
+            Call::Grant { lease, ttl_ms } => {
+                let wanted = (*lease, *ttl_ms);
+                self.leases
+                    .granted(wanted, answer, times, uncertain, bounds)
+            }
+            Call::Renew(lease) | Call::Revoke(lease) | Call::Lease(lease) => {
+                let changes = matches!(asked.what, Call::Revoke(_));
+                self.leases.answered(*lease, answer, times, changes)
+            }
+            Call::Leases | Call::Change { .. } => {
+                if let Told::Leases(listed) = answer {
+                    self.leases.listed(listed, times, uncertain == 0)
+                } else if let Told::Refused(Refusal::NoLease(lease)) = answer {
+                    self.leases.answered(*lease, answer, times, true)
+                } else {
+                    None
+                }
+            }
+            Call::Read(_) | Call::Compact(_) | Call::Watch(..) => None,
+        };
+        // An in-flight revocation may end a lease that was granted after the revocation was
+        // requested.
+        for other in self.open.values() {
+            if let Call::Revoke(lease) = other.what {
+                self.leases.revoke(lease);
+            }
+        }
+        if let Some(wrong) = wrong {
+            findings.violated("leases_last", wrong);
+        }
+    }
+
+    /// Checks responses that concern compacted or future revisions.
+    fn judge_history(&mut self, asked: &Asked, answer: &Told, findings: &mut Findings) {
+        let wanted = match &asked.what {
+            Call::Read(search) => search.at,
+            Call::Compact(revision) | Call::Watch(_, revision) => Some(*revision),
+            Call::Change { .. }
+            | Call::Grant { .. }
+            | Call::Renew(_)
+            | Call::Revoke(_)
+            | Call::Lease(_)
+            | Call::Leases => None,
+        };
+        let Some(wanted) = wanted else { return };
+        let compacts = matches!(asked.what, Call::Compact(_));
+        let local = matches!(&asked.what, Call::Read(search) if search.local);
+        let fits = match answer {
+            Told::Refused(Refusal::Compacted {
+                asked: said,
+                oldest,
+            }) => {
+                self.oldest_told.push(*oldest);
+                *said == wanted && (wanted < *oldest || (compacts && wanted == *oldest))
+            }
+            Told::Refused(Refusal::Future {
+                asked: said,
+                newest,
+            }) => *said == wanted && wanted > *newest && (local || *newest >= asked.newest),
+            Told::Compacted => {
+                self.compacted = self.compacted.max(wanted);
+                wanted > asked.compacted
+            }
+            Told::Watching(from) => *from >= wanted && wanted >= asked.compacted,
+            Told::Found(found) => wanted <= found.revision && (local || wanted >= asked.compacted),
+            _ => true,
+        };
+        if !fits {
+            let detail = format!("{asked:?} returned {answer:?}");
+            findings.violated("history_is_kept", detail);
+        }
+    }
+
+    /// Checks the pending responses whose revisions are now known.
+    fn judge_waiting(&mut self, findings: &mut Findings) {
+        while let Some(entry) = self.waiting.first_entry()
+            && entry.key().0 <= self.known
+        {
+            let ((revision, call), (asked, answer, _)) = entry.remove_entry();
+            self.judge(revision, &call, &asked, &answer, findings);
+        }
+        let (ready, rest) = std::mem::take(&mut self.glances)
+            .into_iter()
+            .partition(|glance| glance.revision <= self.known);
+        self.glances = rest;
+        let ready: Vec<Glance> = ready;
+        for glance in ready {
+            self.judge_glance(&glance, findings);
+        }
+    }
+
+    fn judge(
+        &self,
+        revision: u64,
+        call: &str,
+        asked: &Asked,
+        answer: &Told,
+        findings: &mut Findings,
+    ) {
+        let Some(bounds) = &self.bounds else { return };
+        match (&asked.what, answer) {
+            (Call::Read(search), Told::Found(found)) => {
+                let at = search.at.unwrap_or(revision);
+                if self.kept.get(&revision).is_some_and(|oldest| at < *oldest) {
+                    let detail = format!("{call} reads {at} at {revision}, which is compacted");
+                    findings.violated("history_is_kept", detail);
+                }
+                let nothing = Rows::new();
+                let rows = self.rows.get(&at).or((at < FIRST).then_some(&nothing));
+                let expected = rows.map(|rows| find(rows, search, revision, bounds));
+                if let Some(expected) = expected.filter(|expected| expected != found) {
+                    let detail =
+                        format!("{call} {search:?} returned {found:?}, expected {expected:?}");
+                    findings.violated("an_answer_follows_from_the_state", detail);
+                }
+            }
+            (
+                Call::Change {
+                    tests,
+                    then,
+                    otherwise,
+                },
+                Told::Changed {
+                    succeeded, done, ..
+                },
+            ) => {
+                let before = revision - u64::from(has_changed(done));
+                let Some(rows) = self.rows.get(&before) else {
+                    return;
+                };
+                let success = tests.iter().all(|test| holds(rows, test));
+                let steps = if success { then } else { otherwise };
+                let expected = carry_out(rows, steps, revision, bounds);
+                if *succeeded != success || *done != expected.done {
+                    let (tells, right) = ((succeeded, done), (success, &expected.done));
+                    let detail = format!(
+                        "{call} {:?} returned {tells:?}, expected {right:?}",
+                        asked.what
+                    );
+                    findings.violated("an_answer_follows_from_the_state", detail);
+                }
+                let told = self.told.get(&revision).filter(|_| before < revision);
+                let same = |(told, _): &(Vec<Change>, u64)| {
+                    without_before(told) == without_before(&expected.changes)
+                };
+                if told.is_some_and(|told| !same(told)) {
+                    let detail = format!("{call} {:?} made {told:?}", asked.what);
+                    findings.violated("every_change_was_asked_for", detail);
+                }
+                self.judge_room(call, rows, steps, asked, findings);
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks that a transaction's puts respect the size limit and use no dead lease.
+    fn judge_room(
+        &self,
+        call: &str,
+        rows: &Rows,
+        steps: &[Step],
+        asked: &Asked,
+        findings: &mut Findings,
+    ) {
+        let most = self
+            .bounds
+            .as_ref()
+            .map_or(usize::MAX, |bounds| bounds.bytes);
+        let puts = bytes_with_puts(rows, steps);
+        if let Some(puts) = puts.filter(|puts| *puts > most && *puts > bytes(rows)) {
+            findings.violated(
+                "limits_hold",
+                format!("{call} grew the store to {puts} bytes, limit is {most}"),
+            );
+        }
+        for step in steps {
+            if let Step::Put {
+                lease: Some(lease), ..
+            } = step
+                && self.leases.was_gone(*lease, asked.at)
+            {
+                let detail =
+                    format!("{call} attached a key to lease {lease}, which had already ended");
+                findings.violated("leases_last", detail);
+            }
+        }
+    }
+
+    fn judge_glance(&self, glance: &Glance, findings: &mut Findings) {
+        let Glance {
+            keys,
+            from,
+            revision,
+            changes,
+        } = glance;
+        let inside = |changes: &[Change]| -> Vec<Change> {
+            let inside = changes.iter().filter(|change| keys.contains(change.key()));
+            inside.cloned().collect()
+        };
+        let mut since = self.told.range(from..=revision);
+        let first = since.find(|(_, (changes, _))| !inside(changes).is_empty());
+        let fits = first.is_some_and(|(first, (told, _))| {
+            first == revision && without_before(&inside(told)) == without_before(changes)
+        });
+        // Revisions before a resync are unknown.
+        if !fits && self.rows.contains_key(from) {
+            let detail = format!(
+                "the first change to {keys:?} since revision {from} is {first:?}, but the watch \
+                 reported {changes:?}"
+            );
+            findings.violated("a_watch_misses_nothing", detail);
+        }
+    }
+
+    fn heard(&mut self, glance: Glance, now: u64, findings: &mut Findings) {
+        self.newest = self.newest.max(glance.revision);
+        let (revision, changes) = (glance.revision, &glance.changes);
+        if glance.keys == Keys::Prefix(String::new()) {
+            if revision != glance.from {
+                let detail = format!(
+                    "a watch reported revision {revision}, expected {}",
+                    glance.from
+                );
+                findings.violated("a_watch_misses_nothing", detail);
+            }
+            let known = self.told.entry(revision);
+            let (first, _) = known.or_insert_with(|| (changes.clone(), now));
+            if without_before(first) != without_before(changes) {
+                let detail = format!(
+                    "revision {revision} was reported both as {first:?} and as {changes:?}"
+                );
+                findings.violated("watches_agree", detail);
+            }
+        }
+        for change in changes {
+            // The previous value is omitted only if it was compacted.
+            let missing = change.before().is_none();
+            let old = self.rows.get(&(revision - 1));
+            if let Some(old) = old.and_then(|rows| rows.get(change.key())) {
+                if missing {
+                    self.oldest_told.push(revision);
+                } else if change.before() != Some(old) {
+                    let detail = format!("{change:?} in {revision}, after {old:?}");
+                    findings.violated("watches_agree", detail);
+                }
+            }
+        }
+        self.glances.push(glance);
+        self.advance(now, findings);
+        self.judge_waiting(findings);
+    }
+
+    /// Applies the known changes up to the first gap.
+    fn advance(&mut self, now: u64, findings: &mut Findings) {
+        if self.known == 0 {
+            self.rows.insert(FIRST, Rows::new());
+            self.known = FIRST;
+        }
+        while let Some((changes, _)) = self.told.get(&(self.known + 1)) {
+            let revision = self.known + 1;
+            let mut rows = self.rows.get(&self.known).cloned().unwrap_or_default();
+            for change in changes {
+                let old = rows.remove(change.key());
+                let fits = match change {
+                    Change::Put { row, .. } => {
+                        let (created, version) = old
+                            .as_ref()
+                            .map_or((revision, 1), |old| (old.created, old.version + 1));
+                        rows.insert(row.key.clone(), row.clone());
+                        (row.created, row.changed, row.version) == (created, revision, version)
+                    }
+                    Change::Deleted { .. } => old.is_some(),
+                };
+                if !fits {
+                    let detail = format!("{change:?} in {revision} does not follow {old:?}");
+                    findings.violated("watches_agree", detail);
+                }
+            }
+            self.may_be_an_end(revision, now);
+            self.rows.insert(revision, rows);
+            self.known = revision;
+            self.keep();
+        }
+    }
+
+    /// Records whether a revision deletes exactly the keys of one lease.
+    fn may_be_an_end(&mut self, revision: u64, now: u64) {
+        let Some(before) = self.rows.get(&self.known) else {
+            return;
+        };
+        let changes = &self.told[&revision].0;
+        let lease = changes
+            .first()
+            .and_then(|first| before.get(first.key())?.lease);
+        let Some(lease) = lease else { return };
+        let of_lease = before.values().filter(|row| row.lease == Some(lease));
+        let expected = of_lease.map(|row| Change::Deleted {
+            key: row.key.clone(),
+            before: None,
+        });
+        if expected.collect::<Vec<_>>() == without_before(changes) {
+            let early = self.leases.lives(lease, now);
+            self.ends.insert(revision, early);
+        }
+    }
+
+    /// Computes the oldest revision that the history limits retain.
+    fn keep(&mut self) {
+        let Some(bounds) = &self.bounds else { return };
+        let newest = self.known;
+        let before = self.kept.get(&(newest - 1)).copied().unwrap_or(0);
+        let mut first = before.max(FIRST + 1);
+        let len = |first: u64| -> usize {
+            let changes = self.told.range(first..=newest);
+            changes.map(|(_, (changes, _))| changes.len()).sum()
+        };
+        let is_full = |first| {
+            len(first) > bounds.history
+                || bounds.history_bytes < usize::MAX && self.old_bytes(first) > bounds.history_bytes
+        };
+        while first < newest && is_full(first) {
+            first += 1;
+        }
+        let kept = if first > FIRST + 1 { first } else { 0 };
+        self.kept.insert(newest, kept);
+    }
+
+    /// Returns the size of the replaced and deleted versions that are retained from
+    /// revision `first` on.
+    fn old_bytes(&self, first: u64) -> usize {
+        let now = &self.rows[&self.known];
+        let is_old =
+            |key: &str, changed: u64| now.get(key).is_none_or(|row| row.changed != changed);
+        let size = |key: &str, value: &str| key.chars().count() + value.chars().count();
+        let shown = self
+            .rows
+            .get(&first)
+            .into_iter()
+            .flat_map(|rows| rows.values());
+        let shown = shown
+            .filter(|row| row.changed < first && is_old(&row.key, row.changed))
+            .map(|row| size(&row.key, &row.value));
+        let since = self.told.range(first..=self.known);
+        let since = since
+            .flat_map(|(_, (changes, _))| changes)
+            .map(|change| match change {
+                Change::Put { row, .. } if is_old(&row.key, row.changed) => {
+                    size(&row.key, &row.value)
+                }
+                Change::Put { .. } => 0,
+                Change::Deleted { key, .. } => size(key, ""),
+            });
+        shown.sum::<usize>() + since.sum::<usize>()
+    }
+
+    /// Attributes each unexplained revision to an indeterminate call, or reports a
+    /// violation.
+    fn find_causes(&mut self, findings: &mut Findings) {
+        let Some(bounds) = self.bounds.clone() else {
+            return;
+        };
+        // Match puts first: a deletion can have several causes and must not consume the
+        // only cause of a put.
+        let mut told = Vec::from_iter(&self.told);
+        told.retain(|(revision, _)| self.ends.get(revision) != Some(&false));
+        told.sort_by_key(|(_, (changes, _))| {
+            !changes.iter().any(|it| matches!(it, Change::Put { .. }))
+        });
+        for (revision, (changes, at)) in told {
+            let before = self.rows.get(&(revision - 1));
+            let Some(before) = before.filter(|_| !self.causes.contains_key(revision)) else {
+                continue;
+            };
+            let made = self.open.iter().find(|(_, asked)| {
+                let Call::Change {
+                    tests,
+                    then,
+                    otherwise,
+                } = &asked.what
+                else {
+                    return false;
+                };
+                let success = tests.iter().all(|test| holds(before, test));
+                let steps = if success { then } else { otherwise };
+                let done = carry_out(before, steps, *revision, &bounds);
+                asked.at <= *at && without_before(&done.changes) == without_before(changes)
+            });
+            if let Some(call) = made.map(|(call, _)| call.clone()) {
+                self.open.remove(&call);
+                continue;
+            }
+            if self.ends.contains_key(revision) {
+                let detail = format!("a lease ended early in {revision}: {changes:?}");
+                findings.violated("leases_last", detail);
+            } else {
+                let detail = format!("no request explains revision {revision}: {changes:?}");
+                findings.violated("every_change_was_asked_for", detail);
+            }
+        }
+    }
+}
+
+impl Checker for StoreAnswers {
+    fn name(&self) -> &'static str {
+        Self::NAME
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        let now = record.time;
+        let text = match &record.event {
+            TraceEvent::Run(RunEvent::Note { text }) => text,
+            TraceEvent::Fault(FaultEvent::Fired { .. }) => {
+                self.disturbed = true;
+                return;
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => return,
+        };
+        self.disturbed |= text.as_str() == RESTARTS;
+        match Note::parse(text) {
+            Some(Ok(Note::Bounds(bounds))) => self.bounds = Some(bounds),
+            Some(Ok(Note::Asks { call, what })) => self.asks(call, what, now),
+            Some(Ok(Note::Told { call, answer })) => self.answered(call, answer, now, findings),
+            Some(Ok(Note::Heard {
+                keys,
+                from,
+                revision,
+                changes,
+            })) => {
+                let glance = Glance {
+                    keys,
+                    from,
+                    revision,
+                    changes,
+                };
+                self.heard(glance, now, findings);
+            }
+            Some(Ok(Note::Anew { revision, rows })) if revision > self.known => {
+                let rows = rows.into_iter().map(|row| (row.key.clone(), row));
+                self.rows.insert(revision, rows.collect());
+                self.known = revision;
+                self.advance(now, findings);
+            }
+            Some(Ok(Note::Lapsed(lease)))
+                if self.serves && !self.disturbed && !self.leases.was_revoked(lease) =>
+            {
+                let detail = format!("lease {lease} expired although it was being renewed");
+                findings.violated("leases_last", detail);
+            }
+            Some(Ok(Note::Anew { .. } | Note::Lapsed(_))) => {}
+            Some(Err(error)) => findings.violated("readable", error),
+            None => {}
+        }
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        self.find_causes(findings);
+        let last = self.told.values().map(|(_, at)| *at).max().unwrap_or(0);
+        let untold = self.waiting.iter().next();
+        if let Some(((revision, call), (_, _, at))) = untold
+            && at + TOLD_WITHIN < last
+        {
+            let detail = format!("{call} created revision {revision}, but no watch reported it");
+            findings.violated("a_watch_misses_nothing", detail);
+        }
+        let kept = self.kept.values().next_back().copied().unwrap_or(0);
+        let oldest = self.compaction_asked.max(kept);
+        if let Some(told) = self.oldest_told.iter().find(|told| **told > oldest) {
+            let detail = format!(
+                "revisions before {told} were compacted, but compaction was allowed only before \
+                 {oldest}"
+            );
+            findings.violated("history_is_kept", detail);
+        }
+    }
+}

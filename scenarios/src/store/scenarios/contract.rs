@@ -1,0 +1,152 @@
+//! The store engine contract, one case per seed, for the in-memory, Raft and etcd engines.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{NodeId, Port};
+use steadfast::store::contract::{Harness, cases};
+use steadfast::store::etcd::{EtcdOptions, EtcdStore};
+use steadfast::store::{Limits, LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
+use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::etcd::{Member, MemberWire};
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+
+use crate::common::panics;
+
+const NODE: NodeId = NodeId(1);
+
+/// The port of the etcd member, and the port on which its responses arrive.
+const MEMBER: Port = Port(2_379);
+const ANSWERS: Port = Port(2_378);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Engine {
+    Local,
+    Etcd,
+    Raft,
+}
+
+const ENGINES: [Engine; 3] = [Engine::Local, Engine::Etcd, Engine::Raft];
+
+/// A node with a supervised store.
+struct StoreHarness {
+    engine: Engine,
+    node: Node<SimRuntime>,
+    supervisor: SupervisorRef<SimRuntime>,
+    store: Store,
+}
+
+impl StoreHarness {
+    async fn start(node: Node<SimRuntime>, engine: Engine) -> Result<Self, TestError> {
+        let (runtime, limits) = (node.runtime(), || Limits::default().history_len_max(150));
+        let (child, mut store) = if engine == Engine::Raft {
+            let options = RaftOptions::new([NODE])
+                .limits(limits())
+                .snapshot_after(60, 20);
+            let (child, raft) = RaftStore::child_spec(runtime, "store", options);
+            (child, raft.store())
+        } else {
+            LocalStore::child_spec(runtime, "store", LocalOptions::default().limits(limits()))
+        };
+        let mut spec = SupervisorSpec::new(Strategy::RestForOne)
+            .intensity(100, Duration::from_secs(1))
+            .child(child);
+        if engine == Engine::Etcd {
+            spec = spec.child(Member::child_spec(runtime, "etcd", store, MEMBER));
+            let wire = Arc::new(MemberWire::open(runtime, [NODE], MEMBER, ANSWERS)?);
+            store = EtcdStore::over(
+                runtime.clone(),
+                wire,
+                EtcdOptions::default().limits(limits()),
+            );
+        }
+        let supervisor = Supervisor::start(&node, "stores", spec).await?;
+        Ok(Self {
+            engine,
+            node,
+            supervisor,
+            store,
+        })
+    }
+}
+
+impl Harness for StoreHarness {
+    type Clock = SimRuntime;
+
+    async fn store(&self) -> Store {
+        self.store.clone()
+    }
+
+    fn clock(&self) -> SimRuntime {
+        self.node.runtime().clone()
+    }
+
+    async fn depose(&self) {
+        let child = self.supervisor.which_child("store").await;
+        let process = child.expect("the supervisor runs").process;
+        let process = process.expect("the store runs");
+        self.node.kill(process);
+        drop(self.node.exited(process).await);
+    }
+
+    fn ttl(&self) -> Duration {
+        Duration::from_millis(match self.engine {
+            Engine::Local => 200,
+            Engine::Etcd => 1_000,
+            Engine::Raft => 2_000,
+        })
+    }
+
+    fn slack(&self) -> Duration {
+        Duration::from_millis(match self.engine {
+            Engine::Local => 10,
+            Engine::Etcd => 200,
+            Engine::Raft => 500,
+        })
+    }
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "store_contract",
+        "conformance of the in-memory, Raft and etcd engines to the store contract",
+    )
+    .simulated_only("its timeouts are too tight for a loaded machine")
+    .plan(|plan| {
+        plan.topology.nodes = 1;
+        plan.limits.safety = Duration::from_secs(120);
+    })
+    .drive(drive)
+    .ends_with_drive(true)
+    .drive_must_end(true)
+    .build()
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let (cases, seed) = (cases::<StoreHarness>(), world.plan().seed as usize);
+    let (engine, case) = (
+        ENGINES[seed % ENGINES.len()],
+        &cases[seed / ENGINES.len() % cases.len()],
+    );
+    let harness = StoreHarness::start(world.node(NODE).ok_or("n1 is down")?, engine).await?;
+    let verdict = case.run(Arc::new(harness)).await;
+    verdict.map_err(|broken| {
+        format!("{engine:?}, {}: {} But: {broken}", case.id(), case.claim()).into()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Number of schedules per case.
+    const SCHEDULES: usize = 5;
+
+    #[test]
+    fn the_local_store_keeps_the_promises_in_simulation() {
+        let runs = 0..cases::<StoreHarness>().len() * SCHEDULES;
+        crate::common::assert_passes(&*scenario(), runs.map(|run| (run * ENGINES.len()) as u64));
+    }
+}

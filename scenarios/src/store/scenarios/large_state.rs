@@ -1,0 +1,179 @@
+//! A store that is large for its disks and links. Sizes and rates are scaled down together:
+//! 2 MiB at 200 kB/s take as long as 1 GiB at 100 MB/s.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{Identity as _, NodeId, Storage as _};
+use steadfast::store::{Limits, RaftOptions};
+use steadfast_sim::fault::{ExtendedFault, Target};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use super::slow_link::ten_megabits;
+use crate::common::Draw;
+use crate::store::workload::{
+    CRASH, Cue, Load, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
+};
+
+/// The size of a large value, in bytes.
+const VALUE_LEN: usize = 64 << 10;
+
+/// The number of large values in the store.
+const VALUES: usize = 32;
+
+/// The number of times that one key is overwritten with a large value.
+const OVERWRITES: usize = 160;
+
+/// The disk space that a node may use after that, in bytes.
+const DISK_MAX: usize = OVERWRITES * VALUE_LEN * 2 / 5;
+
+/// The leader, and the follower that is replaced or restarted.
+const LEADER: NodeId = VOTERS[0];
+const FOLLOWER: NodeId = VOTERS[2];
+
+/// The operation that a seed tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Case {
+    /// A node with an empty disk needs 7 to 14 seconds to store the data.
+    Join,
+    /// A node needs more than 10 seconds to read its data.
+    Open,
+    /// Few log entries hold far more bytes than the store.
+    Overwrite,
+    /// Every node needs seconds for each snapshot, and takes a backup meanwhile.
+    Snapshot,
+}
+
+impl Case {
+    fn of(plan: &Plan) -> Self {
+        [Self::Join, Self::Open, Self::Overwrite, Self::Snapshot][(plan.seed % 4) as usize]
+    }
+}
+
+/// The cue at which the data is in place and the disks become slow.
+fn loaded(plan: &Plan) -> Cue {
+    Cue::new(plan, "the store is loaded")
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    scripted(
+        "store_large_state",
+        "joins, restarts, snapshots and backups outlast every timeout without an election; the \
+         log is bounded in bytes",
+    )
+    .plan(plan)
+    .boot(|node, plan| {
+        let options = options(&node, &plan);
+        boot_replica(node, options, Load::LIGHT)
+    })
+    .drive(drive)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    plan.limits.safety = SAFETY;
+    let (mut draw, cue) = (Draw::new(plan.seed, "large"), loaded(plan));
+    let mut slow_disk = |target, low, high| {
+        let bytes_per_second = draw.between(low, high);
+        let fault = ExtendedFault::DiskThroughput { bytes_per_second };
+        cue.starts_on(fault.into(), target, SAFETY)
+    };
+    let (follower, down_time) = (Target::Node(FOLLOWER), Duration::from_millis(100));
+    plan.episodes = match Case::of(plan) {
+        Case::Join => {
+            let mut slow_network = ten_megabits(plan);
+            slow_network.start = cue.start();
+            let wipe = cue.starts(WIPE, FOLLOWER, down_time);
+            vec![slow_network, slow_disk(follower, 300_000, 600_000), wipe]
+        }
+        Case::Open => {
+            let crash = cue.starts(CRASH, FOLLOWER, down_time);
+            vec![slow_disk(follower, 160_000, 200_000), crash]
+        }
+        Case::Overwrite => Vec::new(),
+        Case::Snapshot => vec![slow_disk(Target::All, 1_000_000, 2_000_000)],
+    };
+}
+
+fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
+    let is_replaced = node.runtime().incarnation().0 > 1;
+    let joins = is_replaced && Draw::new(plan.seed, "join").chance(0.5);
+    match Case::of(plan) {
+        Case::Join if joins => RaftOptions::join(VOTERS),
+        Case::Join | Case::Open => RaftOptions::new(VOTERS),
+        Case::Overwrite => RaftOptions::new(VOTERS)
+            .limits(Limits::default().history_len_max(4))
+            .snapshot_bytes(512 << 10),
+        Case::Snapshot => frequent_snapshots(),
+    }
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let (replicas, case) = (Replicas(&world), Case::of(world.plan()));
+    replicas.converge().await?;
+    replicas.lead(LEADER).await?;
+    let before = replicas.converge().await?;
+    if case != Case::Overwrite {
+        for _ in 0..VALUES {
+            replicas.write(VALUE_LEN).await?;
+        }
+    }
+    match case {
+        Case::Join | Case::Open => {
+            replicas.converge().await?;
+            loaded(world.plan()).fire(&world);
+            world.sleep(Duration::from_millis(10)).await;
+        }
+        Case::Overwrite => overwrite(&replicas).await?,
+        Case::Snapshot => take_snapshots(&replicas).await?,
+    }
+    replicas.converge().await?;
+    replicas.check_no_election(before)?;
+    replicas.check_data().await
+}
+
+async fn overwrite(replicas: &Replicas<'_>) -> Result<(), TestError> {
+    let store = replicas.part(LEADER)?.store();
+    for _ in 0..OVERWRITES {
+        store.put("overwritten", vec![1_u8; VALUE_LEN]).await?;
+    }
+    replicas.converge().await?;
+    for id in VOTERS {
+        let node = replicas.0.node(id).ok_or("a node is down")?;
+        let mut used = 0;
+        for file in node.runtime().list("").await? {
+            // The store may have removed the file since it was listed.
+            used += node.runtime().read(&file).await.map_or(0, |it| it.len());
+        }
+        if used > DISK_MAX {
+            return Err(format!("{id} uses {used} bytes for a value of {VALUE_LEN}").into());
+        }
+    }
+    Ok(())
+}
+
+/// Writes enough entries for a snapshot on slow disks, and takes backups while it is saved.
+async fn take_snapshots(replicas: &Replicas<'_>) -> Result<(), TestError> {
+    let entries = frequent_snapshots().snapshot_after;
+    // The large values leave the log first, because their size is not scaled down.
+    for _ in 0..entries * 3 / 2 {
+        replicas.write(1).await?;
+    }
+    replicas.converge().await?;
+    loaded(replicas.0.plan()).fire(replicas.0);
+    let snapshot = replicas.status(LEADER)?.snapshot_index;
+    for _ in 0..entries {
+        replicas.write(1).await?;
+    }
+    for node in VOTERS {
+        replicas.part(node)?.backup(SAFETY / 10).await?;
+    }
+    let is_saved = || async {
+        let is_saved = replicas.status(LEADER)?.snapshot_index > snapshot;
+        let saved = is_saved.then_some(());
+        saved.ok_or_else(|| "the leader has saved no snapshot".to_owned())
+    };
+    replicas.eventually(is_saved).await
+}

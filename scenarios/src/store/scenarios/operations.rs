@@ -1,0 +1,182 @@
+//! Clients exercise the whole store API up to its limits, and every response is checked
+//! against a reference model.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
+use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{in_time, start_top, top_supervisor};
+use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
+use crate::store::reference::{RESTARTS, StoreAnswers};
+use crate::store::workload::{Bounded, hear_everything, keeps_its_promises, use_everything};
+
+/// Number of replicas. Single-node runs use the in-memory store.
+const NODES: u32 = 3;
+
+/// Client request timeout.
+const LIMIT: Duration = Duration::from_millis(800);
+
+/// Delay before a failed node start is retried.
+const AGAIN: Duration = Duration::from_millis(100);
+
+/// Watch limit of the in-memory store: the clients' watches plus one on all keys.
+const WATCHES: usize = 3;
+
+/// Maximum clock drift. It is bounded because the model checks lease durations.
+const DRIFT_PPM_MAX: i64 = 40_000;
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "store_operations",
+        "clients exercise the whole store API up to its limits; responses are checked against a \
+         model",
+    )
+    .plan(plan)
+    .boot(|node, plan| async move { boot(&node, &plan).await })
+    .drive(drive)
+    .settle(|world| async move {
+        let works = |_, (runtime, store)| keeps_its_promises(runtime, store);
+        Handles::works_somewhere(&world, works).await;
+        Ok(())
+    })
+    .checker(StoreAnswers::default)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "store");
+    plan.topology.nodes = if draw.chance(0.2) { 1 } else { NODES };
+    plan.episodes = match plan.topology.nodes {
+        1 => fault_profiles::of_clocks(plan),
+        _ => fault_profiles::of_replicas_and_disks(plan),
+    };
+    if plan.topology.nodes > 1 {
+        plan.episodes.extend(windows(plan));
+    }
+    for episode in &mut plan.episodes {
+        if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
+            *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);
+        }
+    }
+    let restarts = draw.between(0, 4).saturating_sub(1);
+    let until = plan.limits.safety;
+    plan.operations = draw.operations(restarts, until, plan.topology.nodes, &["restart"], 2);
+}
+
+fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
+    let bounded = Bounded::of(plan.seed);
+    let mut draw = Draw::new(plan.seed, "options");
+    bounded.tell(node.runtime(), WATCHES);
+    let limits = bounded.0;
+    if plan.topology.nodes == 1 {
+        let options = LocalOptions::default().limits(limits).watches_max(WATCHES);
+        return LocalStore::child_spec(node.runtime(), "store", options);
+    }
+    let mut options = RaftOptions::new((1..=plan.topology.nodes).map(NodeId))
+        .limits(limits)
+        .snapshot_after(draw.one_of(&[15, 60]), draw.one_of(&[1, 20]));
+    options.in_flight_max = draw.one_of(&[3, 512, 512]);
+    let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+    let store = raft.store();
+    Handles::offer(node.runtime(), raft);
+    (child, store)
+}
+
+async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+    let (child, store) = store(node, plan);
+    let store = store.within(LIMIT);
+    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(child);
+    let heard = store.clone();
+    let hears = move |context| hear_everything(context, heard.clone());
+    spec = spec.child(ChildSpec::worker("watcher", hears));
+    for name in ["a", "b"] {
+        let store = store.clone();
+        let body = move |context| use_everything(context, name, store.clone());
+        spec = spec.child(ChildSpec::worker(name, body));
+    }
+    let runtime = node.runtime();
+    start_top(node, spec).await?;
+    Handles::offer(runtime, (runtime.clone(), store));
+    Ok(())
+}
+
+async fn boot(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+    // Retry if a disk fault makes the start fail.
+    while let Err(error) = start(node, plan).await {
+        node.runtime().note(error.to_string());
+        node.runtime().sleep(AGAIN).await;
+    }
+    Ok(())
+}
+
+/// Occasionally restarts or kills the store process; its supervisor starts it again.
+async fn drive(world: World) -> Result<(), TestError> {
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let node = operation.node;
+        let Some(top) = top_supervisor(&world, node) else {
+            continue;
+        };
+        world.note(RESTARTS);
+        if operation.value == 0 {
+            // Restart it as an operator would.
+            drop(in_time(&world, LIMIT, top.restart_child("store")).await);
+        } else if let Some(Ok(child)) = in_time(&world, LIMIT, top.which_child("store")).await
+            && let (Some(process), Some(node)) = (child.process, world.node(node))
+        {
+            node.kill(process);
+        }
+    }
+    safety_ends(world).await
+}
+
+/// The trigger events, each with the highest occurrence count at which it may trigger a
+/// fault.
+const EVENTS: [(&str, u64); 10] = [
+    ("disk.replace store/snapshot", 6),
+    ("disk.sync store/snapshot", 6),
+    ("disk.remove store/snapshot", 4),
+    ("disk.replace store/log", 6),
+    ("disk.sync store/log", 60),
+    ("store.installed", 2),
+    ("store.truncated", 2),
+    ("store.voted", 6),
+    ("store.led", 3),
+    ("store.opened", 4),
+];
+
+/// Generates up to two event-triggered faults.
+fn windows(plan: &Plan) -> Vec<Episode> {
+    let mut draw = Draw::new(plan.seed, "windows");
+    let count = draw.between(0, 2);
+    let node = Target::Node(Target::EVENT_NODE);
+    let faults = [
+        (Fault::Crash { wipe_disk: false }, node.clone()),
+        (Fault::Crash { wipe_disk: false }, node.clone()),
+        (Fault::Cut { in_flight: true }, node),
+        (Fault::Hold, Target::disk(Target::EVENT_NODE)),
+    ];
+    let episodes = (0..count).map(|_| {
+        let (event, most) = draw.one_of(&EVENTS);
+        let (fault, target) = faults[draw.between(0, 3) as usize].clone();
+        Episode {
+            fault,
+            target,
+            start: Start::On {
+                event: Trigger::event(event),
+                count: draw.between(1, most) as u32,
+            },
+            duration: Some(Duration::from_millis(draw.between(20, 2_000))),
+        }
+    });
+    episodes.collect()
+}

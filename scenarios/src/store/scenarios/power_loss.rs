@@ -1,0 +1,75 @@
+//! All nodes lose power at once in the middle of appends, whose pages reach the disks in any
+//! order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast_sim::fault::{Delay, Episode, Fault, Start, Swarm, Target, Trigger};
+use steadfast_sim::{Plan, Scenario, TestError, World};
+
+use crate::common::Draw;
+use crate::store::workload::{
+    CRASH, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted, shuffled_voters,
+};
+
+/// The number of power failures.
+const OUTAGES: u32 = 4;
+
+/// The time for which clients write.
+const LENGTH: Duration = Duration::from_millis(2_500);
+
+/// Most appends span several pages.
+const LOAD: Load = Load {
+    pause_max: 80,
+    len_max: 9_000,
+    lease: None,
+};
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    scripted(
+        "store_power_loss",
+        "all nodes crash at once with torn appends; they recover alone and no write is lost",
+    )
+    .plan(plan)
+    .boot(|node, _plan| boot_replica(node, frequent_snapshots().snapshot_bytes(64 << 10), LOAD))
+    .drive(drive)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    plan.limits.safety = SAFETY;
+    let mut draw = Draw::new(plan.seed, "power");
+    let throughout = |fault, target| Episode::during(fault, target, Duration::ZERO..SAFETY);
+    plan.episodes = vec![throughout(Fault::TornTail, Target::All)];
+    // Slow syncs leave unsynced data on several nodes at the same time. The slowest node
+    // falls behind, and appends several entries at once.
+    for (node, millis) in shuffled_voters(&mut draw).into_iter().zip([2, 5, 40]) {
+        let max = Duration::from_millis(millis);
+        let slow = Fault::Delay(Delay::Uniform { min: max / 2, max });
+        plan.episodes.push(throughout(slow, Target::disk(node)));
+    }
+    let stalls = Swarm::of(&[])
+        .slow_disks(0.5)
+        .between(Duration::ZERO, LENGTH);
+    let stalls = stalls.lengths(LENGTH / 100, LENGTH / 10);
+    plan.episodes.extend(stalls.draw(plan.seed, &plan.topology));
+    let mut count = 0;
+    for _ in 0..OUTAGES {
+        count += draw.between(20, 50) as u32;
+        let event = Trigger::event("disk.append store/");
+        plan.episodes.push(Episode {
+            fault: CRASH,
+            target: Target::All,
+            start: Start::On { event, count },
+            duration: Some(Duration::from_millis(draw.between(10, 100))),
+        });
+    }
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    world.sleep(LENGTH).await;
+    let replicas = Replicas(&world);
+    replicas.converge().await?;
+    replicas.check_data().await
+}

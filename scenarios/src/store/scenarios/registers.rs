@@ -1,0 +1,176 @@
+//! Register workload on a store replicated over three nodes, accessed either through the
+//! local replica or as an etcd cluster, under all faults except disk loss.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{Clock as _, Identity as _, NodeId, Port};
+use steadfast::store::etcd::{EtcdOptions, EtcdStore, Wire};
+use steadfast::store::{Limits, RaftOptions, RaftStore, Store};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast_sim::check::linearizability::{Linearizable, Register};
+use steadfast_sim::etcd::{Member, MemberWire};
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+
+use crate::common::{Handles, fault_profiles, network, panics, safety_ends};
+use crate::store::specimens::broken_wire::{BrokenWire, WireBug};
+use crate::store::workload::{ClientBehavior, Followers, HISTORY, Registers, client, follow};
+
+/// Number of voters, unless the plan has more nodes.
+const NODES: u32 = 3;
+
+/// Client request timeout.
+const LIMIT: Duration = Duration::from_secs(1);
+
+/// Delay before a failed node start is retried.
+const AGAIN: Duration = Duration::from_millis(100);
+
+/// Returns whether a write and a subsequent read succeed.
+async fn keeps_what_is_put(node: NodeId, store: Store) -> bool {
+    store.put("settled", node.to_string()).await.is_ok() && store.get("settled").await.is_ok()
+}
+
+/// The port of the etcd members, and the port on which their responses arrive.
+const MEMBER: Port = Port(2_379);
+const ANSWERS: Port = Port(2_378);
+
+/// The way in which clients access the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Way {
+    /// Through the replica on the client's node.
+    Embedded,
+    /// Like `Embedded`, but each node is the only voter of its own cluster.
+    Alone,
+    /// Through any member of an etcd cluster formed by the replicas, optionally over a
+    /// transport with a planted bug.
+    Etcd(Option<WireBug>),
+}
+
+/// Returns the store handle for a node's clients and, in etcd mode, the child spec of its
+/// member.
+fn asked(
+    node: &Node<SimRuntime>,
+    nodes: u32,
+    raft: &RaftStore<SimRuntime>,
+    way: Way,
+) -> Result<(Store, Option<ChildSpec<SimRuntime>>), TestError> {
+    let Way::Etcd(bug) = way else {
+        return Ok((raft.store(), None));
+    };
+    let runtime = node.runtime();
+    let member = Member::child_spec(runtime, "member", raft.store(), MEMBER);
+    let members = (1..=nodes).map(NodeId);
+    let wire = MemberWire::open(runtime, members, MEMBER, ANSWERS)?;
+    let wire: Arc<dyn Wire> = match bug {
+        Some(bug) => Arc::new(BrokenWire::new(runtime.clone(), wire, bug)),
+        None => Arc::new(wire),
+    };
+    let store = EtcdStore::over(runtime.clone(), wire, EtcdOptions::default());
+    Ok((store, Some(member)))
+}
+
+/// Starts a node's replica and its clients.
+async fn start(
+    node: &Node<SimRuntime>,
+    nodes: u32,
+    behavior: ClientBehavior,
+    way: Way,
+) -> Result<(), TestError> {
+    let voters = match way {
+        Way::Embedded | Way::Etcd(_) => (1..=nodes).map(NodeId).collect(),
+        Way::Alone => vec![node.runtime().node()],
+    };
+    // Keep the history and the log short, so that snapshots are created and sent.
+    let options = RaftOptions::new(voters)
+        .limits(Limits::default().history_len_max(150))
+        .snapshot_after(60, 20);
+    let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+    let (store, member) = asked(node, nodes, &raft, way)?;
+    let store = store.within(LIMIT);
+    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(child);
+    if let Some(member) = member {
+        let followed = store.clone();
+        let follower = move |context| follow(context, followed.clone());
+        spec = spec
+            .child(member)
+            .child(ChildSpec::worker("follower", follower));
+    }
+    for name in ["a", "b"] {
+        let store = store.clone();
+        spec = spec.child(ChildSpec::worker(name, move |context| {
+            let registers = Registers::new(store.clone(), behavior);
+            client(context, name.to_owned(), registers)
+        }));
+    }
+    Supervisor::start(node, "top", spec).await?;
+    Handles::offer(node.runtime(), raft);
+    Handles::offer(node.runtime(), store);
+    Ok(())
+}
+
+/// Builds the scenario in which clients use their local replica.
+pub(crate) fn embedded() -> Arc<dyn Scenario> {
+    build(
+        "store_registers",
+        "register workload on a Raft store under faults; the history is checked for \
+         linearizability",
+        ClientBehavior::Correct,
+        Way::Embedded,
+    )
+}
+
+/// Builds the scenario in which clients use the etcd engine.
+pub(crate) fn etcd() -> Arc<dyn Scenario> {
+    build(
+        "etcd_registers",
+        "etcd members crash and are partitioned; registers are linearizable and watches miss \
+         no event",
+        ClientBehavior::Correct,
+        Way::Etcd(None),
+    )
+}
+
+/// Builds the scenario or one of its specimens.
+pub(crate) fn build(
+    name: &'static str,
+    story: &'static str,
+    behavior: ClientBehavior,
+    way: Way,
+) -> Arc<dyn Scenario> {
+    let scenario = panics::builder(name, story)
+        .plan(|plan| {
+            network(plan);
+            plan.episodes = fault_profiles::of_replicas_and_disks(plan);
+        })
+        .takes_any_nodes()
+        .boot(move |node, plan| boot(node, plan.topology.nodes.max(NODES), behavior, way))
+        .drive(safety_ends)
+        .settle(settle)
+        .checker(|| Linearizable::new(HISTORY, Register));
+    match way {
+        Way::Embedded | Way::Alone => scenario.build(),
+        Way::Etcd(_) => scenario.checker(Followers::default).build(),
+    }
+}
+
+async fn boot(
+    node: Node<SimRuntime>,
+    nodes: u32,
+    behavior: ClientBehavior,
+    way: Way,
+) -> Result<(), TestError> {
+    // Retry if a disk fault makes the start fail.
+    while let Err(error) = start(&node, nodes, behavior, way).await {
+        node.runtime().note(error.to_string());
+        node.runtime().sleep(AGAIN).await;
+    }
+    Ok(())
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    Handles::works_somewhere(&world, keeps_what_is_put).await;
+    Ok(())
+}

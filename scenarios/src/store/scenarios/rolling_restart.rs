@@ -1,0 +1,186 @@
+//! Repeated rolling restarts of all nodes under load. Some nodes transfer leadership and
+//! shut down gracefully; others crash.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, Mutex, SessionOptions};
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+use steadfast::store::RaftStore;
+use steadfast::supervision::ChildSpec;
+use steadfast_sim::check::linearizability::{Linearizable, Register};
+use steadfast_sim::check::{Leaderships, LockHolders, Observers, RequestLifecycle};
+use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::in_time;
+use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
+use crate::coordination::workload::{
+    ElectionImpl, Fixture, LAST, LockClient, LockImpl, NODES, TTL, candidate,
+};
+use crate::store::workload::{ClientBehavior, HISTORY, Registers, Service, client, hold_session};
+
+/// Duration of the workload.
+const LENGTH: Duration = Duration::from_secs(15);
+
+/// Time of the first restart.
+const FIRST: Duration = Duration::from_secs(2);
+
+/// Grace period in which a node can shut down before it is killed.
+const NOTICE: Duration = Duration::from_millis(700);
+
+/// Timeout of a leadership transfer.
+const HANDING: Duration = Duration::from_millis(300);
+
+/// Longest allowed interval without an acknowledged write: one election plus one retry.
+const GAP: Duration = Duration::from_millis(1_500);
+
+/// The plan action that shuts a node down gracefully.
+const RETIRE: &str = "retire";
+
+/// The behaviour of the operator that restarts the nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operator {
+    /// Waits until a node is back before restarting the next one.
+    Patient,
+    /// Waits for a fixed time and assumes that the node is back.
+    Hasty,
+}
+
+/// Adds the sequence of restarts to the plan.
+fn restarts(plan: &mut Plan, operator: Operator) {
+    let mut draw = Draw::new(plan.seed, "restarts");
+    let first = draw.between(0, u64::from(NODES) - 1) as u32;
+    let mut at = FIRST;
+    for number in 0.. {
+        let node = NodeId(1 + (first + number) % NODES);
+        let away = match operator {
+            Operator::Patient => draw.between(50, 900),
+            Operator::Hasty => draw.between(4_000, 5_000),
+        };
+        let pause = draw.between(1_200, 2_000);
+        let gone = at + NOTICE;
+        let next = gone + Duration::from_millis(away.min(900) + pause);
+        if next > LENGTH {
+            return;
+        }
+        if draw.chance(0.5) {
+            plan.operations.push(Operation {
+                at,
+                node,
+                action: RETIRE.into(),
+                value: 0,
+            });
+        }
+        plan.episodes.push(Episode {
+            fault: Fault::Crash { wipe_disk: false },
+            target: Target::Node(node),
+            start: Start::At(gone),
+            duration: Some(Duration::from_millis(away)),
+        });
+        at = next;
+    }
+}
+/// Transfers leadership away from a node if it is the leader, then stops the node.
+async fn retire(world: &World, node: NodeId) {
+    let parts = Handles::<RaftStore<SimRuntime>>::present(world);
+    let part = parts.iter().find(|(other, _)| *other == node);
+    let heir = parts
+        .iter()
+        .map(|(other, _)| *other)
+        .find(|other| *other != node);
+    if let (Some((_, part)), Some(heir)) = (part, heir)
+        && part
+            .status()
+            .is_some_and(|status| status.leader == Some(node))
+    {
+        // If the transfer fails, the remaining nodes elect a leader after this one stops.
+        drop(in_time(world, HANDING * 2, part.transfer_lead(heir, HANDING)).await);
+    }
+    if let Some(node) = world.node(node) {
+        in_time(world, NOTICE, node.stop(NOTICE)).await;
+    }
+}
+
+/// Returns whether a session can be opened and a lock acquired.
+async fn all_is_well(coordinator: Coordinator<SimRuntime>) -> bool {
+    let Ok(session) = coordinator.session(SessionOptions::ttl(LAST)).await else {
+        return false;
+    };
+    let had = Mutex::new(&session, "last").lock(LAST).await.is_ok();
+    // The result is ignored because the run is over.
+    drop(session.close().await);
+    had
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    build(
+        "rolling_restart",
+        "repeated rolling restarts of all nodes; writes stay available and leases do not expire",
+        Operator::Patient,
+    )
+}
+
+/// Builds the scenario or one of its specimens.
+pub(crate) fn build(
+    name: &'static str,
+    story: &'static str,
+    operator: Operator,
+) -> Arc<dyn Scenario> {
+    panics::builder(name, story)
+        .nodes_min(3)
+        .plan(move |plan| {
+            plan.limits.safety = LENGTH;
+            plan.episodes = fault_profiles::of_restarts(plan);
+            restarts(plan, operator);
+        })
+        .simulated_only("its driver transfers leadership away from a node before restarting it")
+        .boot(|node, plan| async move { boot(node, &plan).await })
+        .drive(drive)
+        .settle(|world| async move { Fixture::settles(&world, all_is_well).await })
+        .checker(|| Service::new(GAP))
+        .checker(|| Linearizable::new(HISTORY, Register))
+        .checker(LockHolders::new)
+        .checker(Leaderships::new)
+        .checker(Observers::new)
+        .checker(RequestLifecycle::new)
+        .build()
+}
+
+async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+    let locker = LockClient {
+        implementation: LockImpl::Library,
+        ttl: TTL,
+        hold_max: 250,
+        looks: true,
+        strict: true,
+    };
+    let fixture = Fixture::new(node, plan);
+    let [keeper, locks, stands, writes] = [(); 4].map(|()| fixture.coordinator.clone());
+    let clients = vec![
+        ChildSpec::worker("keeper", move |context| {
+            hold_session(context, keeper.clone())
+        }),
+        ChildSpec::worker("player", move |context| {
+            locker.run(context, "player", locks.clone())
+        }),
+        ChildSpec::worker("candidate", move |context| {
+            candidate(context, "candidate", stands.clone(), ElectionImpl::Library)
+        }),
+        ChildSpec::worker("client", move |context| {
+            let registers = Registers::new(writes.store().clone(), ClientBehavior::Correct);
+            client(context, "client".to_owned(), registers)
+        }),
+    ];
+    fixture.run(clients).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        retire(&world, operation.node).await;
+    }
+    safety_ends(world).await
+}

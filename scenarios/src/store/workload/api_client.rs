@@ -1,0 +1,629 @@
+//! Workload that exercises the whole store API and records each request and response.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::process::Context;
+use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _, timeout};
+use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
+use steadfast_sim::SimRuntime;
+use steadfast_sim::check::Claims;
+
+use super::execute::{self, ask};
+use crate::common::Draw;
+use crate::store::reference::{
+    Bounds, By, Call, Is, Keys, Note, Property, Row, Search, Step, Test, Told,
+};
+
+/// The key space. The last keys start with the highest byte.
+const KEYS: [&str; 11] = [
+    "a", "a/1", "a/2", "a/3", "b", "b/1", "b/2", "c", "d/1", "\u{ff}", "\u{ff}1",
+];
+
+/// Prefixes for range requests.
+const STARTS: [&str; 7] = ["", "a", "a/", "b/", "d", "x", "\u{ff}"];
+
+/// Number of leases that are requested with an explicit ID.
+const NAMED_LEASES: u64 = 3;
+
+/// Maximum delay between two calls of a client, in milliseconds.
+const PAUSE_MAX: u64 = 120;
+
+/// The revision up to which all changes have been delivered to some watch.
+#[derive(Default)]
+pub(crate) struct Progress(AtomicU64);
+
+impl Progress {
+    /// Returns the revision.
+    pub(crate) fn revision(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    fn reach(&self, revision: u64) {
+        self.0.fetch_max(revision, Ordering::Relaxed);
+    }
+}
+
+/// A store client with a unique name.
+struct Client<'a> {
+    runtime: &'a SimRuntime,
+    store: Store,
+    name: String,
+    draw: EntropyStream,
+    calls: u64,
+    /// The last row that the client read for each key.
+    seen: BTreeMap<String, Row>,
+    leases: Vec<u64>,
+    newest: u64,
+}
+
+impl<'a> Client<'a> {
+    fn new(runtime: &'a SimRuntime, store: Store, name: String) -> Self {
+        Self {
+            runtime,
+            store,
+            draw: runtime.stream(&name),
+            name,
+            calls: 0,
+            seen: BTreeMap::new(),
+            leases: Vec::new(),
+            newest: 1,
+        }
+    }
+}
+
+/// Makes random calls forever.
+pub(crate) async fn use_everything(context: Context<SimRuntime>, name: &'static str, store: Store) {
+    let runtime = context.runtime();
+    let mut client = Client::new(runtime, store, format!("{}/{name}", context.id()));
+    loop {
+        let pause = 1 + client.below(PAUSE_MAX);
+        runtime.sleep(Duration::from_millis(pause)).await;
+        match client.below(24) {
+            0 => client.glance().await,
+            1 => client.keep().await,
+            _ => {
+                let call = client.call();
+                client.ask(call).await;
+            }
+        }
+    }
+}
+
+impl Client<'_> {
+    fn below(&mut self, end: u64) -> u64 {
+        self.draw.below(end)
+    }
+
+    fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.below(items.len() as u64) as usize]
+    }
+
+    fn note(&self, note: &Note) {
+        self.runtime.note(note.to_string());
+    }
+
+    fn next_call(&mut self) -> String {
+        self.calls += 1;
+        format!("{}/{}", self.name, self.calls)
+    }
+
+    /// Makes a call and records the request and the response. Some calls are cancelled
+    /// while in flight.
+    async fn ask(&mut self, what: Call) -> Option<Told> {
+        let call = self.next_call();
+        self.note(&Note::Asks {
+            call: call.clone(),
+            what: what.clone(),
+        });
+        let dropped = matches!(what, Call::Change { .. } | Call::Read(_)) && self.below(20) == 0;
+        let patience = match dropped {
+            true => Duration::from_micros(self.below(4_000)),
+            false => self.store.limit() * 3,
+        };
+        let answer = timeout(self.runtime, patience, ask(&self.store, &what)).await;
+        let Ok(answer) = answer else {
+            if !dropped {
+                let detail = format!("{}calls end in time: {call}", Claims::PREFIX);
+                self.runtime.note(detail);
+            }
+            return None;
+        };
+        self.learn(&answer);
+        let told = answer.clone();
+        self.note(&Note::Told { call, answer });
+        Some(told)
+    }
+
+    fn learn(&mut self, answer: &Told) {
+        if let Told::Found(found) = answer {
+            self.newest = self.newest.max(found.revision);
+            for row in &found.rows {
+                self.seen.insert(row.key.clone(), row.clone());
+            }
+        }
+        if let Told::Changed { revision, .. } = answer {
+            self.newest = self.newest.max(*revision);
+        }
+        if let Told::Granted { lease, .. } = answer {
+            self.leases.push(*lease);
+        }
+    }
+
+    fn keys(&mut self) -> Keys {
+        if self.below(40) == 0 {
+            // The maximum key length, or one byte more.
+            let long = "k".repeat(16 + self.below(2) as usize);
+            return match self.below(3) {
+                0 => Keys::One(long),
+                1 => Keys::Since(long),
+                _ => Keys::Between("a".to_owned(), long),
+            };
+        }
+        match self.below(8) {
+            0..=3 => Keys::One(self.one_of(&KEYS).to_owned()),
+            4 | 5 => Keys::Prefix(self.one_of(&STARTS).to_owned()),
+            6 => {
+                let (first, end) = (self.one_of(&KEYS), self.one_of(&KEYS));
+                Keys::Between(first.to_owned(), end.to_owned())
+            }
+            _ => Keys::Since(self.one_of(&KEYS).to_owned()),
+        }
+    }
+
+    /// Generates a revision near the newest one that the client knows, or an older one.
+    fn revision(&mut self) -> u64 {
+        match self.below(4) {
+            0 => self.newest + self.draw.below(3),
+            1 => self.newest.saturating_sub(self.draw.below(200)),
+            _ => self.newest.saturating_sub(self.draw.below(20)),
+        }
+    }
+
+    fn search(&mut self, inside: bool) -> Search {
+        Search {
+            keys: self.keys(),
+            at: (!inside && self.below(3) == 0).then(|| self.revision()),
+            created_until: (self.below(4) == 0).then(|| self.revision()),
+            limit: (self.below(3) == 0).then(|| self.draw.below(5) as usize),
+            by: self.one_of(&[By::Key, By::Key, By::Created, By::Changed]),
+            descending: self.below(3) == 0,
+            local: !inside && self.below(4) == 0,
+        }
+    }
+
+    fn lease(&mut self) -> u64 {
+        match self.leases.len() as u64 {
+            0 => 1 + self.below(8),
+            _ if self.below(8) == 0 => 1 + self.below(8),
+            count => {
+                let recent = self.below(count.min(4));
+                self.leases[(count - 1 - recent) as usize]
+            }
+        }
+    }
+
+    /// Generates a condition that usually holds according to the client's last reads.
+    fn test(&mut self) -> Test {
+        let keys = self.keys();
+        let row = match &keys {
+            Keys::One(key) => self.seen.get(key).cloned(),
+            Keys::Prefix(_) | Keys::Between(..) | Keys::Since(_) => None,
+        };
+        let near = |client: &mut Self, number: u64| match client.below(4) {
+            0 => number + 1,
+            1 => number.saturating_sub(1),
+            _ => number,
+        };
+        let of = |number: fn(&Row) -> u64| row.as_ref().map_or(0, number);
+        let property = match self.below(5) {
+            0 => Property::Value(
+                row.as_ref()
+                    .map_or_else(String::new, |row| row.value.clone()),
+            ),
+            1 => Property::Version(near(self, of(|row| row.version))),
+            2 => Property::Created(near(self, of(|row| row.created))),
+            3 => Property::Changed(near(self, of(|row| row.changed))),
+            _ => Property::Lease(row.as_ref().and_then(|row| row.lease)),
+        };
+        let is = self.one_of(&[Is::Same, Is::Same, Is::Same, Is::Other, Is::Less, Is::More]);
+        Test { keys, is, property }
+    }
+
+    /// Generates transaction steps with unique values.
+    fn steps(&mut self, list: char) -> Vec<Step> {
+        let count = self.below(4);
+        let call = self.calls + 1;
+        let mut steps = Vec::new();
+        for step in 0..count {
+            steps.push(match self.below(8) {
+                0..=3 => {
+                    let filler = self.below(16) as usize;
+                    Step::Put {
+                        key: self.one_of(&KEYS).to_owned(),
+                        value: format!("{}.{call}{list}{step}{:filler$}", self.name, ""),
+                        lease: (self.below(4) == 0).then(|| self.lease()),
+                    }
+                }
+                4 => Step::Delete(self.keys()),
+                5 => Step::Delete(Keys::One(self.one_of(&KEYS).to_owned())),
+                _ => Step::Read(self.search(true)),
+            });
+        }
+        steps
+    }
+
+    /// Generates the next call.
+    fn call(&mut self) -> Call {
+        match self.below(30) {
+            0..=7 => Call::Read(self.search(false)),
+            8..=19 => {
+                let tests = (0..self.below(3)).map(|_| self.test()).collect();
+                let (then, otherwise) = (self.steps('t'), self.steps('o'));
+                Call::Change {
+                    tests,
+                    then,
+                    otherwise,
+                }
+            }
+            20..=22 => {
+                let lease = match self.below(6) {
+                    0 | 1 => Some(1_000 + self.below(NAMED_LEASES)),
+                    2 if self.below(4) == 0 => Some(self.one_of(&[0, u64::MAX, i64::MAX as u64])),
+                    _ => None,
+                };
+                let long = 100 + self.below(2_000);
+                let ttl_ms = self.one_of(&[0, 1, 50, long, long, long, long, 5_000, 5_001]);
+                Call::Grant { lease, ttl_ms }
+            }
+            23 | 24 => Call::Renew(self.lease()),
+            25 => Call::Revoke(self.lease()),
+            26 => Call::Lease(self.lease()),
+            27 => Call::Leases,
+            28 => {
+                // Do not compact revisions that the watch on all keys has yet to deliver.
+                let told = self.runtime.shared_state::<Progress>().revision();
+                Call::Compact(self.revision().min(told))
+            }
+            _ => self.nonsense(),
+        }
+    }
+
+    /// Generates a call that is invalid or exactly at a limit.
+    fn nonsense(&mut self) -> Call {
+        let put = |key: String, value: usize| Step::Put {
+            key,
+            value: "x".repeat(value),
+            lease: None,
+        };
+        let then = match self.below(7) {
+            0 => vec![put(String::new(), 1)],
+            1 => vec![put("k".repeat(16 + self.below(2) as usize), 1)],
+            2 => vec![put("a".to_owned(), 100 + self.below(2) as usize)],
+            3 => (0..8 + self.below(2))
+                .map(|key| put(key.to_string(), 1))
+                .collect(),
+            4 => vec![put("a".to_owned(), 1), put("a".to_owned(), 1)],
+            5 => vec![
+                put("a/1".to_owned(), 1),
+                Step::Delete(Keys::Prefix("a".to_owned())),
+            ],
+            _ => {
+                // The maximum transaction size, or one byte more.
+                let last = 98 + self.below(2) as usize;
+                let puts = [("aa", 98), ("bb", 98), ("cc", 98), ("dd", last)];
+                puts.map(|(key, len)| put(key.to_owned(), len)).into()
+            }
+        };
+        Call::Change {
+            tests: Vec::new(),
+            then,
+            otherwise: Vec::new(),
+        }
+    }
+
+    /// Briefly watches a key range, starting at a current or past revision.
+    async fn glance(&mut self) {
+        let (keys, from) = (self.keys(), self.revision().max(2));
+        let call = self.next_call();
+        self.note(&Note::Asks {
+            call: call.clone(),
+            what: Call::Watch(keys.clone(), from),
+        });
+        let watch = self.store.watch_from(execute::range(&keys), Revision(from));
+        let mut watch = match watch.await {
+            Ok(watch) => watch,
+            Err(error) => {
+                let answer = execute::watch_error(error);
+                return self.note(&Note::Told { call, answer });
+            }
+        };
+        let answer = Told::Watching(watch.position().0);
+        self.note(&Note::Told { call, answer });
+        let mut from = from;
+        for _ in 0..self.below(5) {
+            let patience = Duration::from_millis(self.below(200));
+            let Ok(Ok(told)) = timeout(self.runtime, patience, watch.next()).await else {
+                return;
+            };
+            self.note(&Note::Heard {
+                keys: keys.clone(),
+                from,
+                revision: told.revision.0,
+                changes: execute::changes(&told),
+            });
+            from = told.revision.0 + 1;
+        }
+    }
+
+    /// Keeps a lease alive for a while, then closes or orphans it.
+    async fn keep(&mut self) {
+        let ttl_ms = 300 + self.below(1_000);
+        let (call, ttl) = (self.next_call(), Duration::from_millis(ttl_ms));
+        self.note(&Note::Asks {
+            call: call.clone(),
+            what: Call::Grant {
+                lease: None,
+                ttl_ms,
+            },
+        });
+        let keep = match KeepAlive::grant(&self.store, self.runtime.clone(), ttl).await {
+            Ok(keep) => keep,
+            Err(error) => {
+                let answer = execute::lease_error(error);
+                return self.note(&Note::Told { call, answer });
+            }
+        };
+        let handle = keep.handle();
+        let lease = handle.lease().0;
+        let answer = Told::Kept(lease);
+        self.note(&Note::Told { call, answer });
+        self.leases.push(lease);
+        let key = self.one_of(&KEYS).to_owned();
+        let put = Step::Put {
+            key: key.clone(),
+            value: format!("{}.{}k", self.name, self.calls),
+            lease: Some(lease),
+        };
+        let time = Duration::from_millis(self.below(2_500));
+        let mut run = std::pin::pin!(keep.run());
+        let ended = timeout(self.runtime, time, self.ask_beside(put, run.as_mut()));
+        if let Ok(end) = ended.await {
+            if handle.is_valid_at(self.runtime.now()) || handle.ended().await != end {
+                self.wrong(&format!(
+                    "lease {lease} ended with {end:?}, but its handle disagrees"
+                ));
+            }
+            return self.note(&Note::Lapsed(lease));
+        }
+        let wanted = if self.below(2) == 0 {
+            handle.orphan();
+            LeaseEnd::Orphaned
+        } else {
+            if handle.close().await.is_ok() {
+                self.must_be_gone(key, lease).await;
+            }
+            LeaseEnd::Closed
+        };
+        let end = run.await;
+        if end != wanted && end != LeaseEnd::Lapsed && end != LeaseEnd::Gone {
+            self.wrong(&format!(
+                "lease {lease} ended with {end:?}, expected {wanted:?}"
+            ));
+        }
+    }
+
+    /// Executes a step while a lease is kept alive. Returns how the keep-alive ended.
+    async fn ask_beside(
+        &mut self,
+        step: Step,
+        mut renewals: std::pin::Pin<&mut impl Future<Output = LeaseEnd>>,
+    ) -> LeaseEnd {
+        let step = Call::Change {
+            tests: Vec::new(),
+            then: vec![step],
+            otherwise: Vec::new(),
+        };
+        let mut asking = std::pin::pin!(self.ask(step));
+        let early = std::future::poll_fn(|task| match renewals.as_mut().poll(task) {
+            Poll::Ready(end) => Poll::Ready(Some(end)),
+            Poll::Pending => asking.as_mut().poll(task).map(|_| None),
+        });
+        match early.await {
+            Some(end) => end,
+            None => renewals.await,
+        }
+    }
+
+    /// Checks that a key is not attached to a closed lease.
+    async fn must_be_gone(&mut self, key: String, lease: u64) {
+        let search = Search {
+            keys: Keys::One(key),
+            at: None,
+            created_until: None,
+            limit: None,
+            by: By::Key,
+            descending: false,
+            local: false,
+        };
+        if let Some(Told::Found(found)) = self.ask(Call::Read(search)).await
+            && let Some(row) = found.rows.iter().find(|row| row.lease == Some(lease))
+        {
+            self.wrong(&format!(
+                "lease {lease} was closed, but {row:?} is still attached"
+            ));
+        }
+    }
+
+    fn wrong(&self, detail: &str) {
+        let prefix = Claims::PREFIX;
+        self.runtime.note(format!(
+            "{prefix}a renewed lease ends as it is told: {detail}"
+        ));
+    }
+}
+
+/// Time limit for the final lease of a run to expire and for a watch to report the expiry.
+const LAST: Duration = Duration::from_secs(3);
+
+/// Returns whether the store accepts a leased write, delivers it to a watch, and deletes it
+/// when the lease expires.
+pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> bool {
+    let attempt = runtime
+        .shared_state::<Attempts>()
+        .0
+        .fetch_add(1, Ordering::Relaxed);
+    let mut client = Client::new(
+        &runtime,
+        store,
+        format!("last/{}/{attempt}", runtime.node()),
+    );
+    let change = |then| Call::Change {
+        tests: Vec::new(),
+        then,
+        otherwise: Vec::new(),
+    };
+    // Delete all keys first, because the store may be full.
+    let all = Keys::Prefix(String::new());
+    client.ask(change(vec![Step::Delete(all)])).await;
+    let (lease, ttl_ms) = (None, 200);
+    let Some(Told::Granted { lease, .. }) = client.ask(Call::Grant { lease, ttl_ms }).await else {
+        return false;
+    };
+    let put = Step::Put {
+        key: "last".to_owned(),
+        value: format!("last/{attempt}"),
+        lease: Some(lease),
+    };
+    let Some(Told::Changed { revision, .. }) = client.ask(change(vec![put])).await else {
+        return false;
+    };
+    let progress = runtime.shared_state::<Progress>();
+    let limit = runtime.now() + LAST;
+    while runtime.now() < limit {
+        let read = client.ask(Call::Lease(lease)).await;
+        let is_gone = matches!(read, Some(Told::Refused(_)));
+        if is_gone && progress.revision() > revision {
+            return true;
+        }
+        runtime.sleep(Duration::from_millis(50)).await;
+    }
+    false
+}
+
+/// Number of attempts at the final check in this run.
+#[derive(Default)]
+struct Attempts(AtomicU64);
+
+/// Watches all keys forever and records every change.
+pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) {
+    let runtime = context.runtime();
+    let progress = runtime.shared_state::<Progress>();
+    let keys = Keys::Prefix(String::new());
+    loop {
+        let next = Revision(progress.revision().max(1) + 1);
+        let error = match store.watch_from(execute::range(&keys), next).await {
+            Err(error) => error,
+            Ok(mut watch) => loop {
+                let from = watch.position().0;
+                match watch.next().await {
+                    Err(error) => break error,
+                    Ok(told) => {
+                        let revision = told.revision.0;
+                        let note = Note::Heard {
+                            keys: keys.clone(),
+                            from,
+                            revision,
+                            changes: execute::changes(&told),
+                        };
+                        runtime.note(note.to_string());
+                        progress.reach(revision);
+                    }
+                }
+            },
+        };
+        if matches!(error, WatchError::Compacted { .. }) && progress.revision() < next.0 {
+            begin_anew(runtime, &store, &progress).await;
+        }
+        runtime.sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Resynchronizes after compaction by reading all keys, page by page.
+async fn begin_anew(runtime: &SimRuntime, store: &Store, progress: &Progress) {
+    let mut rows: Vec<Row> = Vec::new();
+    let mut revision = None;
+    loop {
+        let keys = match rows.last() {
+            Some(last) => Keys::Since(format!("{}\0", last.key)),
+            None => Keys::Prefix(String::new()),
+        };
+        let mut read = Read::new(execute::range(&keys));
+        if let Some(revision) = revision {
+            read = read.at(revision);
+        }
+        let Ok(reading) = store.read(read).await else {
+            return;
+        };
+        revision.get_or_insert(reading.revision);
+        rows.extend(reading.entries.iter().map(execute::row));
+        if !reading.more {
+            break;
+        }
+    }
+    if let Some(Revision(revision)) = revision {
+        runtime.note(Note::Anew { revision, rows }.to_string());
+        progress.reach(revision);
+    }
+}
+
+/// A limit on sessions and responses that is high enough for none to be forgotten in a run.
+const KEPT: usize = 1_024;
+
+/// Store limits that are small enough to be reached.
+#[derive(Debug, Clone)]
+pub(crate) struct Bounded(pub(crate) Limits);
+
+impl Bounded {
+    /// Generates the limits for a seed.
+    pub(crate) fn of(seed: u64) -> Self {
+        let mut draw = Draw::new(seed, "limits");
+        let mut limits = Limits::default()
+            .history_len_max(draw.one_of(&[30, 150, 100_000]))
+            .bytes_max(draw.one_of(&[900, 1 << 30]))
+            .leases_max(draw.one_of(&[4, 100_000]));
+        limits.key_len_max = 16;
+        limits.value_len_max = 100;
+        limits.transaction_len_max = 8;
+        limits.transaction_bytes_max = 400;
+        limits.read_len_max = draw.one_of(&[4, 10_000]);
+        limits.history_bytes_max = draw.one_of(&[1_500, usize::MAX, usize::MAX]);
+        limits.lease_ttl_max = Duration::from_secs(5);
+        limits.sessions_max = draw.one_of(&[3, KEPT]);
+        limits.session_answers_max = draw.one_of(&[2, KEPT]);
+        Self(limits)
+    }
+
+    /// Records the limits for the checker.
+    pub(crate) fn tell(&self, runtime: &SimRuntime, watches: usize) {
+        let limits = &self.0;
+        let bounds = Bounds {
+            key_len: limits.key_len_max,
+            value_len: limits.value_len_max,
+            steps: limits.transaction_len_max,
+            transaction_bytes: limits.transaction_bytes_max,
+            rows: limits.read_len_max,
+            bytes: limits.bytes_max,
+            history: limits.history_len_max,
+            history_bytes: limits.history_bytes_max,
+            leases: limits.leases_max,
+            ttl_min_ms: limits.lease_ttl_min.as_millis() as u64,
+            ttl_max_ms: limits.lease_ttl_max.as_millis() as u64,
+            watches,
+            forgets: limits.sessions_max.min(limits.session_answers_max) < KEPT,
+        };
+        runtime.note(Note::Bounds(bounds).to_string());
+    }
+}

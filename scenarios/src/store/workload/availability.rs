@@ -1,0 +1,125 @@
+//! A client that keeps writing under one session, and a checker that bounds the gaps between
+//! acknowledged writes.
+
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, Mutex, SessionOptions};
+use steadfast::process::Context;
+use steadfast::runtime::{Clock as _, Entropy as _};
+use steadfast_sim::SimRuntime;
+use steadfast_sim::check::{Checker, Claims, Findings};
+use steadfast_sim::trace::{Phase, Record, RunEvent, TraceEvent};
+
+use crate::coordination::workload::{FencedResources, millis};
+
+/// The note that a node records when a write is acknowledged.
+pub(super) const WROTE: &str = "wrote";
+
+/// Checks that writes keep being acknowledged on some node, from the first write to the end
+/// of the safety phase.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `writes_go_on` | no write is acknowledged for longer than the limit |
+pub(crate) struct Service {
+    limit: Duration,
+    last: Option<u64>,
+}
+
+impl Service {
+    /// Creates a checker that allows at most `limit` between two writes.
+    pub(crate) const fn new(limit: Duration) -> Self {
+        Self { limit, last: None }
+    }
+
+    fn look(&mut self, now: u64, findings: &mut Findings) {
+        let since = self.last.map_or(0, |last| now.saturating_sub(last));
+        let since = Duration::from_nanos(since);
+        if since > self.limit {
+            findings.violated("writes_go_on", format!("no write for {since:?}"));
+            // Report each gap once; the next write restarts the timer.
+            self.last = None;
+        }
+    }
+}
+
+impl Checker for Service {
+    fn name(&self) -> &'static str {
+        "service"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        // Check at every record, not only at the next write, so that a gap is reported
+        // before its consequences.
+        self.look(record.time, findings);
+        match &record.event {
+            TraceEvent::Run(RunEvent::Note { text }) if text.as_str() == WROTE => {
+                self.last = Some(record.time);
+            }
+            TraceEvent::Run(RunEvent::PhaseStarted {
+                phase: Phase::Liveness,
+            }) => {
+                self.last = None;
+                self.limit = Duration::MAX;
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => {}
+        }
+    }
+}
+
+/// Session TTL. It is longer than any period in which the store has no leader.
+const TTL: Duration = Duration::from_secs(3);
+
+/// Timeout for acquiring an uncontended lock.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// Opens one session, acquires one lock, and writes until the workload is closed. The
+/// session must not expire, whatever happens to other nodes.
+pub(crate) async fn hold_session(
+    context: Context<SimRuntime>,
+    coordinator: Coordinator<SimRuntime>,
+) {
+    let runtime = context.runtime();
+    let mut draw = runtime.stream("keeper");
+    let guards = runtime.shared_state::<FencedResources>();
+    // The lock name is unique, even across restarts of this process.
+    let post = format!("post/{}/{}", context.id().node, draw.next_u64());
+    let session = loop {
+        match coordinator.session(SessionOptions::ttl(TTL)).await {
+            Ok(session) => break session,
+            Err(_) => runtime.sleep(millis(&mut draw, 100)).await,
+        }
+    };
+    let mutex = Mutex::new(&session, post.as_str());
+    let mut held = mutex.lock(LIMIT).await.ok();
+    while !guards.is_closing() {
+        let lost = held.as_ref().is_some_and(|guard| !guard.is_held());
+        if lost || !session.is_alive() {
+            let (prefix, id) = (Claims::PREFIX, session.id());
+            let what = if lost { "the lock of" } else { "" };
+            runtime.note(format!(
+                "{prefix}leases outlive restarts: {what} {id} is lost"
+            ));
+            break;
+        }
+        let write = coordinator.store().put(post.as_str(), "");
+        if write.await.is_ok() {
+            runtime.note(WROTE);
+        }
+        if held.is_none() {
+            held = mutex.lock(LIMIT).await.ok();
+        }
+        runtime.sleep(millis(&mut draw, 60)).await;
+    }
+    std::future::pending::<()>().await;
+}

@@ -1,0 +1,114 @@
+//! An external administrator that changes the voters of a Raft cluster.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+use steadfast::store::{RaftStatus, RaftStore};
+use steadfast_sim::{Operation, SimRuntime, World};
+
+use crate::common::Handles;
+use crate::common::tree::in_time;
+
+/// Timeout of one membership change. A change that times out may still be in progress when
+/// the next one is requested.
+const LIMIT: Duration = Duration::from_millis(400);
+
+/// Time by which a call may overrun its timeout.
+const SLACK: Duration = Duration::from_millis(100);
+
+/// Interval at which the leader is polled for.
+const PACE: Duration = Duration::from_millis(50);
+
+/// Minimum number of voters.
+const VOTERS_MIN: usize = 2;
+
+/// The plan actions of the administrator.
+pub(crate) const CHANGES: [&str; 6] = ["follow", "decide", "decide", "leave", "abdicate", "lead"];
+
+type Part = RaftStore<SimRuntime>;
+
+/// Changes the membership of a replicated store through its current leader.
+pub(crate) struct ClusterAdmin<'a> {
+    world: &'a World,
+}
+
+impl<'a> ClusterAdmin<'a> {
+    pub(crate) const fn new(world: &'a World) -> Self {
+        Self { world }
+    }
+
+    /// Returns the node that considers itself leader, with its handle and status. If there
+    /// are several, returns the one with the highest term.
+    pub(crate) fn leader(&self) -> Option<(NodeId, Part, RaftStatus)> {
+        let parts = Handles::<Part>::present(self.world).into_iter();
+        let known = parts.filter_map(|(node, part)| {
+            let status = part.status()?;
+            Some((node, part, status))
+        });
+        known
+            .filter(|(node, _, status)| status.leader == Some(*node))
+            .max_by_key(|(node, _, status)| (status.term, *node))
+    }
+
+    /// Attempts one membership change from a plan. Skips it if there is no leader.
+    pub(crate) async fn perform(&self, operation: &Operation) {
+        let Some((leader, part, status)) = self.leader() else {
+            return;
+        };
+        let (node, mut voters) = (operation.node, status.voters.clone());
+        match operation.action.as_str() {
+            "follow" => drop(self.lets_follow(&part, node).await),
+            "lead" => {
+                let handed = part.transfer_lead(node, LIMIT);
+                // Any outcome of the transfer is acceptable.
+                drop(in_time(self.world, LIMIT + SLACK, handed).await);
+            }
+            action => {
+                match action {
+                    "decide" => voters.insert(node),
+                    "leave" => voters.remove(&node),
+                    _ => voters.remove(&leader),
+                };
+                if voters.len() >= VOTERS_MIN {
+                    self.lets_decide(&part, &voters).await;
+                }
+            }
+        }
+    }
+
+    async fn lets_follow(&self, leader: &Part, node: NodeId) -> bool {
+        let added = in_time(self.world, LIMIT + SLACK, leader.add_learner(node, LIMIT));
+        added.await.is_some_and(|added| added.is_ok())
+    }
+
+    /// Requests that the leader change the voters to `voters`. Returns whether the change
+    /// was confirmed.
+    async fn lets_decide(&self, leader: &Part, voters: &BTreeSet<NodeId>) -> bool {
+        let change = leader.change_voters(voters.iter().copied(), LIMIT);
+        let changed = in_time(self.world, LIMIT + SLACK, change).await;
+        let done = changed.is_some_and(|changed| changed.is_ok());
+        if done {
+            let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
+            self.world.note(format!("voters: {}", voters.join(" ")));
+        }
+        done
+    }
+
+    /// Changes the voters to `voters`, retrying until the change is confirmed.
+    pub(crate) async fn settle_on(&self, voters: &BTreeSet<NodeId>) {
+        loop {
+            if let Some((_, part, status)) = self.leader() {
+                for node in voters {
+                    if !status.voters.contains(node) && !status.learners.contains(node) {
+                        self.lets_follow(&part, *node).await;
+                    }
+                }
+                if self.lets_decide(&part, voters).await {
+                    return;
+                }
+            }
+            self.world.sleep(PACE).await;
+        }
+    }
+}

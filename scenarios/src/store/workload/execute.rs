@@ -1,0 +1,298 @@
+//! Executes a [`Call`] on a store and converts the response to the model's types.
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "what is not named is told as it is"
+)]
+
+use std::time::Duration;
+
+use steadfast::store::{
+    self, CompactError, Compare, Consistency, Entry, Key, KeyRange, LeaseError, LeaseId, Operand,
+    Operation, Order, Read, ReadError, Reading, Relation, Revision, Store, TransactError,
+    Transaction, Unavailable, WatchError,
+};
+
+use crate::store::reference::{
+    By, Call, Change, Done, Found, Is, Keys, Property, Refusal, Row, Search, Step, Test, Told,
+};
+
+fn bytes(text: &str) -> Vec<u8> {
+    let bytes = text.chars().map(|char| u8::try_from(char).unwrap_or(b'?'));
+    bytes.collect()
+}
+
+fn text(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| char::from(*byte)).collect()
+}
+
+fn millis(time: Duration) -> u64 {
+    time.as_millis() as u64
+}
+
+fn key(text: &str) -> Key {
+    Key::from(bytes(text))
+}
+
+pub(super) fn range(keys: &Keys) -> KeyRange {
+    match keys {
+        Keys::One(one) => KeyRange::key(key(one)),
+        Keys::Prefix(prefix) if prefix.is_empty() => KeyRange::all(),
+        Keys::Prefix(prefix) => KeyRange::prefix(key(prefix)),
+        Keys::Between(first, end) => KeyRange::between(key(first), key(end)),
+        Keys::Since(first) => KeyRange::since(key(first)),
+    }
+}
+
+fn read(search: &Search) -> Read {
+    let mut read = Read::new(range(&search.keys)).order(match search.by {
+        By::Key => Order::Key,
+        By::Created => Order::CreateRevision,
+        By::Changed => Order::ModRevision,
+    });
+    if search.descending {
+        read = read.descending();
+    }
+    if search.local {
+        read = read.consistency(Consistency::Local);
+    }
+    if let Some(at) = search.at {
+        read = read.at(Revision(at));
+    }
+    if let Some(until) = search.created_until {
+        read = read.created_until(Revision(until));
+    }
+    match search.limit {
+        Some(limit) => read.limit(limit),
+        None => read,
+    }
+}
+
+fn compare(test: &Test) -> Compare {
+    let relation = match test.is {
+        Is::Same => Relation::Equal,
+        Is::Other => Relation::NotEqual,
+        Is::Less => Relation::Less,
+        Is::More => Relation::Greater,
+    };
+    let operand = match &test.property {
+        Property::Value(value) => Operand::Value(bytes(value).into()),
+        Property::Version(version) => Operand::Version(*version),
+        Property::Created(revision) => Operand::CreateRevision(Revision(*revision)),
+        Property::Changed(revision) => Operand::ModRevision(Revision(*revision)),
+        Property::Lease(lease) => Operand::Lease(lease.map(LeaseId)),
+    };
+    Compare::new(range(&test.keys), relation, operand)
+}
+
+fn operation(step: &Step) -> Operation {
+    match step {
+        Step::Put {
+            key: name,
+            value,
+            lease,
+        } => Operation::Put {
+            key: key(name),
+            value: bytes(value).into(),
+            lease: lease.map(LeaseId),
+        },
+        Step::Delete(keys) => Operation::Delete(range(keys)),
+        Step::Read(search) => Operation::Read(read(search)),
+    }
+}
+
+pub(super) fn row(entry: &Entry) -> Row {
+    Row {
+        key: text(&entry.key),
+        value: text(&entry.value),
+        created: entry.create_revision.0,
+        changed: entry.mod_revision.0,
+        version: entry.version,
+        lease: entry.lease.map(|lease| lease.0),
+    }
+}
+
+fn found(reading: &Reading) -> Found {
+    Found {
+        revision: reading.revision.0,
+        rows: reading.entries.iter().map(row).collect(),
+        count: reading.count,
+        more: reading.more,
+    }
+}
+
+/// Converts watch changes to the model's types.
+pub(super) fn changes(changes: &store::Changes) -> Vec<Change> {
+    let changes = changes.changes.iter().map(|change| match change {
+        store::Change::Put { entry, previous } => Change::Put {
+            row: row(entry),
+            before: previous.as_ref().map(row),
+        },
+        store::Change::Deleted { key, previous } => Change::Deleted {
+            key: text(key),
+            before: previous.as_ref().map(row),
+        },
+    });
+    changes.collect()
+}
+
+fn unavailable(error: &Unavailable) -> Told {
+    if matches!(error, Unavailable::TooManyInFlight { .. }) {
+        Told::Busy
+    } else {
+        Told::Nothing(error.to_string())
+    }
+}
+
+fn read_error(error: ReadError) -> Told {
+    match error {
+        ReadError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        ReadError::Unavailable(why) => unavailable(&why),
+        ReadError::Compacted {
+            requested,
+            compacted,
+        } => Told::Refused(Refusal::Compacted {
+            asked: requested.0,
+            oldest: compacted.0,
+        }),
+        ReadError::Future { requested, current } => Told::Refused(Refusal::Future {
+            asked: requested.0,
+            newest: current.0,
+        }),
+        other => Told::Unknown(format!("{other:?}")),
+    }
+}
+
+fn transact_error(error: TransactError) -> Told {
+    match error {
+        TransactError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        TransactError::Unavailable(why) => unavailable(&why),
+        TransactError::LeaseNotFound { lease } => Told::Refused(Refusal::NoLease(lease.0)),
+        TransactError::Full { bytes, bytes_max } => {
+            Told::Refused(Refusal::Full { bytes, bytes_max })
+        }
+        other => Told::Unknown(format!("{other:?}")),
+    }
+}
+
+pub(super) fn lease_error(error: LeaseError) -> Told {
+    match error {
+        LeaseError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        LeaseError::Unavailable(why) => unavailable(&why),
+        LeaseError::NotFound { lease } => Told::Refused(Refusal::NoLease(lease.0)),
+        LeaseError::Exists { lease } => Told::Refused(Refusal::LeaseExists(lease.0)),
+        LeaseError::TooMany { limit } => Told::Refused(Refusal::TooManyLeases(limit)),
+        other => Told::Unknown(format!("{other:?}")),
+    }
+}
+
+fn compact_error(error: CompactError) -> Told {
+    match error {
+        CompactError::Unavailable(why) => unavailable(&why),
+        CompactError::Compacted {
+            requested,
+            compacted,
+        } => Told::Refused(Refusal::Compacted {
+            asked: requested.0,
+            oldest: compacted.0,
+        }),
+        CompactError::Future { requested, current } => Told::Refused(Refusal::Future {
+            asked: requested.0,
+            newest: current.0,
+        }),
+        other => Told::Unknown(format!("{other:?}")),
+    }
+}
+
+/// Converts the error that terminated a watch or prevented its creation.
+pub(super) fn watch_error(error: WatchError) -> Told {
+    match error {
+        WatchError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        WatchError::Unavailable(why) => unavailable(&why),
+        WatchError::Compacted {
+            requested,
+            compacted,
+        } => Told::Refused(Refusal::Compacted {
+            asked: requested.0,
+            oldest: compacted.0,
+        }),
+        WatchError::TooMany { limit } => Told::Refused(Refusal::TooManyWatches(limit)),
+        other => Told::Unknown(format!("{other:?}")),
+    }
+}
+
+async fn change(store: &Store, tests: &[Test], then: &[Step], otherwise: &[Step]) -> Told {
+    let transaction = Transaction::when(tests.iter().map(compare))
+        .then(then.iter().map(operation))
+        .otherwise(otherwise.iter().map(operation));
+    match store.transact(transaction).await {
+        Ok(done) => Told::Changed {
+            succeeded: done.succeeded,
+            revision: done.revision.0,
+            done: done
+                .done
+                .iter()
+                .map(|done| match done {
+                    store::Done::Put { previous } => Done::Put(previous.as_ref().map(row)),
+                    store::Done::Deleted { count } => Done::Deleted(*count),
+                    store::Done::Read(reading) => Done::Read(found(reading)),
+                })
+                .collect(),
+        },
+        Err(error) => transact_error(error),
+    }
+}
+
+/// Executes a call and returns its result. A watch is only opened, not consumed.
+pub(super) async fn ask(store: &Store, call: &Call) -> Told {
+    match call {
+        Call::Read(search) => match store.read(read(search)).await {
+            Ok(reading) => Told::Found(found(&reading)),
+            Err(error) => read_error(error),
+        },
+        Call::Change {
+            tests,
+            then,
+            otherwise,
+        } => change(store, tests, then, otherwise).await,
+        Call::Grant { lease, ttl_ms } => {
+            let ttl = Duration::from_millis(*ttl_ms);
+            let granted = match lease {
+                Some(lease) => store.grant_as(LeaseId(*lease), ttl).await,
+                None => store.grant(ttl).await,
+            };
+            granted.map_or_else(lease_error, |granted| Told::Granted {
+                lease: granted.lease.0,
+                ttl_ms: millis(granted.ttl),
+                revision: granted.revision.0,
+            })
+        }
+        Call::Renew(lease) => {
+            let renewed = store.keep_alive(LeaseId(*lease)).await;
+            renewed.map_or_else(lease_error, |ttl| Told::Renewed(millis(ttl)))
+        }
+        Call::Revoke(lease) => {
+            let revoked = store.revoke(LeaseId(*lease)).await;
+            revoked.map_or_else(lease_error, |revoked| Told::Revoked(revoked.revision.0))
+        }
+        Call::Lease(lease) => {
+            let info = store.lease(LeaseId(*lease)).await;
+            info.map_or_else(lease_error, |info| Told::Lease {
+                ttl_ms: millis(info.ttl),
+                left_ms: millis(info.remaining),
+                keys: info.keys.iter().map(|key| text(key)).collect(),
+            })
+        }
+        Call::Leases => match store.leases().await {
+            Ok(leases) => Told::Leases(leases.into_iter().map(|lease| lease.0).collect()),
+            Err(error) => read_error(error),
+        },
+        Call::Compact(revision) => match store.compact(Revision(*revision)).await {
+            Ok(()) => Told::Compacted,
+            Err(error) => compact_error(error),
+        },
+        Call::Watch(keys, from) => match store.watch_from(range(keys), Revision(*from)).await {
+            Ok(watch) => Told::Watching(watch.position().0),
+            Err(error) => watch_error(error),
+        },
+    }
+}

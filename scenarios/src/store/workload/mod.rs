@@ -1,0 +1,27 @@
+//! Code that the store scenarios share.
+//!
+//! - `registers` records a history for the linearizability checker, and `follower` watches
+//!   the registers.
+//! - `api_client` generates calls for the reference model, and `execute` performs them.
+//! - `replicas` and `writers` form a cluster whose driver starts faults step by step.
+//! - `cluster_admin` changes the voters, and `availability` bounds the gaps between writes.
+
+mod api_client;
+mod availability;
+mod cluster_admin;
+mod execute;
+mod follower;
+mod registers;
+mod replicas;
+mod writers;
+
+pub(crate) use api_client::{Bounded, hear_everything, keeps_its_promises, use_everything};
+pub(crate) use availability::{Service, hold_session};
+pub(crate) use cluster_admin::{CHANGES, ClusterAdmin};
+pub(crate) use follower::{Followers, follow};
+pub(crate) use registers::{ClientBehavior, HISTORY, Registers, client};
+pub(crate) use replicas::{
+    CRASH, CUT, Cue, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
+    shuffled_voters,
+};
+pub(crate) use writers::{Acknowledged, Load};

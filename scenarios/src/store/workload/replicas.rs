@@ -1,0 +1,277 @@
+//! A store on three nodes with writing clients, and the steps, cues and checks of its drivers.
+
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::store::{Entry, KeyRange, RaftOptions, RaftStatus, RaftStore, Read, Reading};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
+
+use super::cluster_admin::ClusterAdmin;
+use super::writers::{Acknowledged, Load, PREFIX, renew_forever, write_forever};
+use crate::common::{Draw, Handles, panics};
+
+/// The voters.
+pub(crate) const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+/// The timeout of a client's request.
+const REQUEST_MAX: Duration = Duration::from_secs(1);
+
+/// The timeout of a driver's step, including its retries.
+const STEP_MAX: Duration = Duration::from_secs(60);
+
+/// The interval of polls and retries.
+const PACE: Duration = Duration::from_millis(50);
+
+type Part = RaftStore<SimRuntime>;
+
+/// Returns a builder for a scenario that ends with its driver.
+pub(crate) fn scripted(name: &'static str, story: &'static str) -> ScenarioBuilder {
+    panics::builder(name, story)
+        .nodes_min(3)
+        .simulated_only("its driver calls every node directly and starts the faults")
+        .ends_with_drive(true)
+        .drive_must_end(true)
+}
+
+/// The safety limit of such a scenario. A step that fails times out first.
+pub(crate) const SAFETY: Duration = Duration::from_secs(300);
+
+/// Returns the voters in a random order.
+pub(crate) fn shuffled_voters(draw: &mut Draw) -> [NodeId; 3] {
+    let mut voters = VOTERS;
+    voters.swap(0, draw.between(0, 2) as usize);
+    voters.swap(1, draw.between(1, 2) as usize);
+    voters
+}
+
+/// Starts a node's replica and clients, and retries as a service manager would.
+pub(crate) async fn boot_replica(
+    node: Node<SimRuntime>,
+    options: RaftOptions,
+    load: Load,
+) -> Result<(), TestError> {
+    while let Err(error) = start(&node, options.clone(), load).await {
+        node.runtime().note(error.to_string());
+        node.runtime().sleep(REQUEST_MAX).await;
+    }
+    Ok(())
+}
+
+async fn start(node: &Node<SimRuntime>, options: RaftOptions, load: Load) -> Result<(), TestError> {
+    let (child, part) = RaftStore::child_spec(node.runtime(), "store", options);
+    let store = part.store().within(REQUEST_MAX);
+    let writer = move |context| write_forever(context, store.clone(), load);
+    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(child)
+        .child(ChildSpec::worker("writer", writer));
+    if let Some(ttl) = load.lease {
+        let store = part.store();
+        let holder = move |context| renew_forever(context, store.clone(), ttl);
+        spec = spec.child(ChildSpec::worker("holder", holder));
+    }
+    Supervisor::start(node, "top", spec).await?;
+    Handles::offer(node.runtime(), part);
+    Ok(())
+}
+
+/// A leader and its term.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Leadership {
+    pub(crate) leader: NodeId,
+    term: u64,
+}
+
+/// A driver's access to the replicas.
+pub(crate) struct Replicas<'a>(pub(crate) &'a World);
+
+impl Replicas<'_> {
+    /// Returns a node's handle, or an error while the node is down or starting.
+    pub(crate) fn part(&self, node: NodeId) -> Result<Part, String> {
+        let mut parts = Handles::<Part>::present(self.0).into_iter();
+        let found = parts.find_map(|(id, part)| (id == node).then_some(part));
+        found.ok_or_else(|| format!("the store of {node} has not started"))
+    }
+
+    pub(crate) fn status(&self, node: NodeId) -> Result<RaftStatus, String> {
+        let status = self.part(node)?.status();
+        status.ok_or_else(|| format!("the store of {node} is not running"))
+    }
+
+    /// Repeats `attempt` until it succeeds. After [`STEP_MAX`], fails with its last error.
+    pub(crate) async fn eventually<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, TestError>
+    where
+        F: Future<Output = Result<T, String>>,
+    {
+        let deadline = self.0.time() + STEP_MAX;
+        loop {
+            // A call to a node that crashes never completes.
+            let error = match self.0.within(REQUEST_MAX * 2, attempt()).await {
+                Some(Ok(done)) => return Ok(done),
+                Some(Err(error)) => error,
+                None => "a call did not return".to_owned(),
+            };
+            if self.0.time() >= deadline {
+                return Err(format!("{error} after {STEP_MAX:?}").into());
+            }
+            self.0.sleep(PACE).await;
+        }
+    }
+
+    fn leader(&self) -> Result<(NodeId, Part, RaftStatus), String> {
+        let leader = ClusterAdmin::new(self.0).leader();
+        leader.ok_or_else(|| "there is no leader".to_owned())
+    }
+
+    /// Writes `len` bytes to a new key through the leader, and returns that leader.
+    pub(crate) async fn write(&self, len: usize) -> Result<Leadership, TestError> {
+        let acknowledged = self.0.shared_state::<Acknowledged>();
+        self.eventually(|| async {
+            let (leader, part, RaftStatus { term, .. }) = self.leader()?;
+            let store = part.store().within(REQUEST_MAX);
+            let is_done = acknowledged.write(&store, len).await;
+            let leadership = is_done.then_some(Leadership { leader, term });
+            leadership.ok_or_else(|| "no write is acknowledged".to_owned())
+        })
+        .await
+    }
+
+    /// Waits until the store accepts writes and every voter replicates them.
+    pub(crate) async fn converge(&self) -> Result<Leadership, TestError> {
+        self.replicate().await?;
+        // A node that has just been repaired must also follow the log from there on.
+        self.0.sleep(PACE * 4).await;
+        self.replicate().await
+    }
+
+    async fn replicate(&self) -> Result<Leadership, TestError> {
+        let leadership = self.write(1).await?;
+        let applied = self.eventually(|| async { Ok(self.leader()?.2.applied_index) });
+        let applied = applied.await?;
+        for node in VOTERS {
+            self.eventually(|| async {
+                let status = self.status(node)?;
+                let has_data = status.cluster.is_some()
+                    && status.problem.is_none()
+                    && status.applied_index >= applied;
+                let is_current = has_data && status.voters.contains(&node);
+                let caught_up = is_current.then_some(());
+                caught_up.ok_or_else(|| format!("{node} has not caught up with the leader"))
+            })
+            .await?;
+        }
+        Ok(leadership)
+    }
+
+    /// Transfers leadership to a node.
+    pub(crate) async fn lead(&self, node: NodeId) -> Result<(), TestError> {
+        self.eventually(|| async {
+            let transferred = self.leader()?.1.transfer_lead(node, REQUEST_MAX).await;
+            transferred.map_err(|error| error.to_string())
+        })
+        .await
+    }
+
+    /// Checks that there has been no election since `before`.
+    pub(crate) fn check_no_election(&self, before: Leadership) -> Result<(), TestError> {
+        let terms = VOTERS.map(|node| self.status(node).map_or(0, |status| status.term));
+        match terms.into_iter().max().filter(|term| *term > before.term) {
+            Some(term) => {
+                Err(format!("an election raised the term from {} to {term}", before.term).into())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that every node has every acknowledged write, and that the nodes agree on all
+    /// other writes.
+    pub(crate) async fn check_data(&self) -> Result<(), TestError> {
+        let acknowledged = self.0.shared_state::<Acknowledged>().all();
+        let mut earlier: Option<Reading> = None;
+        for node in VOTERS {
+            let reading = self.read(node).await?;
+            let found = |key| reading.entries.binary_search_by(|it| it.key.cmp(key));
+            for (key, (revision, value)) in &acknowledged {
+                let entry = found(key).ok().map(|index| &reading.entries[index]);
+                if !entry.is_some_and(|it| it.mod_revision == *revision && it.value == *value) {
+                    return Err(format!("{node} lacks the acknowledged write of {key}").into());
+                }
+            }
+            if let Some(Reading {
+                revision, entries, ..
+            }) = &earlier
+            {
+                let existed = |entry: &&Entry| entry.mod_revision <= *revision;
+                if !reading.entries.iter().filter(existed).eq(entries) {
+                    return Err(format!("{node} differs from another replica").into());
+                }
+            }
+            earlier = Some(reading);
+        }
+        Ok(())
+    }
+
+    async fn read(&self, node: NodeId) -> Result<Reading, TestError> {
+        self.eventually(|| async {
+            let store = self.part(node)?.store().within(REQUEST_MAX);
+            let reading = store.read(Read::new(KeyRange::prefix(PREFIX))).await;
+            reading.map_err(|error| format!("a read on {node} fails ({error})"))
+        })
+        .await
+    }
+}
+
+/// Returns options with a short log, so that snapshots are created and sent.
+pub(crate) fn frequent_snapshots() -> RaftOptions {
+    RaftOptions::new(VOTERS).snapshot_after(60, 20)
+}
+
+/// A crash that keeps the disk.
+pub(crate) const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// A crash that erases the disk.
+pub(crate) const WIPE: Fault = Fault::Crash { wipe_disk: true };
+
+/// A partition that also drops the messages in flight.
+pub(crate) const CUT: Fault = Fault::Cut { in_flight: true };
+
+/// A named step of a driver, at which episodes start.
+pub(crate) struct Cue(String);
+
+impl Cue {
+    /// Creates a cue. Its note includes the seed, so an episode that a guided sweep copies
+    /// from another plan never starts and cannot exceed the faults that a store tolerates.
+    pub(crate) fn new(plan: &Plan, name: &str) -> Self {
+        Self(format!("{name} (seed {})", plan.seed))
+    }
+
+    /// Returns an episode on a node that starts at this cue.
+    pub(crate) fn starts(&self, fault: Fault, node: NodeId, duration: Duration) -> Episode {
+        self.starts_on(fault, Target::Node(node), duration)
+    }
+
+    /// Returns an episode that starts at this cue.
+    pub(crate) fn starts_on(&self, fault: Fault, target: Target, duration: Duration) -> Episode {
+        Episode {
+            fault,
+            target,
+            start: self.start(),
+            duration: Some(duration),
+        }
+    }
+
+    pub(crate) fn start(&self) -> Start {
+        Start::On {
+            event: Trigger::Note(self.0.as_str().into()),
+            count: 1,
+        }
+    }
+
+    /// Starts the cue's episodes.
+    pub(crate) fn fire(&self, world: &World) {
+        world.note(self.0.as_str());
+    }
+}

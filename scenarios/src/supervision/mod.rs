@@ -1,0 +1,6 @@
+//! Processes, mailboxes, supervisors, tasks and service boot.
+
+pub(crate) mod models;
+pub(crate) mod scenarios;
+pub(crate) mod specimens;
+mod workload;

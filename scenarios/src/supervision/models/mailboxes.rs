@@ -1,0 +1,217 @@
+//! Checks a mailbox against a queue model: blocking, wake-ups and the outcome of each
+//! message.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+
+use steadfast::process::{
+    Address, CallError, Context, DeliveryError, DurableMailbox, FullPolicy, Mailbox, Reply, mailbox,
+};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Polled, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
+};
+use crate::supervision::workload::discards::{self, Discards};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 60,
+    actions: &[
+        "send",
+        "send",
+        "try_send",
+        "cancel",
+        "receive",
+        "try_receive",
+        "lend",
+        "close",
+        "call",
+        "last_address",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "a mailbox is filled, drained, lent and closed; it matches a queue model and \
+        loses no wake-up";
+    builder("mailbox_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .checker(Discards::default)
+    .build()
+}
+
+type Sent = Result<(), DeliveryError<u64>>;
+
+struct Model {
+    address: Address<u64>,
+    capacity: usize,
+    policy: FullPolicy,
+    messages: VecDeque<u64>,
+    waiting: VecDeque<(u64, Polled<'static, Sent>)>,
+    discarded: u64,
+    closed: bool,
+}
+
+impl Model {
+    fn send(&mut self, message: u64, waits: bool) -> Checked {
+        let address = self.address.clone();
+        let mut sending = Polled::start(async move {
+            if waits {
+                address.send(message).await
+            } else {
+                address.try_send(message)
+            }
+        });
+        let (found, mut expected) = (sending.output(), Some(Ok(())));
+        match self.policy {
+            _ if self.closed => expected = Some(Err(DeliveryError::Closed(message))),
+            _ if self.messages.len() < self.capacity => self.messages.push_back(message),
+            FullPolicy::Wait if waits => {
+                self.waiting.push_back((message, sending));
+                expected = None;
+            }
+            FullPolicy::Wait | FullPolicy::Reject => {
+                expected = Some(Err(DeliveryError::Full(message)));
+            }
+            FullPolicy::DropNewest => self.discarded += 1,
+            FullPolicy::DropOldest => {
+                self.messages.pop_front();
+                self.messages.push_back(message);
+                self.discarded += 1;
+            }
+        }
+        expect_eq!("a send", found, expected)
+    }
+
+    fn received(&mut self, found: Option<u64>) -> Checked {
+        expect_eq!("the next message", found, self.messages.pop_front())?;
+        if self.closed {
+            for (message, mut sending) in self.waiting.drain(..) {
+                let refused = Some(Err(DeliveryError::Closed(message)));
+                expect_eq!("a sender at a closed mailbox", sending.output(), refused)?;
+            }
+        } else if let Some((message, mut sending)) = self.waiting.pop_front() {
+            self.messages.push_back(message);
+            expect_eq!("a sender who has room", sending.output(), Some(Ok(())))?;
+        }
+        Ok(())
+    }
+
+    /// Receives a message. If the mailbox is empty, sends `message` while the receive is
+    /// pending.
+    fn receive(&mut self, mailbox: &mut Mailbox<u64>, message: u64, waits: bool) -> Checked {
+        let mut receiving = Polled::start(mailbox.receive());
+        if self.messages.is_empty() && !self.closed {
+            expect_eq!("a receiver at an empty mailbox", receiving.output(), None)?;
+            self.send(message, waits)?;
+        }
+        self.received(receiving.output().ok_or("a receiver is not woken")?)
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    use FullPolicy::{DropNewest, DropOldest, Reject, Wait};
+    let mut draw = Draw::new(world.plan().seed, "mailbox");
+    let capacity = draw.between(1, 4) as usize;
+    let policy = draw.one_of(&[Wait, Wait, Reject, DropOldest, DropNewest]);
+    let undelivered = Arc::new(OnceLock::new());
+    let hook = undelivered.clone();
+    let durable =
+        DurableMailbox::new(capacity, policy).on_undelivered(move |left| drop(hook.set(left)));
+    let mut model = Model {
+        address: durable.address(),
+        capacity,
+        policy,
+        messages: VecDeque::new(),
+        waiting: VecDeque::new(),
+        discarded: 0,
+        closed: false,
+    };
+    let mut lent = Some(durable.lend(&context)?);
+    for ((action, mut draw), message) in operations(&world).zip(0..) {
+        match (action, &mut lent) {
+            ("send" | "try_send", _) => model.send(message, action == "send")?,
+            ("cancel", _) => drop(model.waiting.remove(draw.between(0, 2) as usize)),
+            ("call", _) => call(&context, &mut draw).await?,
+            ("last_address", _) => last_address()?,
+            (_, None) => lent = Some(durable.lend(&context)?),
+            ("lend", Some(_)) => {
+                expect_matches!("a second receiver", durable.lend(&context), Err(_))?;
+                lent = None;
+            }
+            ("receive", Some(mailbox)) => model.receive(mailbox, message, draw.chance(0.5))?,
+            ("try_receive", Some(mailbox)) => model.received(mailbox.try_receive())?,
+            ("close", Some(mailbox)) => {
+                if draw.chance(0.1) {
+                    mailbox.close();
+                    model.closed = true;
+                }
+            }
+            (other, _) => unknown(other)?,
+        }
+        expect_eq!("is_closed", model.address.is_closed(), model.closed)?;
+        if let Some(mailbox) = &lent {
+            expect_eq!("messages", mailbox.len(), model.messages.len())?;
+            expect_eq!("discarded messages", mailbox.discarded(), model.discarded)?;
+            world.note(discards::note(context.id(), model.discarded));
+        }
+    }
+    drop(durable);
+    model.closed = true;
+    model.send(0, true)?;
+    if let Some(mut mailbox) = lent {
+        model.received(mailbox.try_receive())?;
+    }
+    let left = Vec::from_iter(model.messages.drain(..));
+    expect_eq!(
+        "undelivered",
+        undelivered.get(),
+        (!left.is_empty()).then_some(&left),
+    )?;
+    model.received(None)
+}
+
+/// Checks a call whose reply is sent, dropped or late.
+async fn call(context: &Context, draw: &mut Draw) -> Checked {
+    let (address, mut mailbox) = mailbox::<Reply<u64>>(1, FullPolicy::Wait);
+    let mut call = Polled::start(address.call(context.runtime(), ms(10), |reply| reply));
+    let reply = mailbox.try_receive().ok_or("a call does not arrive")?;
+    match draw.between(0, 2) {
+        0 => {
+            reply.answer(7);
+            expect_matches!("an answered call", call.output(), Some(Ok(7)))
+        }
+        1 => {
+            drop(reply);
+            expect_matches!(
+                "a dropped call",
+                call.output(),
+                Some(Err(CallError::Unanswered))
+            )
+        }
+        _ => {
+            context.sleep(ms(20)).await;
+            expect_matches!(
+                "a late call",
+                call.output(),
+                Some(Err(CallError::TimedOut { .. }))
+            )?;
+            expect_eq!("a late answer", reply.try_answer(7), Err(7))
+        }
+    }
+}
+
+fn last_address() -> Checked {
+    let (address, mut mailbox) = mailbox::<u64>(1, FullPolicy::Wait);
+    let mut receiving = Polled::start(mailbox.receive());
+    drop(address.clone());
+    expect_eq!("a receiver with an address", receiving.output(), None)?;
+    drop(address);
+    expect_eq!(
+        "a receiver without addresses",
+        receiving.output(),
+        Some(None),
+    )
+}

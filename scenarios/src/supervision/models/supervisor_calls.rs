@@ -1,0 +1,521 @@
+//! Calls to busy, stopping and overloaded supervisors, spec upgrades, and tree snapshots.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use steadfast::process::{Context, ExitReason, FullPolicy};
+use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
+use steadfast::supervision::{
+    AutoShutdown, Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
+    DynamicSupervisorSpec, ReconfigureError, Restart, RestartChildError, RestartLimit,
+    ShutdownPolicy, StartChildError, StopError, Strategy, Supervisor,
+    SupervisorCallError as CallError, SupervisorSpec, TerminateChildError,
+};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, LONG, Polled, Workload, builder, expect_announced, expect_eq, expect_matches, idle,
+    kill, ms, operations, promptly, supervise, unknown,
+};
+
+const BACKOFF: Backoff = Backoff {
+    base: ms(40),
+    factor: 1.0,
+    cap: ms(40),
+    jitter: 0.0,
+    reset_after: LONG,
+};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 4,
+    actions: &[
+        "cancel_self",
+        "abandon_start",
+        "cancel",
+        "flood",
+        "give_up",
+        "upgrade",
+        "upgrade_waiting",
+        "tree",
+        "busy",
+        "restarting",
+        "pool",
+        "stop_self",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "calls to a busy, upgrading or stopping supervisor return the expected result";
+    builder(
+        "supervisor_call_model",
+        story,
+        WORKLOAD,
+        |world, context| Box::pin(run(world, context)),
+    )
+    .build()
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    for (action, mut draw) in operations(&world) {
+        match action {
+            "upgrade" => upgrade(&context).await?,
+            "upgrade_waiting" => upgrade_waiting(&context, &mut draw).await?,
+            "tree" => tree(&context).await?,
+            "busy" => busy(&context).await?,
+            "restarting" => restarting(&context).await?,
+            "pool" => pool(&world, &context).await?,
+            "stop_self" => stop_self(&world, &context, &mut draw).await?,
+            "give_up" => give_up(&context, &mut draw).await?,
+            "flood" => flood(&context).await?,
+            "cancel" => cancel(&context).await?,
+            "abandon_start" => abandon_start(&context).await,
+            "cancel_self" => cancel_self(&world, &context).await?,
+            other => unknown(other)?,
+        }
+        expect_eq!("processes that are left", context.node().process_count(), 1)?;
+    }
+    Ok(())
+}
+
+/// Returns a child that takes 50 ms to stop.
+fn slow(id: &str) -> ChildSpec {
+    idle(id)
+        .trap_exit(true)
+        .shutdown(ShutdownPolicy::Timeout(ms(50)))
+}
+
+fn spec(strategy: Strategy, children: impl IntoIterator<Item = ChildSpec>) -> SupervisorSpec {
+    children.into_iter().fold(
+        SupervisorSpec::new(strategy).intensity(100, ms(1_000)),
+        SupervisorSpec::child,
+    )
+}
+
+/// Checks that a new spec takes effect at the next start, and that an invalid spec changes
+/// nothing.
+async fn upgrade(context: &Context) -> Checked {
+    let old = [
+        idle("a"),
+        idle("b")
+            .depends_on(["a"])
+            .kind(ChildKind::Supervisor)
+            .shutdown(ShutdownPolicy::Brutal),
+    ];
+    let top =
+        Supervisor::start(context.node(), "top", spec(Strategy::DependentsForOne, old)).await?;
+    for wrong in [
+        spec(Strategy::OneForAll, [idle("a"), idle("a")]),
+        spec(Strategy::OneForAll, [idle("a").depends_on(["b"])]),
+        spec(Strategy::OneForAll, []).intensity(1, ms(0)),
+        spec(
+            Strategy::OneForAll,
+            [ChildSpec::supervisor(
+                "c",
+                spec(Strategy::OneForAll, [idle("")]),
+            )],
+        ),
+    ] {
+        expect_matches!(
+            "a wrong upgrade",
+            top.upgrade(wrong).await,
+            Err(ReconfigureError::Invalid(_))
+        )?;
+    }
+    let nested = ChildSpec::supervisor("a", spec(Strategy::OneForOne, []));
+    top.upgrade(spec(
+        Strategy::DependentsForOne,
+        [nested, idle("b"), idle("c")],
+    ))
+    .await?;
+    let count = top.count_children().await?;
+    expect_eq!(
+        "specs, active, supervisors",
+        [count.specs, count.active, count.supervisors],
+        [3, 2, 1],
+    )?;
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    top.child_supervisor("a").await?;
+    expect_eq!(
+        "starts of a former dependent",
+        top.which_child("b").await?.starts,
+        1,
+    )?;
+    top.terminate_child("a").await?;
+    top.delete_child("a").await?;
+    expect_eq!("supervisors", top.count_children().await?.supervisors, 0)?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Removes a stopped child's dependency in an upgrade. Checks that the child starts again
+/// only if it was stopped for a restart.
+async fn upgrade_waiting(context: &Context, draw: &mut Draw) -> Checked {
+    let old = spec(
+        Strategy::DependentsForOne,
+        [idle("a"), idle("b").depends_on(["a"])],
+    );
+    let top = Supervisor::start(context.node(), "top", old.backoff(BACKOFF)).await?;
+    let by_caller = draw.chance(0.5);
+    match by_caller {
+        true => top.terminate_child("b").await?,
+        false => kill(context.node(), &top, "a").await?,
+    }
+    context.sleep(ms(5)).await;
+    top.upgrade(spec(
+        draw.one_of(&[Strategy::OneForOne, Strategy::DependentsForOne]),
+        [idle("b")],
+    ))
+    .await?;
+    context.sleep(BACKOFF.cap).await;
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    let child = top.which_child("b").await?;
+    expect_matches!(
+        "stopped by a caller, status, starts",
+        (by_caller, child.status, child.starts),
+        (true, ChildStatus::Stopped, 1) | (false, ChildStatus::Running, 2)
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+async fn tree(context: &Context) -> Checked {
+    let (child, tasks) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
+    let pool = ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new());
+    let nested = ChildSpec::supervisor("nested", spec(Strategy::OneForOne, [child, idle("a")]));
+    let top = Supervisor::start(
+        context.node(),
+        "top",
+        spec(Strategy::OneForOne, [nested, pool]),
+    )
+    .await?;
+    tasks.start_child(context, "task", |_| pending::<()>())?;
+    let job = top
+        .child_dynamic_supervisor("pool")
+        .await?
+        .start_child(idle("job"))
+        .await?
+        .process;
+    let tree = top.tree().await?;
+    let text = tree.to_string();
+    let lines = Vec::from_iter(text.lines());
+    let beginnings = [
+        "top ",
+        "├─ nested ",
+        "│  ├─ tasks ",
+        "│  │  └─ task#1 ",
+        "│  └─ a ",
+        "└─ pool ",
+    ];
+    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(beginnings).all(|(line, it)| line.starts_with(it)))?;
+    expect_eq!(
+        "its first line",
+        lines[0],
+        &format!("top {} supervisor", top.id()),
+    )?;
+    expect_eq!(
+        "its last line",
+        lines[6],
+        &format!("   └─ job#1 {job} worker, running"),
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Checks that, while a child is stopping, queries return immediately and mutating calls
+/// are queued, subject to their timeouts and the queue limit.
+async fn busy(context: &Context) -> Checked {
+    let top = Supervisor::start(
+        context.node(),
+        "top",
+        spec(Strategy::OneForOne, [slow("a"), slow("b")]),
+    )
+    .await?;
+    let mut terminating = Polled::start(top.terminate_child("a"));
+    let (limit, mut waiting) = (ms(5), Vec::new());
+    let hasty = top.clone().with_limit(limit);
+    expect_eq!(
+        "a call that waits too long",
+        hasty.start_child(idle("c")).await.err(),
+        Some(CallError::TimedOut { limit }.into()),
+    )?;
+    let refused = loop {
+        let mut call = Polled::start(top.delete_child("a"));
+        expect_eq!(
+            "a child",
+            hasty.which_child("a").await?.status,
+            ChildStatus::Stopping,
+        )?;
+        match call.output() {
+            Some(result) => break result,
+            None => waiting.push(call),
+        }
+    };
+    expect_eq!(
+        "one call too many",
+        refused,
+        Err(CallError::Overloaded {
+            limit: waiting.len() + 1,
+        }
+        .into()),
+    )?;
+    drop(waiting);
+    context.sleep(ms(50)).await;
+    expect_eq!("a termination", terminating.output(), Some(Ok(())))?;
+    expect_eq!(
+        "children after abandoned calls",
+        top.count_children().await?.specs,
+        2,
+    )?;
+    drop(Polled::start(top.stop(LONG)));
+    context.sleep(limit).await;
+    expect_eq!(
+        "a call during the stop",
+        top.delete_child("a").await,
+        Err(CallError::Stopping.into()),
+    )?;
+    expect_eq!(
+        "a stop that takes too long",
+        top.stop(limit).await,
+        Err(StopError::Killed { limit }),
+    )
+}
+
+/// Checks that calls about a restarting child do not wait for the restart.
+async fn restarting(context: &Context) -> Checked {
+    let child = ChildSpec::worker("a", |context: Context| async move {
+        context.sleep(ms(50)).await;
+        context.ready();
+        pending::<()>().await;
+    });
+    let top = supervise(context.node(), child.acknowledged(LONG))
+        .await?
+        .with_limit(ms(5));
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    expect_eq!(
+        "a start",
+        top.start_child(idle("a")).await.err(),
+        Some(StartChildError::AlreadyPresent),
+    )?;
+    expect_eq!(
+        "a restart",
+        top.restart_child("a").await.err(),
+        Some(RestartChildError::Restarting),
+    )?;
+    expect_eq!(
+        "a deletion",
+        top.delete_child("a").await,
+        Err(DeleteChildError::Restarting),
+    )?;
+    top.terminate_child("a").await?;
+    top.delete_child("a").await?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Checks that a dynamic supervisor can be reconfigured, cancels a pending restart, and
+/// rejects all calls while it stops.
+async fn pool(world: &World, context: &Context) -> Checked {
+    let spec = DynamicSupervisorSpec::new;
+    let pool = DynamicSupervisor::start(context.node(), "pool", spec().max_children(1)).await?;
+    expect_matches!(
+        "wrong settings",
+        pool.reconfigure(spec().intensity(1, ms(0)).flags()).await,
+        Err(ReconfigureError::Invalid(_))
+    )?;
+    pool.reconfigure(spec().backoff(BACKOFF).flags()).await?;
+    expect_announced(world, 1, "supervisor.reconfigured");
+    drop(Polled::start(pool.start_child(idle("abandoned"))));
+    let (first, second) = (
+        pool.start_child(slow("a")).await?.process,
+        pool.start_child(slow("b")).await?.process,
+    );
+    context.node().kill(first);
+    context.sleep(ms(5)).await;
+    pool.terminate_child(first).await?;
+    expect_announced(world, 1, "child.restart_cancelled");
+    expect_eq!("children", pool.count_children().await?.specs, 1)?;
+    let limit = ms(5);
+    expect_eq!(
+        "a call that waits too long",
+        pool.clone().with_limit(limit).terminate_child(second).await,
+        Err(CallError::TimedOut { limit }.into()),
+    )?;
+    drop(Polled::start(pool.stop(LONG)));
+    context.sleep(ms(5)).await;
+    expect_eq!(
+        "a late start",
+        pool.start_child(idle("c")).await.err(),
+        Some(CallError::Stopping.into()),
+    )?;
+    expect_eq!(
+        "a late termination",
+        pool.terminate_child(second).await,
+        Err(CallError::Stopping.into()),
+    )?;
+    expect_eq!(
+        "late settings",
+        pool.reconfigure(spec().flags()).await,
+        Err(CallError::Stopping.into()),
+    )?;
+    expect_eq!("its end", pool.ended().await, ExitReason::SHUTDOWN)
+}
+
+/// Checks that a child's call fails immediately if it would wait for that child's own exit.
+async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+    let top = supervise(
+        context.node(),
+        ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new()),
+    )
+    .await?;
+    let pool = top.child_dynamic_supervisor("pool").await?;
+    let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
+    let (handles, way) = ((top.clone(), pool.clone(), address), draw.between(0, 3));
+    let child = ChildSpec::worker("child", move |context: Context| {
+        let (top, pool, address) = handles.clone();
+        async move {
+            context.sleep(ms(5)).await;
+            let refusal = CallError::WouldDeadlock;
+            address.try_send(match way {
+                0 => pool.terminate_child(context.id()).await == Err(refusal.into()),
+                1 => top.terminate_child("child").await == Err(refusal.into()),
+                2 => top.restart_group("child").await == Err(refusal.into()),
+                _ => top.stop(LONG).await == Err(StopError::WouldDeadlock),
+            })
+        }
+    });
+    match way {
+        0 => pool.start_child(child.trap_exit(true)).await?,
+        _ => top.start_child(child.trap_exit(true)).await?,
+    };
+    expect_eq!(
+        "it is refused",
+        promptly(world, "a call about the caller", ms(10), results.receive()).await?,
+        Some(true),
+    )?;
+    expect_matches!(
+        "the stop",
+        top.stop(LONG).await,
+        Ok(_) | Err(StopError::Gone)
+    )
+}
+
+/// Checks that a child that exceeds its own restart limit stays stopped, which may shut
+/// down its supervisor.
+async fn give_up(context: &Context, draw: &mut Draw) -> Checked {
+    let child = idle("a").restart(Restart::Transient).limit(RestartLimit {
+        intensity: 1,
+        period: LONG,
+    });
+    let spec = match draw.chance(0.5) {
+        true => spec(Strategy::OneForOne, [child]).stop_when_all_ended(),
+        false => spec(Strategy::OneForOne, [child.significant(true), idle("b")])
+            .auto_shutdown(AutoShutdown::AnySignificant),
+    };
+    let top = Supervisor::start(context.node(), "top", spec).await?;
+    for is_alive in [true, false] {
+        kill(context.node(), &top, "a").await?;
+        context.sleep(ms(5)).await;
+        expect_eq!(
+            "the supervisor lives",
+            context.node().is_alive(top.id()),
+            is_alive,
+        )?;
+    }
+    Ok(())
+}
+
+/// Checks that the call queue is bounded, and that the old process of a restarted child is
+/// not found.
+async fn flood(context: &Context) -> Checked {
+    let pool =
+        DynamicSupervisor::start(context.node(), "pool", DynamicSupervisorSpec::new()).await?;
+    let process = pool.start_child(idle("a")).await?.process;
+    context.node().kill(process);
+    let refused = (0..100_000)
+        .find_map(|count| Some((count, Polled::start(pool.count_children()).output()?)));
+    expect_matches!("calls before, \
+        result", refused, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
+    context.sleep(ms(5)).await;
+    expect_eq!(
+        "an earlier process",
+        pool.terminate_child(process).await,
+        Err(TerminateChildError::NotFound),
+    )?;
+    Ok(pool.stop(LONG).await.map(drop)?)
+}
+
+/// Terminates a child during its restart delay, and checks that its siblings restart
+/// without it.
+async fn cancel(context: &Context) -> Checked {
+    let both = spec(Strategy::OneForAll, [idle("a"), idle("b")]).backoff(BACKOFF);
+    let top = Supervisor::start(context.node(), "top", both).await?;
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    top.terminate_child("a").await?;
+    context.sleep(BACKOFF.cap).await;
+    let found = [
+        top.which_child("a").await?.status,
+        top.which_child("b").await?.status,
+    ];
+    expect_eq!(
+        "children",
+        found,
+        [ChildStatus::Stopped, ChildStatus::Running],
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Checks that cancelling a supervisor's start leaves no process running.
+async fn abandon_start(context: &Context) {
+    let spec = spec(
+        Strategy::OneForOne,
+        [idle("a"), idle("b").acknowledged(LONG)],
+    );
+    let starting = Polled::start(Supervisor::start(context.node(), "top", spec));
+    context.sleep(ms(5)).await;
+    drop(starting);
+    context.sleep(ms(5)).await;
+}
+
+/// Returns a child that acknowledges only its first start, and runs `instead` on later
+/// starts.
+fn starts_once<F: Future<Output = ()> + Send + 'static>(
+    instead: impl Fn() -> F + Send + Sync + 'static,
+) -> ChildSpec {
+    let has_started = AtomicBool::new(false);
+    let body = move |context: Context| {
+        let instead = has_started.swap(true, Ordering::Relaxed).then(&instead);
+        async move {
+            match instead {
+                Some(instead) => instead.await,
+                None => context.ready(),
+            }
+            pending::<()>().await;
+        }
+    };
+    ChildSpec::worker("a", body)
+        .acknowledged(ms(20))
+        .trap_exit(true)
+        .shutdown(ShutdownPolicy::Timeout(ms(50)))
+}
+
+/// Checks that a child that terminates itself during its restart does not deadlock.
+async fn cancel_self(world: &World, context: &Context) -> Checked {
+    let top = supervise(context.node(), idle("first")).await?;
+    let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
+    let handles = (top.clone(), address);
+    top.start_child(starts_once(move || {
+        let (top, address) = handles.clone();
+        async move { drop(address.try_send(top.terminate_child("a").await)) }
+    }))
+    .await?;
+    kill(context.node(), &top, "a").await?;
+    expect_eq!(
+        "its call",
+        promptly(world, "its call", ms(5), results.receive()).await?,
+        Some(Err(CallError::WouldDeadlock.into())),
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}

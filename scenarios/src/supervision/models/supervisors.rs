@@ -1,0 +1,505 @@
+//! Supervisors and tasks: backoff, limits, start errors, and calls from children.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::sync::Arc;
+
+use steadfast::process::{
+    Address, Context, ExitReason, FullPolicy, ProcessSpec, Signal, SpawnError,
+};
+use steadfast::supervision::tasks::{
+    StartTaskError, TaskError, TaskSupervisor, TaskSupervisorOptions,
+};
+use steadfast::supervision::{
+    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
+    DynamicSupervisorSpec, Restart, RestartChildError, ShutdownPolicy, StartChildError, StartError,
+    Strategy, Supervisor, SupervisorCallError, SupervisorSpec,
+};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, idle, kill, ms,
+    operations, promptly, supervise, unknown,
+};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 6,
+    actions: &[
+        "task_kill",
+        "busy_mailbox",
+        "ended_parent",
+        "signals",
+        "back_off",
+        "fail_start",
+        "kind",
+        "peers",
+        "call_up",
+        "pool",
+        "task_limit",
+        "task_link",
+        "task_shutdown",
+    ],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story =
+        "supervisors apply backoff and timeouts, enforce limits and report which child failed";
+    builder("supervision_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    context.trap_exit(true);
+    for (action, mut draw) in operations(&world) {
+        let draw = &mut draw;
+        match action {
+            "back_off" => back_off(&world, &context, draw).await?,
+            "fail_start" => fail_start(&context, draw).await?,
+            "peers" => peers(&world, &context).await?,
+            "kind" => kind(&world, &context).await?,
+            "call_up" => call_up(&world, &context, draw).await?,
+            "pool" => pool(&world, &context, draw).await?,
+            "task_limit" => task_limit(&context, draw).await?,
+            "task_link" => task_link(&context, draw).await?,
+            "task_shutdown" => task_shutdown(&world, &context, draw).await?,
+            "signals" => signals(&context).await?,
+            "ended_parent" => ended_parent(&context).await?,
+            "busy_mailbox" => busy_mailbox(&context).await?,
+            "task_kill" => task_kill(&world, &context).await?,
+            other => unknown(other)?,
+        }
+        expect_eq!("processes that are left", context.node().process_count(), 1)?;
+        expect_eq!("a signal that is left", context.try_signal(), None)?;
+    }
+    Ok(())
+}
+
+/// Checks that restart delays double up to the cap, reset after a stable period, and vary
+/// with jitter.
+async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+    let jitter = draw.one_of(&[0.0, 0.5]);
+    let backoff = Backoff {
+        base: ms(200),
+        factor: 2.0,
+        cap: ms(700),
+        jitter,
+        reset_after: ms(1_000),
+    };
+    let (address, mut starts) = context.mailbox(1, FullPolicy::Reject);
+    let child = ChildSpec::worker("child", move |_| {
+        let sent = address.try_send(());
+        async move {
+            if sent.is_ok() {
+                pending::<()>().await;
+            }
+        }
+    });
+    let top = supervise(context.node(), child.backoff(backoff)).await?;
+    starts.receive().await;
+    let (mut ceiling, mut shortened) = (backoff.base, BTreeSet::new());
+    for count in 2..10 {
+        kill(context.node(), &top, "child").await?;
+        let killed = world.time();
+        context.sleep(ms(5)).await;
+        expect_eq!(
+            "a waiting child",
+            top.which_child("child").await?.status,
+            ChildStatus::Restarting,
+        )?;
+        expect_matches!(
+            "its restart",
+            top.restart_child("child").await,
+            Err(RestartChildError::Restarting)
+        )?;
+        expect_eq!(
+            "its deletion",
+            top.delete_child("child").await,
+            Err(DeleteChildError::Restarting),
+        )?;
+        promptly(world, "a restart", ceiling, starts.receive()).await?;
+        let (delay, least) = (world.time() - killed + ms(1), ceiling.mul_f64(1.0 - jitter));
+        expect_matches!("delay, least", (delay, least), (delay, least) if delay >= least)?;
+        shortened.insert(delay < ceiling);
+        expect_eq!("starts", top.which_child("child").await?.starts, count)?;
+        ceiling = backoff.cap.min(ceiling * 2);
+        if draw.chance(0.25) {
+            context.sleep(backoff.reset_after + ms(5)).await;
+            ceiling = backoff.base;
+        }
+    }
+    expect_eq!(
+        "a delay was shortened",
+        shortened.contains(&true),
+        jitter > 0.0,
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Checks that a failed start returns the failing child and its exit reason.
+async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
+    let reason = ExitReason::failed("broken");
+    let broken =
+        ChildSpec::worker("broken", |_| async { ExitReason::failed("broken") }).acknowledged(LONG);
+    let strategy = draw.one_of(&[
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ]);
+    let spec = SupervisorSpec::new(strategy).child(idle("first"));
+    let top = Supervisor::start(context.node(), "top", spec.clone()).await?;
+    let added = top.start_child(broken.clone()).await.err();
+    expect_eq!(
+        "an added child",
+        added,
+        Some(StartChildError::Failed(reason.clone())),
+    )?;
+    for invalid in [
+        idle(""),
+        idle("a").peers(["b"]),
+        idle("a").depends_on(["b"]),
+        idle("a").significant(true),
+    ] {
+        expect_matches!(
+            "an invalid child",
+            top.start_child(invalid).await,
+            Err(StartChildError::Invalid(_))
+        )?;
+    }
+    expect_eq!("children", top.count_children().await?.specs, 1)?;
+    drop(top.stop(LONG).await?);
+    expect_eq!(
+        "a call after the end",
+        top.count_children().await,
+        Err(SupervisorCallError::Gone),
+    )?;
+    let error = Supervisor::start(context.node(), "top", spec.child(broken))
+        .await
+        .err();
+    expect_eq!(
+        "a failed start",
+        error,
+        Some(StartError::ChildFailed {
+            child: "broken".into(),
+            reason,
+        }),
+    )
+}
+
+/// Checks that a child declared as a supervisor is counted as one and has no shutdown
+/// timeout.
+async fn kind(world: &World, context: &Context) -> Checked {
+    let slow = ChildSpec::worker("slow", |context: Context| async move {
+        let reason = context.exit_requested().await;
+        context.sleep(ms(20_000)).await;
+        reason
+    });
+    let top = supervise(context.node(), slow.kind(ChildKind::Supervisor)).await?;
+    expect_eq!("supervisors", top.count_children().await?.supervisors, 1)?;
+    let begun = world.time();
+    drop(top.stop(LONG).await?);
+    expect_eq!("seconds to stop", (world.time() - begun).as_secs(), 20)
+}
+
+/// Checks that a child receives the identity and exit reason of a peer that exits.
+async fn peers(world: &World, context: &Context) -> Checked {
+    let (address, mut signals) = context.mailbox(1, FullPolicy::DropNewest);
+    let listener = ChildSpec::worker("listener", move |context: Context| {
+        let address = address.clone();
+        async move { address.try_send(context.signal().await) }
+    });
+    let top = supervise(context.node(), idle("first").restart(Restart::Temporary)).await?;
+    top.start_child(listener.trap_exit(true).peers(["first"]))
+        .await?;
+    let from = top.which_child("first").await?.process;
+    kill(context.node(), &top, "first").await?;
+    let signal = promptly(world, "the signal of a peer", ms(5), signals.receive()).await?;
+    expect_eq!(
+        "the signal of a peer",
+        signal,
+        Some(Signal::Exit {
+            from,
+            reason: ExitReason::Killed,
+            linked: true,
+        }),
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Checks that a child's mutating call to its supervisor is rejected only while the
+/// supervisor awaits that child's start.
+async fn call_up(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+    let top = supervise(context.node(), idle("first")).await?;
+    let (address, mut results) = context.mailbox(1, FullPolicy::Reject);
+    let (above, is_ready) = (top.clone(), draw.chance(0.5));
+    let caller = ChildSpec::worker("caller", move |context: Context| {
+        let (above, address) = (above.clone(), address.clone());
+        async move {
+            if is_ready {
+                context.ready();
+            }
+            address.try_send(above.start_child(idle("added")).await.map(drop))?;
+            context.ready();
+            pending::<Result<(), ExitReason>>().await
+        }
+    });
+    let mut child = caller.acknowledged(LONG);
+    if draw.chance(0.5) {
+        child = ChildSpec::supervisor(
+            "nested",
+            SupervisorSpec::new(Strategy::OneForOne).child(child),
+        );
+    }
+    promptly(world, "a start", ms(5), top.start_child(child)).await??;
+    let result = promptly(world, "a call from below", ms(5), results.receive()).await?;
+    let expected = if is_ready {
+        Ok(())
+    } else {
+        Err(SupervisorCallError::WouldDeadlock.into())
+    };
+    expect_eq!("a call from below", result, Some(expected))?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// Checks that a dynamic supervisor enforces its child limit and stops its children
+/// concurrently.
+async fn pool(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+    let limit = draw.between(1, 4) as usize;
+    let spec = DynamicSupervisorSpec::new().max_children(limit);
+    let pool = DynamicSupervisor::start(context.node(), "pool", spec).await?;
+    for tied in [
+        idle("a").peers(["b"]),
+        idle("a").depends_on(["b"]),
+        idle("a").significant(true),
+    ] {
+        expect_matches!(
+            "a tied child",
+            pool.start_child(tied).await,
+            Err(StartChildError::Invalid(_))
+        )?;
+    }
+    let deaf = || {
+        idle("job")
+            .trap_exit(true)
+            .shutdown(ShutdownPolicy::Timeout(ms(50)))
+    };
+    let mut last = None;
+    for _ in 0..limit {
+        last = Some(pool.start_child(deaf()).await?.process);
+    }
+    let refused = pool.start_child(deaf()).await.err();
+    expect_eq!(
+        "one child too many",
+        refused,
+        Some(StartChildError::MaxChildren { limit }),
+    )?;
+    let terminated = pool.terminate_child(last.ok_or("no child has started")?);
+    promptly(world, "the end of a child", ms(55), terminated).await??;
+    let mut starting = Polled::start(pool.start_child(deaf().acknowledged(ms(20))));
+    context.sleep(ms(5)).await;
+    drop(promptly(world, "the end of a pool", ms(80), pool.stop(LONG)).await??);
+    expect_matches!("a start that is cut short", starting.output(), Some(Err(_)))
+}
+
+async fn task_limit(context: &Context, draw: &mut Draw) -> Checked {
+    let limit = draw.between(1, 4) as usize;
+    let options = TaskSupervisorOptions::default().max_children(limit);
+    let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
+    let start = || tasks.start_child(context, "task", |it| async move { it.sleep(ms(10)).await });
+    for _ in 0..2 {
+        for _ in 0..limit {
+            start()?;
+        }
+        expect_eq!(
+            "one task too many",
+            start(),
+            Err(StartTaskError::MaxChildren { limit }),
+        )?;
+        let names = BTreeSet::from_iter(tasks.tasks().into_iter().map(|(process, _)| process));
+        expect_eq!("tasks", (tasks.task_count(), names.len()), (limit, limit))?;
+        context.sleep(ms(15)).await;
+    }
+    tasks.stop().await;
+    expect_eq!(
+        "a task after the end",
+        start(),
+        Err(StartTaskError::NotRunning),
+    )
+}
+
+/// Checks that the caller of a linked task receives one exit signal if the task fails,
+/// whether or not it awaits the task.
+async fn task_link(context: &Context, draw: &mut Draw) -> Checked {
+    let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
+    let is_linked = draw.chance(0.7);
+    let work = |_| pending::<()>();
+    let task = match is_linked {
+        true => tasks.spawn_async(context, "task", work)?,
+        false => tasks.spawn_async_nolink(context, "task", work)?,
+    };
+    let signal = Signal::Exit {
+        from: Some(task.id()),
+        reason: ExitReason::Killed,
+        linked: true,
+    };
+    context.node().kill(task.id());
+    context.sleep(ms(5)).await;
+    let other = tasks.spawn_async(context, "other", |_| async { 7 })?;
+    expect_eq!("a result", other.wait(LONG).await?, 7)?;
+    expect_eq!(
+        "the signal of a killed task",
+        context.try_signal(),
+        is_linked.then_some(signal),
+    )?;
+    expect_matches!(
+        "a killed task",
+        task.wait(LONG).await,
+        Err(TaskError::Exited {
+            reason: ExitReason::Killed,
+            ..
+        })
+    )?;
+    tasks.stop().await;
+    Ok(())
+}
+
+/// Checks that a task that ignores an exit request is killed after its shutdown timeout,
+/// however the shutdown was triggered.
+async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+    let policy = ShutdownPolicy::Timeout(ms(50));
+    let options = TaskSupervisorOptions::default().shutdown(policy);
+    let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
+    let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
+    context.sleep(ms(5)).await;
+    let (process, begun) = (task.id(), world.time());
+    match draw.between(0, 2) {
+        0 => drop(task.shutdown(policy).await),
+        1 => drop(task),
+        _ => tasks.stop().await,
+    }
+    drop(context.node().exited(process).await);
+    expect_matches!(
+        "ms until it is killed",
+        (world.time() - begun).as_millis(),
+        50..55
+    )?;
+    tasks.stop().await;
+    Ok(())
+}
+
+/// Checks that links and monitors to a dead process fire immediately, that awaiting a task
+/// consumes no other signal, and that repeated exit requests produce one signal.
+async fn signals(context: &Context) -> Checked {
+    let process = context
+        .node()
+        .start(ProcessSpec::new("short"), |_| async {})?;
+    context.link(process);
+    context.sleep(ms(5)).await;
+    let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
+    tasks
+        .spawn_async(context, "task", |_| async {})?
+        .wait(LONG)
+        .await?;
+    tasks.stop().await;
+    context.link(process);
+    context.demonitor(context.monitor(process));
+    let monitor = context.monitor(process);
+    for _ in 0..2 {
+        context.node().exit(context.id(), &ExitReason::SHUTDOWN);
+    }
+    let exit = |from: Option<_>, reason| Signal::Exit {
+        from,
+        reason,
+        linked: from.is_some(),
+    };
+    let expected = vec![
+        exit(Some(process), ExitReason::Normal),
+        exit(Some(process), ExitReason::NoProcess),
+        Signal::Down {
+            monitor,
+            process,
+            reason: ExitReason::NoProcess,
+        },
+        exit(None, ExitReason::SHUTDOWN),
+    ];
+    expect_eq!(
+        "signals",
+        std::iter::from_fn(|| context.try_signal()).collect(),
+        expected,
+    )
+}
+
+/// Checks that a process whose body has returned cannot spawn children, even while its
+/// remaining children are terminating.
+async fn ended_parent(context: &Context) -> Checked {
+    /// Tries to spawn a child of this process when dropped.
+    struct Late(Arc<Context>, Address<Option<SpawnError>>);
+
+    impl Drop for Late {
+        fn drop(&mut self) {
+            let started = self.0.spawn_child(ProcessSpec::new("late"), |_| async {});
+            drop(self.1.try_send(started.err()));
+        }
+    }
+
+    let (address, mut results) = context.mailbox(1, FullPolicy::Reject);
+    context
+        .node()
+        .start(ProcessSpec::new("parent"), |parent| async move {
+            let parent = Arc::new(parent);
+            let late = Late(parent.clone(), address);
+            parent
+                .spawn_child(ProcessSpec::new("child"), |_| async move {
+                    let _late = late;
+                    pending::<()>().await;
+                })
+                .map(drop)
+                .map_err(|error| ExitReason::error(&error))
+        })?;
+    context.sleep(ms(5)).await;
+    expect_eq!(
+        "a late child",
+        results.receive().await,
+        Some(Some(SpawnError::ParentEnding)),
+    )
+}
+
+/// Checks that a process whose mailbox is never empty can still be killed.
+async fn busy_mailbox(context: &Context) -> Checked {
+    let process = context
+        .node()
+        .start(ProcessSpec::new("busy"), |context| async move {
+            let (address, mut mailbox) = context.mailbox(1, FullPolicy::Reject);
+            context.node().kill(context.id());
+            for _ in 0..10_000 {
+                address.try_send(())?;
+                mailbox.receive().await;
+            }
+            Ok::<(), ExitReason>(())
+        })?;
+    expect_eq!(
+        "its end",
+        context.node().exited(process).await,
+        ExitReason::Killed,
+    )
+}
+
+/// Checks that a task can be killed before its shutdown timeout expires.
+async fn task_kill(world: &World, context: &Context) -> Checked {
+    let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
+    let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
+    context.sleep(ms(5)).await;
+    let mut stopping = Polled::start(tasks.stop());
+    context.sleep(ms(5)).await;
+    drop(promptly(world, "a kill", ms(5), task.kill()).await?);
+    promptly(world, "the stop", ms(5), stopping.wait(world)).await
+}
+
+/// Runs a task that ignores exit requests.
+async fn deaf(context: Context) {
+    context.trap_exit(true);
+    pending::<()>().await;
+}

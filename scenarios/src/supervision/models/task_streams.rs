@@ -1,0 +1,188 @@
+//! Checks task streams and `wait_many` against a schedule computed from the task durations.
+
+use std::sync::Arc;
+
+use steadfast::process::{Context, Signal};
+use steadfast::supervision::tasks::{
+    LateTasks, OnTimeout, StreamOptions, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
+    WaitMany, Waited, wait_many,
+};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::Draw;
+use crate::common::model::{
+    Checked, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
+};
+
+/// Task durations in seconds. All subset sums are distinct.
+const SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 4,
+    actions: &["stream", "late", "wait_many"],
+};
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let story = "task streams and `wait_many` return results in the order and at the times their \
+        options specify";
+    builder("task_stream_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    .build()
+}
+
+async fn work(context: Context, seconds: u64) -> u64 {
+    context.sleep(ms(seconds * 1_000)).await;
+    seconds
+}
+
+struct Model<'a> {
+    world: &'a World,
+    context: &'a Context,
+    tasks: TaskSupervisorRef,
+    inputs: [u64; 5],
+}
+
+impl Model<'_> {
+    async fn stream(&self, draw: &mut Draw) -> Checked {
+        let (mut free_at, is_ordered) = (vec![0; draw.between(1, 4) as usize], draw.chance(0.5));
+        let mut expected = self.inputs.map(|seconds| {
+            free_at.sort_unstable();
+            free_at[0] += seconds;
+            (free_at[0], seconds)
+        });
+        if !is_ordered {
+            expected.sort_unstable();
+        }
+        let options = StreamOptions::new(free_at.len())
+            .ordered(is_ordered)
+            .timeout(ms(17_000), OnTimeout::Exit);
+        let mut stream = self
+            .tasks
+            .stream(self.context, self.inputs, options, work)?;
+        let (begun, mut due) = (self.world.time(), 0);
+        for (end, seconds) in expected {
+            due = end.max(due);
+            let result = stream.next().await.transpose()?;
+            expect_eq!(
+                "result, second",
+                (result, (self.world.time() - begun).as_secs()),
+                (Some(seconds), due),
+            )?;
+        }
+        expect_matches!("the end", stream.next().await, None)
+    }
+
+    /// Checks that a task that times out is killed, or terminates the stream and its
+    /// caller.
+    async fn late(&self, draw: &mut Draw) -> Checked {
+        let on_timeout = draw.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
+        let options = || {
+            StreamOptions::new(1)
+                .timeout(ms(5_000), on_timeout)
+                .keep_inputs()
+        };
+        let stream = |options| {
+            self.tasks
+                .stream_nolink(self.context, self.inputs, options, work)
+        };
+        for wrong in [
+            StreamOptions::new(0),
+            options().waiting_max(0),
+            options().timeout(ms(0), on_timeout),
+        ] {
+            expect_matches!("wrong options", stream(wrong), Err(_))?;
+        }
+        let mut stream = stream(options())?;
+        for seconds in self.inputs {
+            let begun = self.world.time();
+            let result = stream
+                .next()
+                .await
+                .map(|it| it.map_err(|error| error.input));
+            expect_eq!(
+                "a result",
+                result,
+                Some(if seconds < 5 {
+                    Ok(seconds)
+                } else {
+                    Err(Some(seconds))
+                }),
+            )?;
+            expect_eq!(
+                "its seconds",
+                (self.world.time() - begun).as_secs(),
+                seconds.min(5),
+            )?;
+            if seconds > 5 && on_timeout == OnTimeout::Exit {
+                expect_matches!(
+                    "the caller's signal",
+                    self.context.try_signal(),
+                    Some(Signal::Exit { .. })
+                )?;
+                break;
+            }
+        }
+        expect_matches!("the end", stream.next().await, None)?;
+        self.context.sleep(ms(5)).await;
+        expect_eq!("tasks after the end", self.tasks.task_count(), 0)
+    }
+
+    async fn wait_many(&self, draw: &mut Draw) -> Checked {
+        let count = draw.between(1, 5) as usize;
+        let late = draw.one_of(&[LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill]);
+        let spawn = |seconds| {
+            self.tasks
+                .spawn_async_nolink(self.context, "task", move |it| work(it, seconds))
+        };
+        let tasks = self
+            .inputs
+            .into_iter()
+            .map(spawn)
+            .collect::<Result<_, _>>()?;
+        let (begun, end) = (self.world.time(), SECONDS[count - 1].min(5));
+        let waited = wait_many(tasks, WaitMany::new(ms(5_000)).count(count).late(late)).await;
+        expect_eq!("seconds waited", (self.world.time() - begun).as_secs(), end)?;
+        let late = if end < 5 { LateTasks::Keep } else { late };
+        for (seconds, waited) in self.inputs.into_iter().zip(&waited) {
+            expect_matches!(
+                "in time, late tasks, result",
+                (seconds <= end, late, waited),
+                (true, _, Waited::Done(Ok(_)))
+                    | (false, LateTasks::Keep, Waited::Pending(_))
+                    | (false, LateTasks::Ignore, Waited::Ignored)
+                    | (false, LateTasks::Kill, Waited::Killed(_))
+            )?;
+        }
+        self.context.sleep(ms(5)).await;
+        let running = SECONDS
+            .iter()
+            .filter(|it| **it > end && late != LateTasks::Kill);
+        expect_eq!("tasks that go on", self.tasks.task_count(), running.count())
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    context.trap_exit(true);
+    for (action, mut draw) in operations(&world) {
+        let mut inputs = SECONDS;
+        inputs.sort_by_cached_key(|_| draw.between(0, 99));
+        let tasks =
+            TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
+        let model = Model {
+            world: &world,
+            context: &context,
+            tasks,
+            inputs,
+        };
+        match action {
+            "stream" => model.stream(&mut draw).await?,
+            "late" => model.late(&mut draw).await?,
+            "wait_many" => model.wait_many(&mut draw).await?,
+            other => unknown(other)?,
+        }
+        model.tasks.stop().await;
+    }
+    Ok(())
+}

@@ -1,0 +1,493 @@
+//! Services with dependencies fail to start, crash and fail their health checks.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::boot::{
+    Boot as Services, BootRef, BootSpec, BootState, Health, HealthCheck, RestartServiceError,
+    ServiceSpec, ServiceState, ServiceStatus,
+};
+use steadfast::event::HealthStatus;
+use steadfast::process::{Context, ExitReason, Node, ProcessId};
+use steadfast::runtime::{Clock as _, Identity as _, NodeId};
+use steadfast::supervision::{Backoff, ChildSpec, Restart, Strategy, SupervisorSpec};
+use steadfast_sim::check::{BootNote, Boots, ChildFailures, ServiceRules};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::start_top;
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+
+const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
+
+/// The name, phase and dependencies of each service.
+const SERVICES: [(&str, &str, &[&str]); 7] = [
+    ("store", "infrastructure", &[]),
+    ("telemetry", "infrastructure", &[]),
+    ("config", "foundation", &["store"]),
+    ("api", "application", &["config", "telemetry", MIGRATION]),
+    ("jobs", "application", &["store", "api"]),
+    (MIGRATION, "foundation", &["store"]),
+    (WARMUP, "application", &[]),
+];
+/// A one-shot service that exits normally when it is done.
+const MIGRATION: &str = "migration";
+/// A service that sometimes declines to start.
+const WARMUP: &str = "warmup";
+/// Consecutive failed checks that make a service unhealthy, and consecutive successful
+/// checks that make it healthy again.
+const THRESHOLDS: (u32, u32) = (2, 2);
+
+/// The current result of a service's health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+enum Condition {
+    #[default]
+    Good,
+    Degraded,
+    Failing,
+    /// The check never completes.
+    Hanging,
+    /// The check panics.
+    Panicking,
+}
+
+#[derive(Default)]
+struct State {
+    conditions: BTreeMap<(NodeId, Label), Condition>,
+    /// Number of upcoming starts that fail, per service.
+    refusals: BTreeMap<(NodeId, Label), u64>,
+    boots: BTreeMap<NodeId, BootRef<SimRuntime>>,
+}
+
+/// The service state that the plan has injected, for all nodes.
+#[derive(Default)]
+struct Settings(Mutex<State>);
+
+impl Settings {
+    fn with<T>(&self, action: impl FnOnce(&mut State) -> T) -> T {
+        action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Consumes one injected start failure. Returns `false` if none is left.
+    fn refuses(&self, node: NodeId, service: &Label) -> bool {
+        self.with(
+            |state| match state.refusals.get_mut(&(node, service.clone())) {
+                Some(left) if *left > 0 => {
+                    *left -= 1;
+                    true
+                }
+                _ => false,
+            },
+        )
+    }
+}
+
+async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
+    let settings = context.runtime().shared_state::<Settings>();
+    if settings.refuses(context.id().node, &service) {
+        return ExitReason::failed("told not to start");
+    }
+    if &*service == WARMUP && context.id().local.is_multiple_of(2) {
+        return context.ignore();
+    }
+    if &*service == MIGRATION {
+        context.ready();
+        context.sleep(Duration::from_millis(250)).await;
+        return ExitReason::Normal;
+    }
+    let delay = Duration::from_millis(20);
+    run_worker(
+        context,
+        service,
+        StopBehavior {
+            delay,
+            fails: false,
+        },
+    )
+    .await
+}
+
+async fn examine(
+    context: Context<SimRuntime>,
+    process: ProcessId,
+    service: Label,
+) -> Result<Health, ExitReason> {
+    let settings = context.runtime().shared_state::<Settings>();
+    let here = (context.id().node, service.clone());
+    let condition = settings.with(|state| state.conditions.get(&here).copied());
+    let condition = condition.unwrap_or_default();
+    let checked = BootNote::Checked {
+        service,
+        process,
+        result: match condition {
+            Condition::Good => HealthStatus::Healthy,
+            Condition::Degraded => HealthStatus::Degraded,
+            Condition::Failing | Condition::Hanging | Condition::Panicking => {
+                HealthStatus::Unhealthy
+            }
+        },
+    };
+    context.runtime().note(checked.to_string());
+    match condition {
+        Condition::Good => Ok(Health::Good),
+        Condition::Degraded => Ok(Health::Degraded("it works with limits".into())),
+        Condition::Failing => Err(ExitReason::failed("the check fails")),
+        Condition::Hanging => std::future::pending().await,
+        Condition::Panicking => panic!("told to panic in a check"),
+    }
+}
+
+fn spec() -> BootSpec<SimRuntime> {
+    let mut spec = BootSpec::new(PHASES)
+        .intensity(10_000, Duration::from_secs(1))
+        .backoff(Backoff {
+            base: Duration::from_millis(5),
+            factor: 2.0,
+            cap: Duration::from_millis(200),
+            jitter: 0.3,
+            reset_after: Duration::from_secs(2),
+        });
+    // Declared in reverse, so that the declaration order is not a valid start order.
+    for (name, phase, dependencies) in SERVICES.into_iter().rev() {
+        let service = Label::from(name);
+        let examined = service.clone();
+        let child = ChildSpec::worker(name, move |context| serve(context, service.clone()))
+            .trap_exit(true)
+            .restart(if name == MIGRATION {
+                Restart::Transient
+            } else {
+                Restart::Permanent
+            })
+            .acknowledged(Duration::from_secs(1));
+        let check = HealthCheck::new(Duration::from_millis(100), move |context, process| {
+            examine(context, process, examined.clone())
+        })
+        .limit(Duration::from_millis(50))
+        .failures_to_unhealthy(THRESHOLDS.0)
+        .successes_to_healthy(THRESHOLDS.1);
+        spec = spec.service(
+            ServiceSpec::new(phase, child)
+                .depends_on(dependencies.iter().copied())
+                .health(check),
+        );
+    }
+    spec
+}
+
+/// Returns the service rules that the checker needs.
+fn rules() -> Vec<ServiceRules> {
+    let services = SERVICES.iter();
+    let rules = services.map(|(name, phase, dependencies)| ServiceRules {
+        service: (*name).into(),
+        phase: (*phase).into(),
+        depends_on: dependencies.iter().copied().map(Label::from).collect(),
+        transient: *name == MIGRATION,
+        failures_to_unhealthy: THRESHOLDS.0,
+        successes_to_healthy: THRESHOLDS.1,
+    });
+    rules.collect()
+}
+
+/// Checks that each invalid boot spec is rejected with the expected error.
+async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
+    let service = |phase, name, needs: &[&str]| {
+        let child = ChildSpec::worker(name, |_| std::future::pending::<()>());
+        ServiceSpec::new(phase, child).depends_on(needs.iter().copied())
+    };
+    let check = |interval, limit, failures| {
+        HealthCheck::new(Duration::from_millis(interval), |_, _| async {
+            Ok::<_, ExitReason>(Health::Good)
+        })
+        .limit(Duration::from_millis(limit))
+        .failures_to_unhealthy(failures)
+    };
+    let spec = || BootSpec::new(["first", "second"]);
+    let one = |service| spec().service(service);
+    let temporary = ChildSpec::worker("a", |_| async {}).restart(Restart::Temporary);
+    let wrong = [
+        (
+            BootSpec::new(["first", "first"]),
+            "phase `first` is declared twice",
+        ),
+        (one(service("third", "a", &[])), "unknown phase"),
+        (one(service("first", "a", &["b"])), "unknown service"),
+        (
+            one(service("first", "a", &["b"])).service(service("second", "b", &[])),
+            "later phase",
+        ),
+        (
+            one(service("first", "a", &["b"])).service(service("first", "b", &["a"])),
+            "cycle",
+        ),
+        (
+            one(service("first", "a", &[])).service(service("first", "a", &[])),
+            "service `a` is declared twice",
+        ),
+        (one(ServiceSpec::new("first", temporary)), "temporary"),
+        (
+            one(service("first", "a", &[]).health(check(0, 1, 1))),
+            "interval is zero",
+        ),
+        (
+            one(service("first", "a", &[]).health(check(1, 0, 1))),
+            "timeout is zero",
+        ),
+        (
+            one(service("first", "a", &[]).health(check(1, 1, 0))),
+            "threshold is zero",
+        ),
+    ];
+    for (spec, why) in wrong {
+        let started = Services::start(node, "wrong", spec).await;
+        let told = started.map_err(|error| ExitReason::error(&error).to_string());
+        if !told.as_ref().is_err_and(|told| told.contains(why)) {
+            return Err(format!("expected a boot error containing `{why}`, got {told:?}").into());
+        }
+    }
+    Ok(())
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "boot",
+        "services fail to start, crash and fail health checks; dependents stop and restart in \
+         order",
+    )
+    .plan(plan)
+    .boot(boot)
+    .drive(drive)
+    .settle(settle)
+    .checker(Boots::new)
+    .checker(ChildFailures::new)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "boot");
+    plan.topology.nodes = draw.between(1, 2) as u32;
+    let count = draw.between(3, 25);
+    let actions = [
+        "panic",
+        "fail",
+        "refuse",
+        "degrade",
+        "fail_check",
+        "hang_check",
+        "panic_check",
+        "recover",
+        "restart",
+        "stop",
+    ];
+    let services = SERVICES.len() as u64;
+    let nodes = plan.topology.nodes;
+    plan.operations = draw.operations(count, Duration::from_secs(9), nodes, &actions, services);
+    plan.episodes = fault_profiles::of_nodes(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    let runtime = node.runtime();
+    let settings = runtime.shared_state::<Settings>();
+    let id = runtime.node();
+    let (nested, mut draw) = first_boot(plan.seed);
+    let path = if nested {
+        "top/services/services"
+    } else {
+        "services/services"
+    };
+    let declared = BootNote::Spec {
+        path: path.into(),
+        phases: PHASES.iter().copied().map(Label::from).collect(),
+        services: rules(),
+    };
+    runtime.note(declared.to_string());
+    if runtime.incarnation().0 == 1 {
+        refuses_wrong_specs(&node).await?;
+        // The first boot may fail a few times before it succeeds.
+        let (name, ..) = SERVICES[draw.between(0, SERVICES.len() as u64 - 1) as usize];
+        let refusals = draw.between(0, 3);
+        settings.with(|state| state.refusals.insert((id, name.into()), refusals));
+    }
+    loop {
+        let started = if nested {
+            start_nested(&node).await
+        } else {
+            let started = Services::start(&node, "services", spec()).await;
+            started.map_err(TestError::from)
+        };
+        if let Ok(boot) = started {
+            settings.with(|state| state.boots.insert(id, boot));
+            return Ok(());
+        }
+        // A failed boot leaves nothing running and can be retried.
+        runtime.sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Returns whether the services run under another supervisor, which restarts them, instead
+/// of at the top level of the node, and the generator for the rest of the first boot.
+fn first_boot(seed: u64) -> (bool, Draw) {
+    let mut draw = Draw::new(seed, "first boot");
+    (draw.chance(0.4), draw)
+}
+
+async fn start_nested(node: &Node<SimRuntime>) -> Result<BootRef<SimRuntime>, TestError> {
+    let (services, boot) = Services::child_spec("services", spec())?;
+    let top = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(10_000, Duration::from_secs(1))
+        .child(services);
+    start_top(node, top).await?;
+    Ok(boot)
+}
+
+/// Returns whether the detail text of a status is consistent with its other fields.
+fn is_explained(service: &ServiceStatus) -> bool {
+    let words: &[&str] = match (service.state, service.health) {
+        (ServiceState::Waiting, _) => &["not started yet"],
+        (ServiceState::Down, _) => &["not running", "failed to start", "terminated with the boot"],
+        (ServiceState::Finished, _) => &["finished"],
+        (ServiceState::Ignored, _) => &["declined to start"],
+        (ServiceState::Running, HealthStatus::Healthy) => &["good", "running"],
+        (ServiceState::Running, HealthStatus::Degraded) => &["it works with limits"],
+        (ServiceState::Running, HealthStatus::Unhealthy) => &[
+            "the check fails",
+            "check timed out after",
+            "panic",
+            "not checked",
+        ],
+    };
+    let runs = service.process.is_some();
+    words.iter().any(|words| service.detail.contains(words))
+        && runs == service.running_for.is_some()
+        && runs == (service.state == ServiceState::Running)
+}
+
+/// Records the boot status of a node as a trace note.
+fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
+    let started = boot.supervisor().map(|top| top.id().incarnation);
+    if world.is_up(node) && started == world.incarnation(node) {
+        let status = boot.status();
+        if let Some(service) = status.services.iter().find(|it| !is_explained(it)) {
+            world.note(format!("failed: a status explains itself: {service:?}"));
+        }
+        let status = serde_json::to_value(status).and_then(serde_json::from_value);
+        let note = status.map(|status| BootNote::Status { node, status }.to_string());
+        world.note(note.unwrap_or_else(|error| format!("failed: a status can be read: {error}")));
+    }
+}
+
+/// Restarts a service and its dependents.
+async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError> {
+    let starts = |names: &[Label]| -> Vec<_> {
+        let services = names.iter().map(|name| boot.service(name));
+        services
+            .map(|service| service.map_or(0, |it| it.starts))
+            .collect()
+    };
+    let mut names = boot.plan().dependents(name);
+    names.insert(0, name.into());
+    // A service that declines to start is not restarted.
+    names.retain(|name| &**name != WARMUP);
+    let (begun, before) = (boot.status().state, starts(&names));
+    // The call may fail because a restart is already in progress, which is a valid result.
+    let answer = boot.restart_service(name, Duration::from_secs(2)).await;
+    let after = starts(&names);
+    // A service that is waiting for another service's restart starts together with that
+    // service.
+    let runs = |name: &Label| {
+        let service = boot.service(name);
+        service.is_ok_and(|service| service.state == ServiceState::Running)
+    };
+    let mut all = before.iter().zip(&after).zip(&names);
+    let restarted = all.all(|((before, after), name)| after > before || !runs(name));
+    if answer.is_ok() && begun == BootState::Running && !restarted {
+        return Err(format!(
+            "restart of {name} missed a service: {names:?} had start counts \
+            {before:?}, then {after:?}"
+        )
+        .into());
+    }
+    match boot
+        .restart_service("unheard of", Duration::from_secs(1))
+        .await
+    {
+        Err(RestartServiceError::Unknown(_)) => Ok(()),
+        other => Err(format!("restarting an unknown service returned {other:?}").into()),
+    }
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let settings = world.shared_state::<Settings>();
+    let workers = world.shared_state::<Workers>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let (name, ..) = SERVICES[operation.value as usize % SERVICES.len()];
+        let here = (operation.node, Label::from(name));
+        let boot = settings.with(|state| state.boots.get(&operation.node).cloned());
+        if let Some(boot) = &boot {
+            note_status(&world, operation.node, boot);
+        }
+        let condition = match &*operation.action {
+            "refuse" => {
+                settings.with(|state| state.refusals.insert(here, 1 + operation.value));
+                workers.send(operation.node, name, Command::Panic);
+                continue;
+            }
+            "stop" => {
+                if let Some(boot) = boot.filter(|_| first_boot(world.plan().seed).0) {
+                    let limit = Duration::from_secs(3);
+                    world.within(limit, boot.stop(limit)).await;
+                }
+                continue;
+            }
+            "restart" => {
+                // The call never returns if the node crashes.
+                if let Some(boot) = boot {
+                    let limit = Duration::from_secs(3);
+                    world
+                        .within(limit, restart(&boot, name))
+                        .await
+                        .transpose()?;
+                }
+                continue;
+            }
+            // The second name of each action is an alias that older capsules use.
+            "degrade" | "limit" => Condition::Degraded,
+            "fail_check" | "sicken" => Condition::Failing,
+            "hang_check" | "silence" => Condition::Hanging,
+            "panic_check" | "anger" => Condition::Panicking,
+            "recover" | "cure" => Condition::Good,
+            action => {
+                if let Some(command) = Command::parse(action, 0) {
+                    workers.send(operation.node, name, command);
+                }
+                continue;
+            }
+        };
+        settings.with(|state| state.conditions.insert(here, condition));
+    }
+    Ok(())
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    let settings = world.shared_state::<Settings>();
+    settings.with(|state| {
+        state.conditions.clear();
+        state.refusals.clear();
+    });
+    let healthy = |node: &NodeId| {
+        let boot = settings.with(|state| state.boots.get(node).cloned());
+        boot.is_some_and(|boot| boot.status().overall() == HealthStatus::Healthy)
+    };
+    while !world.core().iter().all(healthy) {
+        world.sleep(Duration::from_millis(100)).await;
+    }
+    for node in world.core() {
+        if let Some(boot) = settings.with(|state| state.boots.get(&node).cloned()) {
+            note_status(&world, node, &boot);
+        }
+    }
+    Ok(())
+}

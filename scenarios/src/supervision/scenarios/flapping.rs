@@ -1,0 +1,158 @@
+//! One agent fails repeatedly; its own restart limit stops it without affecting its
+//! siblings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, SupervisionEvent};
+use steadfast::process::{Node, ProcessId};
+use steadfast::supervision::{ChildSpec, Restart, RestartLimit, Strategy, SupervisorSpec};
+use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::start_top;
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+
+/// Number of agents under one supervisor.
+const AGENTS: u64 = 8;
+
+fn agent(index: u64) -> Label {
+    format!("agent{index}").into()
+}
+
+/// The restart limit that stops a flapping agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Limits {
+    /// A per-child limit of 3 restarts in 60 s.
+    Own,
+    /// A shared limit of 10 restarts in 60 s. Exceeding it terminates all agents.
+    Shared,
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    build(
+        "flapping_agent",
+        "one agent fails repeatedly; its own restart limit stops it and its siblings keep running",
+        Limits::Own,
+    )
+}
+
+/// Builds the scenario or one of its specimens.
+pub(crate) fn build(name: &'static str, story: &'static str, limits: Limits) -> Arc<dyn Scenario> {
+    panics::builder(name, story)
+        .plan(plan)
+        .boot(move |node, _plan| boot(node, limits))
+        .drive(drive)
+        .checker(Bystanders::default)
+        .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "flapping");
+    plan.topology.nodes = 1;
+    let flapper = draw.between(0, AGENTS - 1);
+    let count = draw.between(5, 30);
+    plan.operations = draw.operations(count, Duration::from_secs(8), 1, &["panic", "fail"], 1);
+    for operation in &mut plan.operations {
+        operation.value = flapper;
+    }
+    plan.episodes = fault_profiles::of_clocks(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
+    let minute = Duration::from_secs(60);
+    let mut agents = SupervisorSpec::new(Strategy::OneForOne).intensity(
+        match limits {
+            Limits::Own => 1_000,
+            Limits::Shared => 10,
+        },
+        minute,
+    );
+    for index in 0..AGENTS {
+        let name = agent(index);
+        let child = ChildSpec::worker(name.clone(), move |context| {
+            run_worker(context, name.clone(), StopBehavior::IMMEDIATE)
+        })
+        .restart(Restart::Permanent)
+        .trap_exit(true);
+        agents = agents.child(match limits {
+            Limits::Own => child.limit(RestartLimit {
+                intensity: 3,
+                period: minute,
+            }),
+            Limits::Shared => child,
+        });
+    }
+    let top = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(ChildSpec::supervisor("agents", agents));
+    start_top(&node, top).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let workers = world.shared_state::<Workers>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        if let Some(command) = Command::parse(&operation.action, 0) {
+            workers.send(operation.node, &agent(operation.value), command);
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a child that never failed is not stopped because a sibling failed.
+#[derive(Default)]
+struct Bystanders {
+    failed: BTreeMap<ProcessId, BTreeSet<Label>>,
+    stopping: bool,
+}
+
+impl Checker for Bystanders {
+    fn name(&self) -> &'static str {
+        "bystanders"
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Node(NodeEvent::Stopping { .. } | NodeEvent::Crashed { .. }) => {
+                self.stopping = true;
+            }
+            TraceEvent::Core(Event::Supervision(SupervisionEvent::ChildExited {
+                supervisor,
+                child,
+                expected: false,
+                ..
+            })) => {
+                self.failed
+                    .entry(*supervisor)
+                    .or_default()
+                    .insert(child.clone());
+            }
+            TraceEvent::Core(Event::Supervision(SupervisionEvent::ChildStopping {
+                supervisor,
+                child,
+                ..
+            })) if !self.stopping => {
+                let failed = self.failed.get(supervisor);
+                if failed.is_some_and(|failed| !failed.is_empty() && !failed.contains(child)) {
+                    findings.violated(
+                        "untouched",
+                        format!("{child} was stopped although it never failed"),
+                    );
+                }
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => {}
+        }
+    }
+}

@@ -1,0 +1,502 @@
+//! Processes exercise all link, monitor, exit, kill and mailbox operations on each other.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use steadfast::process::{
+    Context, ExitReason, FullPolicy, MonitorRef, Next, Node, ProcessId, ProcessSpec, Signal,
+};
+use steadfast::runtime::{Entropy as _, EntropyStream, timeout};
+use steadfast::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
+use steadfast_sim::check::{SignalNote, Signals};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{start_top, top_supervisor};
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::discards::Discards;
+use crate::supervision::workload::{
+    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
+};
+
+/// Number of actor processes, excluding their children.
+const ACTORS: u64 = 6;
+/// Maximum number of children per actor.
+const CHILDREN_MAX: usize = 3;
+
+const POLICIES: [FullPolicy; 4] = [
+    FullPolicy::Wait,
+    FullPolicy::Reject,
+    FullPolicy::DropOldest,
+    FullPolicy::DropNewest,
+];
+
+/// A command for an actor. The number selects the target or the variant.
+#[derive(Debug, Clone, Copy)]
+struct Task(&'static str, u64);
+
+type Known = (ProcessId, CheckedAddress<Task>);
+
+/// The actor processes of a run.
+#[derive(Default)]
+struct Actors {
+    known: Mutex<BTreeMap<u64, Known>>,
+    /// The durable mailbox of the first actor.
+    durable: Mutex<Option<CheckedDurableMailbox<Task>>>,
+    letters: AtomicU64,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Actors {
+    fn get(&self, value: u64) -> Option<Known> {
+        lock(&self.known).get(&(value % ACTORS)).cloned()
+    }
+
+    fn next_letter(&self) -> u64 {
+        self.letters.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+struct Actor {
+    context: Context<SimRuntime>,
+    actors: Arc<Actors>,
+    mailbox: CheckedMailbox<Task>,
+    draw: EntropyStream,
+    traps: bool,
+    monitors: Vec<MonitorRef>,
+    children: Vec<ProcessId>,
+    /// Whether the actor has triggered its own termination through a signal.
+    is_ending: bool,
+    /// Whether the actor drains pending signals first, instead of receiving signals and
+    /// messages in a single order.
+    signals_first: bool,
+}
+
+fn note(context: &Context<SimRuntime>, note: &SignalNote) {
+    context.runtime().note(note.to_string());
+}
+
+/// Records the reason with which a process is about to exit, and returns it.
+fn ending(context: &Context<SimRuntime>, reason: ExitReason) -> ExitReason {
+    let ends = SignalNote::Ends {
+        process: context.id(),
+        reason: reason.clone(),
+    };
+    note(context, &ends);
+    reason
+}
+
+fn reason(value: u64) -> ExitReason {
+    match value % 5 {
+        0 => ExitReason::Normal,
+        1 => ExitReason::SHUTDOWN,
+        2 => ExitReason::Shutdown(Some("with a detail".into())),
+        _ => ExitReason::failed(format!("reason {value}")),
+    }
+}
+
+async fn act(context: Context<SimRuntime>, index: u64) -> ExitReason {
+    let runtime = context.runtime().clone();
+    let mut draw = runtime.stream(&format!("actor {}", context.id()));
+    let process = context.id();
+    let traps = draw.chance(0.6);
+    context.trap_exit(traps);
+    note(&context, &SignalNote::Begins { process, traps });
+    let actors = runtime.shared_state::<Actors>();
+    let (address, mailbox) = {
+        let durable = lock(&actors.durable);
+        let lent = durable.as_ref();
+        match lent.filter(|durable| index == 0 && !durable.is_over()) {
+            Some(durable) => match durable.lend(&context) {
+                Some(mailbox) => (durable.address(), mailbox),
+                None => return ending(&context, ExitReason::failed("the mailbox is lent")),
+            },
+            None => {
+                let policy = POLICIES[draw.below(4) as usize];
+                CheckedMailbox::open(&context, 1 + draw.below(4) as usize, policy)
+            }
+        }
+    };
+    lock(&actors.known).insert(index, (process, address));
+    let signals_first = draw.chance(0.3);
+    let actor = Actor {
+        context,
+        actors,
+        mailbox,
+        draw,
+        traps,
+        monitors: Vec::new(),
+        children: Vec::new(),
+        is_ending: false,
+        signals_first,
+    };
+    actor.run().await
+}
+
+impl Actor {
+    fn id(&self) -> ProcessId {
+        self.context.id()
+    }
+
+    fn note(&self, what: &SignalNote) {
+        note(&self.context, what);
+    }
+
+    async fn run(mut self) -> ExitReason {
+        loop {
+            if self.signals_first {
+                while let Some(signal) = self.context.try_signal() {
+                    if let Some(reason) = self.told(signal, false) {
+                        return ending(&self.context, reason);
+                    }
+                }
+            }
+            let end = match self.mailbox.next(&self.context, self.is_ending).await {
+                Next::Signal(signal) => self.told(signal, true),
+                Next::Message(letter) => self.handle(letter).await,
+                Next::Closed => Some(ExitReason::Normal),
+            };
+            if let Some(reason) = end {
+                return ending(&self.context, reason);
+            }
+        }
+    }
+
+    /// Handles a signal. Returns an exit reason if the actor should exit, as it does when
+    /// its supervisor requests it.
+    fn told(&mut self, signal: Signal, urgent_first: bool) -> Option<ExitReason> {
+        self.note(&SignalNote::Told {
+            process: self.id(),
+            signal: signal.clone().into(),
+            urgent_first,
+        });
+        match signal {
+            Signal::Exit {
+                reason,
+                linked: false,
+                ..
+            } => Some(reason),
+            Signal::Exit { reason, .. } => self.draw.chance(0.3).then_some(reason),
+            Signal::Down { monitor, .. } => {
+                self.monitors.retain(|known| *known != monitor);
+                None
+            }
+            Signal::ChildExited { process, .. } => {
+                self.children.retain(|known| *known != process);
+                None
+            }
+        }
+    }
+
+    async fn handle(&mut self, mut letter: Letter<Task>) -> Option<ExitReason> {
+        if self.draw.chance(0.9) {
+            self.mailbox.answer(&mut letter);
+        }
+        drop(letter.reply.take());
+        let Task(task, value) = letter.content;
+        let process = self.id();
+        let other = self.actors.get(value);
+        match (task, other) {
+            ("link" | "unlink" | "monitor" | "demonitor", Some((other, _))) => {
+                self.tie(task, other);
+            }
+            ("exit", Some((other, _))) => {
+                let reason = reason(value / ACTORS);
+                self.context.exit(other, &reason);
+                self.is_ending |= other == process && !self.traps && reason != ExitReason::Normal;
+                let from = Some(process);
+                self.note(&SignalNote::Asked {
+                    from,
+                    process: other,
+                    reason,
+                });
+            }
+            ("kill", Some((other, _))) => {
+                self.context.node().kill(other);
+                self.is_ending |= other == process;
+                self.note(&SignalNote::Killed { process: other });
+            }
+            ("trap", _) => {
+                let before = self.context.trap_exit(value.is_multiple_of(2));
+                if before != self.traps {
+                    let text = "failed: trap_exit answers what held before: it does not";
+                    self.context.runtime().note(text);
+                }
+                self.traps = value.is_multiple_of(2);
+                let traps = self.traps;
+                self.note(&SignalNote::Traps { process, traps });
+            }
+            ("spawn", _) if self.children.len() < CHILDREN_MAX => self.spawn(value),
+            ("write", Some((_, address))) => self.write(&address, value).await,
+            ("read", _) => {
+                // Commands received here are discarded, not executed.
+                for _ in 0..value % 4 {
+                    drop(
+                        self.mailbox
+                            .receive(&self.context, value.is_multiple_of(2))
+                            .await,
+                    );
+                }
+            }
+            ("abandon", _) => self.outlive_addresses(value).await,
+            ("sleep", _) => self.context.sleep(Duration::from_millis(value % 200)).await,
+            ("close", _) if value.is_multiple_of(3) => self.mailbox.close(),
+            ("return", _) => return Some(reason(value)),
+            ("panic", _) => {
+                ending(&self.context, ExitReason::Panic("told to panic".into()));
+                panic!("told to panic");
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Adds or removes a link or a monitor.
+    fn tie(&mut self, how: &str, other: ProcessId) {
+        let process = self.id();
+        match how {
+            "link" => {
+                self.context.link(other);
+                // Linking to a dead process produces an exit signal.
+                self.is_ending |= !self.traps && !self.context.node().is_alive(other);
+                self.note(&SignalNote::Links { process, other });
+            }
+            "unlink" => {
+                self.context.unlink(other);
+                self.note(&SignalNote::Unlinks { process, other });
+            }
+            "monitor" => {
+                let monitor = self.context.monitor(other);
+                self.monitors.push(monitor);
+                self.note(&SignalNote::Monitors {
+                    process,
+                    other,
+                    monitor,
+                });
+            }
+            _ => {
+                if let Some(monitor) = self.monitors.pop() {
+                    self.context.demonitor(monitor);
+                    self.note(&SignalNote::Demonitors { process, monitor });
+                }
+            }
+        }
+    }
+
+    /// Spawns a child process.
+    fn spawn(&mut self, value: u64) {
+        let traps = value.is_multiple_of(2);
+        let spec = ProcessSpec::new("child")
+            .trap_exit(traps)
+            .system(value.is_multiple_of(3));
+        let started = self
+            .context
+            .spawn_child(spec, move |context| run_child(context, traps, value));
+        if let Ok(process) = started {
+            self.children.push(process);
+        }
+    }
+
+    /// Checks that a mailbox delivers its queued messages and closes when its last address
+    /// is dropped.
+    async fn outlive_addresses(&self, value: u64) {
+        let (address, mut mailbox) = self.context.mailbox(2, FullPolicy::Reject);
+        let last = address.clone();
+        let sent = address.try_send(value).is_ok();
+        drop(address);
+        let spec = ProcessSpec::new("writer");
+        // The last address is dropped while a receive is pending.
+        let writer = self.context.spawn_child(spec, |context| async move {
+            context.sleep(Duration::from_millis(5)).await;
+            drop(last);
+        });
+        let (runtime, limit) = (self.context.runtime(), Duration::from_millis(100));
+        let first = timeout(runtime, limit, mailbox.receive()).await;
+        let end = timeout(runtime, limit, mailbox.receive()).await;
+        if !sent || first != Ok(Some(value)) || end != Ok(None) {
+            let note = format!("{first:?}, {end:?}, {writer:?}");
+            runtime.note(format!(
+                "failed: a mailbox ends with its last address: {note}"
+            ));
+        }
+    }
+
+    /// Sends a few messages, all with the same send method.
+    async fn write(&self, address: &CheckedAddress<Task>, value: u64) {
+        let runtime = self.context.runtime();
+        let limit = Duration::from_millis(value % 60);
+        let way = match value % 5 {
+            0 => Way::Try,
+            1 | 2 => Way::Within(limit),
+            _ => Way::Call(limit),
+        };
+        for letter in 0..1 + value % 5 {
+            let number = self.actors.next_letter();
+            let task = Task("sleep", letter * 7);
+            address.send(runtime, number, task, way).await;
+        }
+    }
+}
+
+/// Runs a child that exits either by itself or on an exit signal.
+async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> ExitReason {
+    let process = context.id();
+    note(&context, &SignalNote::Begins { process, traps });
+    if value.is_multiple_of(3) {
+        context.sleep(Duration::from_millis(value)).await;
+        return ending(&context, reason(value));
+    }
+    loop {
+        let signal = context.signal().await;
+        note(
+            &context,
+            &SignalNote::Told {
+                process,
+                signal: signal.clone().into(),
+                urgent_first: false,
+            },
+        );
+        if let Signal::Exit { reason, .. } = signal {
+            return ending(&context, reason);
+        }
+    }
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "processes",
+        "processes link, monitor, kill and message each other; each signal is delivered exactly \
+         once",
+    )
+    .plan(plan)
+    .boot(|node, plan| boot(node, plan.seed))
+    .drive(drive)
+    .settle(settle)
+    .single_threaded()
+    .checker(Signals::new)
+    .checker(Discards::default)
+    .build()
+}
+
+const TASKS: [&str; 25] = [
+    "link",
+    "link",
+    "link",
+    "unlink",
+    "monitor",
+    "monitor",
+    "monitor",
+    "demonitor",
+    "exit",
+    "exit",
+    "kill",
+    "trap",
+    "spawn",
+    "spawn",
+    "write",
+    "write",
+    "write",
+    "write",
+    "read",
+    "abandon",
+    "sleep",
+    "close",
+    "return",
+    "panic",
+    "watch",
+];
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "processes");
+    plan.topology.nodes = 1;
+    let count = draw.between(30, 150);
+    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &TASKS, 1_000);
+    plan.episodes = fault_profiles::of_clocks(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, seed: u64) -> Result<(), TestError> {
+    let runtime = node.runtime();
+    let mut draw = Draw::new(seed, "durable");
+    let capacity = draw.between(1, 5) as usize;
+    let durable = CheckedDurableMailbox::new(runtime, capacity, draw.one_of(&POLICIES));
+    *lock(&runtime.shared_state::<Actors>().durable) = Some(durable);
+    let mut group =
+        SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, Duration::from_secs(1));
+    for index in 0..ACTORS {
+        let name = format!("actor{index}");
+        let actor = ChildSpec::worker(name, move |context| act(context, index));
+        group = group.child(actor.shutdown(ShutdownPolicy::Timeout(Duration::from_secs(1))));
+    }
+    start_top(&node, group).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let actors = world.shared_state::<Actors>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let (Some(node), value) = (world.node(operation.node), operation.value) else {
+            continue;
+        };
+        let task = TASKS.iter().find(|task| **task == &*operation.action);
+        let (Some(task), Some((process, address))) = (task, actors.get(value / 7)) else {
+            continue;
+        };
+        if *task == "watch" {
+            watch(&world, &node, process, value).await;
+            continue;
+        }
+        let number = actors.next_letter();
+        let way = match value % 4 {
+            0 => Way::Send,
+            1 => Way::Within(Duration::from_millis(value % 50)),
+            _ => Way::Try,
+        };
+        let sending = address.send(node.runtime(), number, Task(task, value), way);
+        world.within(Duration::from_millis(200), sending).await;
+    }
+    Ok(())
+}
+
+/// Observes a process from outside and sometimes sends it an exit signal.
+async fn watch(world: &World, node: &Node<SimRuntime>, process: ProcessId, value: u64) {
+    let alive = node.is_alive(process);
+    if alive != node.path(process).is_some() {
+        world.note("failed: a process that is alive has a path: it has not");
+    }
+    if value.is_multiple_of(3) {
+        let reason = reason(value);
+        node.exit(process, &reason);
+        let from = None;
+        let asked = SignalNote::Asked {
+            from,
+            process,
+            reason,
+        };
+        world.note(asked.to_string());
+    }
+    let ended = world
+        .within(Duration::from_millis(300), node.exited(process))
+        .await;
+    if let Some(reason) = ended {
+        world.note(SignalNote::Awaited { process, reason }.to_string());
+    }
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    // Longer than any signal can take to be delivered.
+    world.sleep(Duration::from_secs(3)).await;
+    // Undelivered messages are passed to the hook of the durable mailbox.
+    drop(lock(&world.shared_state::<Actors>().durable).take());
+    for node in world.core() {
+        if let Some(top) = top_supervisor(&world, node) {
+            // Without this call, the trace has no event after the mailbox was dropped.
+            top.count_children().await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! A child repeatedly fails to start, and its supervisor must stay responsive.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason, Node};
+use steadfast::runtime::{Clock as _, Identity as _, NodeId};
+use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorCallError, SupervisorSpec};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{self, start_top};
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+
+/// Number of upcoming starts that fail, per node.
+#[derive(Default)]
+struct Stubbornness(Mutex<BTreeMap<NodeId, Arc<AtomicU64>>>);
+
+impl Stubbornness {
+    fn of(&self, node: NodeId) -> Arc<AtomicU64> {
+        let mut nodes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        nodes.entry(node).or_default().clone()
+    }
+}
+
+/// Runs a worker whose start fails the configured number of times, in varying ways.
+async fn stubborn(context: Context<SimRuntime>) -> ExitReason {
+    let left = context
+        .runtime()
+        .shared_state::<Stubbornness>()
+        .of(context.id().node);
+    let refusals = left.load(Ordering::Relaxed);
+    if refusals > 0 {
+        left.store(refusals - 1, Ordering::Relaxed);
+        context
+            .runtime()
+            .sleep(Duration::from_millis(refusals % 7))
+            .await;
+        match refusals % 4 {
+            0 => panic!("told not to start"),
+            1 => return ExitReason::failed("told not to start"),
+            2 => return ExitReason::Normal,
+            // Never acknowledges its start, so the supervisor times out.
+            _ => std::future::pending::<()>().await,
+        }
+    }
+    run_worker(context, "stubborn".into(), StopBehavior::IMMEDIATE).await
+}
+
+/// Fails if a call to the group's supervisor times out. Other errors are accepted, because
+/// the supervisor may just have exceeded its restart limit and exited.
+async fn answers(world: &World, node: NodeId) -> Result<(), String> {
+    let Some(group) = tree::group(world, node, "group").await else {
+        return Ok(());
+    };
+    match group.count_children().await {
+        Err(error @ SupervisorCallError::TimedOut { .. }) => Err(format!(
+            "the supervisor on {node} did not respond during a restart loop: {error}"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "restart_loop",
+        "a child repeatedly fails to start; its supervisor stays responsive to calls",
+    )
+    .plan(plan)
+    .boot(boot)
+    .drive(drive)
+    .settle(|world| tree::every_child_runs(world, &["group"]))
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "loop");
+    plan.topology.nodes = 1;
+    let count = draw.between(1, 6);
+    plan.operations = draw.operations(count, Duration::from_secs(8), 1, &["trip"], 12);
+    // Clock faults only: a paused or crashed node cannot respond.
+    plan.episodes = fault_profiles::of_clocks(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    let mut draw = Draw::new(plan.seed, "shape");
+    // Injected start failures do not survive a node crash.
+    let runtime = node.runtime();
+    runtime
+        .shared_state::<Stubbornness>()
+        .of(runtime.node())
+        .store(0, Ordering::Relaxed);
+    let stubborn = ChildSpec::worker("stubborn", stubborn)
+        .trap_exit(true)
+        .acknowledged(Duration::from_millis(200))
+        .backoff(Backoff {
+            base: draw.time(Duration::from_millis(1), Duration::from_millis(50)),
+            factor: 2.0,
+            cap: Duration::from_millis(500),
+            jitter: 0.2,
+            reset_after: Duration::from_secs(5),
+        });
+    let bystander = ChildSpec::worker("bystander", |context| {
+        run_worker(context, "bystander".into(), StopBehavior::IMMEDIATE)
+    })
+    .trap_exit(true);
+    let strategy = draw.one_of(&[
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ]);
+    let group = SupervisorSpec::new(strategy)
+        .intensity(draw.between(5, 40) as u32, Duration::from_secs(2))
+        .child(bystander)
+        .child(stubborn);
+    let top = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(10_000, Duration::from_secs(1))
+        .child(ChildSpec::supervisor("group", group));
+    start_top(&node, top).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let workers = world.shared_state::<Workers>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let refusals = world.shared_state::<Stubbornness>().of(operation.node);
+        refusals.store(operation.value, Ordering::Relaxed);
+        workers.send(operation.node, "stubborn", Command::Panic);
+        // Management calls must complete during the restart loop.
+        for _ in 0..3 {
+            world.sleep(Duration::from_millis(60)).await;
+            answers(&world, operation.node).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! Supervision groups are stopped and restarted while their children fail.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::Node;
+use steadfast::supervision::{
+    ChildSpec, ShutdownPolicy, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
+    TerminateChildError,
+};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{self, start_top, top_supervisor};
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+
+const GROUPS: [&str; 2] = ["front", "back"];
+const ACTORS: u64 = 4;
+
+fn actor(group: &str, index: u64) -> Label {
+    format!("{group}{index}").into()
+}
+
+/// Returns a group whose children have random shutdown policies and stop behaviours.
+fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
+    let mut draw = Draw::new(seed, name);
+    let strategy = draw.one_of(&[
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ]);
+    let mut group = SupervisorSpec::new(strategy).intensity(30, Duration::from_secs(1));
+    for index in 0..ACTORS {
+        let stop = StopBehavior {
+            delay: draw.time(Duration::ZERO, Duration::from_millis(800)),
+            fails: draw.chance(0.2),
+        };
+        let shutdown = draw.one_of(&[
+            ShutdownPolicy::Brutal,
+            ShutdownPolicy::Infinite,
+            ShutdownPolicy::Timeout(Duration::from_millis(100)),
+            ShutdownPolicy::Timeout(Duration::from_millis(500)),
+        ]);
+        let id = actor(name, index);
+        let body_id = id.clone();
+        group = group.child(
+            ChildSpec::worker(id, move |context| {
+                run_worker(context, body_id.clone(), stop)
+            })
+            .shutdown(shutdown)
+            .trap_exit(true),
+        );
+    }
+    group
+}
+
+/// Stops and restarts a group. Only a timeout is a failure: any other error is a race that
+/// is visible to the caller.
+async fn cycle(leader: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), String> {
+    if let Err(TerminateChildError::Call(error @ SupervisorCallError::TimedOut { .. })) =
+        leader.terminate_child(group).await
+    {
+        return Err(format!("request to stop {group} timed out: {error}"));
+    }
+    // The group may already have been restarted. The settle phase checks the final state.
+    drop(leader.restart_child(group).await);
+    Ok(())
+}
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "shutdown_under_load",
+        "supervision groups shut down in order and within their timeouts while children fail",
+    )
+    .plan(plan)
+    .boot(boot)
+    .drive(drive)
+    .settle(settle)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "shutdown");
+    plan.topology.nodes = 1;
+    let count = draw.between(10, 60);
+    let actions = ["panic", "fail", "leave", "deafen", "cycle", "panic", "fail"];
+    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &actions, 2 * ACTORS);
+    plan.episodes = fault_profiles::of_clocks(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    let mut top =
+        SupervisorSpec::new(Strategy::OneForOne).intensity(10_000, Duration::from_secs(1));
+    for name in GROUPS {
+        top = top.child(ChildSpec::supervisor(name, group(plan.seed, name)));
+    }
+    start_top(&node, top).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let workers = world.shared_state::<Workers>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let group = GROUPS[(operation.value / ACTORS) as usize % GROUPS.len()];
+        let name = actor(group, operation.value % ACTORS);
+        if &*operation.action == "cycle" {
+            if let Some(leader) = top_supervisor(&world, operation.node) {
+                cycle(&leader, group).await?;
+            }
+        } else if let Some(command) = Command::parse(&operation.action, 200) {
+            workers.send(operation.node, &name, command);
+        }
+    }
+    Ok(())
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    // The workload may have been cancelled between stopping a group and restarting it.
+    // Restarting a running group returns a harmless error.
+    for node in world.core() {
+        let Some(leader) = top_supervisor(&world, node) else {
+            continue;
+        };
+        for group in GROUPS {
+            drop(leader.restart_child(group).await);
+        }
+    }
+    tree::every_child_runs(world, &GROUPS).await
+}

@@ -1,0 +1,148 @@
+//! Crash storms: children fail at random under each restart strategy, sometimes exceeding
+//! their supervisor's restart intensity.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::Node;
+use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, SupervisorSpec};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{self, start_top};
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+
+/// The parameters of the group, generated from the seed independently of the operations.
+struct Shape {
+    children: u64,
+    intensity: u32,
+    period: Duration,
+}
+
+impl Shape {
+    fn of(seed: u64) -> Self {
+        let mut draw = Draw::new(seed, "shape");
+        Self {
+            children: draw.between(2, 6),
+            intensity: draw.between(1, 12) as u32,
+            period: draw.time(Duration::from_millis(500), Duration::from_secs(5)),
+        }
+    }
+}
+
+fn actor(index: u64) -> Label {
+    format!("actor{index}").into()
+}
+
+fn child(seed: u64, index: u64) -> ChildSpec<SimRuntime> {
+    let mut draw = Draw::new(seed, &format!("child{index}"));
+    let name = actor(index);
+    let delay = draw.time(Duration::ZERO, Duration::from_millis(400));
+    let stop = StopBehavior {
+        delay,
+        fails: draw.chance(0.1),
+    };
+    let shutdown = match draw.between(0, 3) {
+        0 => ShutdownPolicy::Brutal,
+        1 => ShutdownPolicy::Infinite,
+        _ => ShutdownPolicy::Timeout(
+            draw.time(Duration::from_millis(50), Duration::from_millis(600)),
+        ),
+    };
+    // No child is temporary, because the settle phase waits for all children to run.
+    let restart = draw.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient]);
+    let acknowledged = draw.chance(0.5);
+    let spec = ChildSpec::worker(name.clone(), move |context| {
+        run_worker(context, name.clone(), stop)
+    })
+    .restart(restart)
+    .shutdown(shutdown)
+    .trap_exit(true);
+    if acknowledged {
+        spec.acknowledged(Duration::from_secs(5))
+    } else {
+        spec
+    }
+}
+
+/// Returns one scenario per restart strategy.
+pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 3] {
+    [
+        scenario(
+            "storm_one_for_one",
+            "children fail at random; only the failed child is restarted, within the restart \
+             intensity",
+            Strategy::OneForOne,
+        ),
+        scenario(
+            "storm_one_for_all",
+            "children fail at random; each failure restarts the whole group in order",
+            Strategy::OneForAll,
+        ),
+        scenario(
+            "storm_rest_for_one",
+            "children fail at random; each failure also restarts the children that started later",
+            Strategy::RestForOne,
+        ),
+    ]
+}
+
+fn scenario(name: &'static str, story: &'static str, strategy: Strategy) -> Arc<dyn Scenario> {
+    panics::builder(name, story)
+        .plan(plan)
+        .boot(move |node, plan| boot(node, plan, strategy))
+        .drive(drive)
+        .settle(|world| tree::every_child_runs(world, &["group"]))
+        .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "storm");
+    let shape = Shape::of(plan.seed);
+    let nodes = draw.between(1, 3) as u32;
+    plan.topology.nodes = nodes;
+    let count = draw.between(4, 40);
+    let actions = [
+        "panic", "fail", "panic", "fail", "leave", "withdraw", "deafen", "kill",
+    ];
+    plan.operations = draw.operations(
+        count,
+        Duration::from_secs(9),
+        nodes,
+        &actions,
+        shape.children,
+    );
+    plan.episodes = fault_profiles::of_nodes(plan);
+}
+
+async fn boot(
+    node: Node<SimRuntime>,
+    plan: Arc<Plan>,
+    strategy: Strategy,
+) -> Result<(), TestError> {
+    let shape = Shape::of(plan.seed);
+    let mut group = SupervisorSpec::new(strategy).intensity(shape.intensity, shape.period);
+    for index in 0..shape.children {
+        group = group.child(child(plan.seed, index));
+    }
+    // The group may exceed its restart intensity and be restarted as a whole.
+    let top = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(10_000, Duration::from_secs(1))
+        .child(ChildSpec::supervisor("group", group));
+    start_top(&node, top).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let workers = world.shared_state::<Workers>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let name = actor(operation.value);
+        if &*operation.action == "kill" {
+            tree::kill(&world, operation.node, "group", &name).await;
+        } else if let Some(command) = Command::parse(&operation.action, operation.value * 50) {
+            workers.send(operation.node, &name, command);
+        }
+    }
+    Ok(())
+}

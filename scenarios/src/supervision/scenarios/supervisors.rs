@@ -1,0 +1,647 @@
+//! Exercises the whole supervisor API while children fail, start slowly or decline to
+//! start. Specs and responses are recorded as notes and checked against the trace.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::{Context, ExitReason, Node};
+use steadfast::runtime::{Clock as _, Entropy as _};
+use steadfast::supervision::{
+    AutoShutdown, Backoff, ChildSpec, DynamicSupervisorFlags, DynamicSupervisorSpec, Restart,
+    RestartLimit, ShutdownPolicy, Strategy, SupervisorFlags, SupervisorRef, SupervisorSpec,
+};
+use steadfast_sim::check::{
+    BackoffRules, ChildFailures, ChildRules, Significance, SupervisorAnswer, SupervisorNote,
+    SupervisorRules, Supervisors,
+};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{start_top, top_supervisor};
+use crate::common::{Draw, fault_profiles, panics};
+use crate::supervision::workload::{
+    Command, StopBehavior, SupervisorClient, Workers, ask_supervisor, invalid_specs, limit_rules,
+    obey, run_worker,
+};
+
+const GROUP: &str = "group";
+const POOL: &str = "pool";
+const NEST: &str = "nest";
+/// The group's initial children, followed by those that callers add.
+const CHILDREN: [&str; 8] = ["a", "b", "c", "d", "e", "x", "y", "z"];
+const FIRST: usize = 5;
+/// Timeout for a child's start acknowledgement.
+const START_LIMIT: Duration = Duration::from_millis(300);
+/// Timeout of a query. Supervisors respond to queries immediately.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Set in the settle phase to stop children from misbehaving at start.
+#[derive(Default)]
+struct Calm(AtomicBool);
+
+/// A child configuration generated from the seed.
+#[derive(Clone)]
+struct Child {
+    id: &'static str,
+    restart: Restart,
+    shutdown: ShutdownPolicy,
+    significant: bool,
+    stop: StopBehavior,
+    backoff: Option<Backoff>,
+    limit: Option<RestartLimit>,
+    rules: ChildRules,
+}
+
+fn backoff_rules(backoff: Backoff) -> BackoffRules {
+    BackoffRules {
+        base: backoff.base,
+        factor: backoff.factor,
+        cap: backoff.cap,
+        jitter: backoff.jitter,
+        reset_after: backoff.reset_after,
+    }
+}
+
+/// A group configuration generated from the seed.
+struct Group {
+    flags: SupervisorFlags,
+    children: Vec<Child>,
+}
+
+fn backoff(draw: &mut Draw) -> Backoff {
+    Backoff {
+        base: draw.time(Duration::from_millis(1), Duration::from_millis(60)),
+        factor: draw.one_of(&[1.0, 1.5, 2.0, 3.0]),
+        cap: draw.time(Duration::from_millis(100), Duration::from_millis(600)),
+        jitter: draw.one_of(&[0.0, 0.0, 0.2, 0.5]),
+        reset_after: draw.time(Duration::from_millis(200), Duration::from_secs(2)),
+    }
+}
+
+impl Group {
+    fn of(seed: u64) -> Self {
+        let mut draw = Draw::new(seed, "group");
+        let auto_shutdown = draw.one_of(&[
+            AutoShutdown::Never,
+            AutoShutdown::Never,
+            AutoShutdown::AnySignificant,
+            AutoShutdown::AllSignificant,
+        ]);
+        let mut flags = SupervisorFlags::new(draw.one_of(&[
+            Strategy::OneForOne,
+            Strategy::OneForAll,
+            Strategy::RestForOne,
+            Strategy::DependentsForOne,
+        ]));
+        flags.limit = limit(&mut draw, 30);
+        flags.auto_shutdown = auto_shutdown;
+        flags.backoff = draw.chance(0.4).then(|| backoff(&mut draw));
+        flags.stop_when_all_ended = draw.chance(0.2);
+        // The last child can exit only if no child is permanent.
+        let may_end = flags.stop_when_all_ended || draw.chance(0.2);
+        let children = CHILDREN.iter().enumerate();
+        let children = children
+            .map(|(place, id)| {
+                let draw = Draw::new(seed, &format!("child {id}"));
+                Child::draw(draw, place, auto_shutdown != AutoShutdown::Never, may_end)
+            })
+            .collect();
+        Self { flags, children }
+    }
+
+    fn rules(&self) -> SupervisorRules {
+        let children = self.children.iter();
+        let nest = ChildRules {
+            supervisor: true,
+            ..ChildRules::default()
+        };
+        SupervisorRules {
+            backoff: self.flags.backoff.map(backoff_rules),
+            stops_when_all_ended: self.flags.stop_when_all_ended,
+            max_children: None,
+            children: children
+                .map(|child| (child.id.into(), child.rules.clone()))
+                .chain([(NEST.into(), nest)])
+                .collect(),
+        }
+    }
+
+    fn spec(&self) -> SupervisorSpec<SimRuntime> {
+        let mut spec = with_flags(self.flags);
+        for child in &self.children[..FIRST] {
+            spec = spec.child(child.spec());
+        }
+        if self.flags.stop_when_all_ended {
+            return spec;
+        }
+        let nested = SupervisorSpec::new(Strategy::OneForAll)
+            .intensity(5, Duration::from_secs(1))
+            .child(worker("nested1"))
+            .child(worker("nested2"));
+        spec.child(ChildSpec::supervisor(NEST, nested))
+    }
+}
+
+fn pool_flags(seed: u64) -> DynamicSupervisorFlags {
+    let mut draw = Draw::new(seed, "pool");
+    DynamicSupervisorFlags {
+        limit: limit(&mut draw, 10),
+        max_children: draw.between(2, 6) as usize,
+        backoff: draw.chance(0.5).then(|| backoff(&mut draw)),
+    }
+}
+
+fn limit(draw: &mut Draw, most: u64) -> RestartLimit {
+    RestartLimit {
+        intensity: draw.between(2, most) as u32,
+        period: draw.time(Duration::from_millis(300), Duration::from_secs(3)),
+    }
+}
+
+fn with_flags(flags: SupervisorFlags) -> SupervisorSpec<SimRuntime> {
+    let mut spec = SupervisorSpec::new(flags.strategy)
+        .intensity(flags.limit.intensity, flags.limit.period)
+        .auto_shutdown(flags.auto_shutdown);
+    if let Some(backoff) = flags.backoff {
+        spec = spec.backoff(backoff);
+    }
+    if flags.stop_when_all_ended {
+        spec = spec.stop_when_all_ended();
+    }
+    spec
+}
+
+/// Returns a child that only executes the commands sent to it.
+fn worker(id: &'static str) -> ChildSpec<SimRuntime> {
+    ChildSpec::worker(id, move |context| {
+        run_worker(context, id.into(), StopBehavior::IMMEDIATE)
+    })
+    .trap_exit(true)
+}
+
+impl Child {
+    fn draw(mut draw: Draw, place: usize, may_be_significant: bool, may_end: bool) -> Self {
+        let restart = if may_end {
+            draw.one_of(&[Restart::Transient, Restart::Temporary])
+        } else {
+            draw.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient])
+        };
+        let mut earlier = CHILDREN[..place].iter().copied();
+        let depends_on = earlier.rfind(|_| draw.chance(0.4));
+        let peer = (place > 0 && draw.chance(0.2)).then(|| CHILDREN[place - 1]);
+        let mut child = Self {
+            id: CHILDREN[place],
+            restart,
+            shutdown: draw.one_of(&[
+                ShutdownPolicy::Brutal,
+                ShutdownPolicy::Infinite,
+                ShutdownPolicy::Timeout(Duration::from_millis(60)),
+                ShutdownPolicy::Timeout(Duration::from_millis(300)),
+            ]),
+            significant: may_be_significant && restart != Restart::Permanent && draw.chance(0.6),
+            stop: StopBehavior {
+                delay: draw.time(Duration::ZERO, Duration::from_millis(150)),
+                fails: draw.chance(0.1),
+            },
+            backoff: draw.chance(0.3).then(|| backoff(&mut draw)),
+            limit: draw.chance(0.3).then(|| limit(&mut draw, 6)),
+            rules: ChildRules {
+                supervisor: false,
+                backoff: None,
+                limit: None,
+                acknowledged: draw.chance(0.5).then_some(START_LIMIT),
+                depends_on: depends_on.into_iter().map(Label::from).collect(),
+                peers: peer.into_iter().map(Label::from).collect(),
+            },
+        };
+        child.rules.backoff = child.backoff.map(backoff_rules);
+        child.rules.limit = child.limit.map(limit_rules);
+        child
+    }
+
+    fn spec(&self) -> ChildSpec<SimRuntime> {
+        let (id, stop) = (self.id, self.stop);
+        let acknowledged = self.rules.acknowledged;
+        let mut spec = ChildSpec::worker(id, move |context| {
+            begin(context, id, stop, acknowledged.is_some())
+        })
+        .restart(self.restart)
+        .shutdown(self.shutdown)
+        .significant(self.significant)
+        .peers(self.rules.peers.iter().cloned())
+        .depends_on(self.rules.depends_on.iter().cloned())
+        .trap_exit(true);
+        if let Some(backoff) = self.backoff {
+            spec = spec.backoff(backoff);
+        }
+        if let Some(limit) = self.limit {
+            spec = spec.limit(limit);
+        }
+        if let Some(limit) = acknowledged {
+            spec = spec.acknowledged(limit);
+        }
+        spec
+    }
+}
+
+/// Runs a child that starts normally, slowly or not at all, and then executes commands.
+async fn begin(
+    context: Context<SimRuntime>,
+    id: &'static str,
+    stop: StopBehavior,
+    acknowledges: bool,
+) -> ExitReason {
+    let runtime = context.runtime();
+    if acknowledges && !runtime.shared_state::<Calm>().0.load(Ordering::Relaxed) {
+        let mut draw = runtime.stream(&format!("start of {}", context.id()));
+        match draw.below(20) {
+            0 => return ExitReason::failed("told not to start"),
+            1 => return context.ignore(),
+            // Never acknowledges its start.
+            2 => return context.exit_requested().await,
+            3..6 => context.sleep(Duration::from_millis(draw.below(250))).await,
+            19 => ask_supervisor(&context).await,
+            _ => {}
+        }
+    }
+    runtime.note(SupervisorNote::Ready(context.id()).to_string());
+    let reason = obey(&context, id.into(), stop).await;
+    if acknowledges {
+        ask_supervisor(&context).await;
+    }
+    reason
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "supervisors",
+        "concurrent callers use the whole supervisor API; results and delays are checked against \
+         specs",
+    )
+    .plan(plan)
+    .boot(boot)
+    .drive(drive)
+    .settle(settle)
+    .single_threaded()
+    .checker(Supervisors::new)
+    .checker(Significance::new)
+    .checker(ChildFailures::new)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut draw = Draw::new(plan.seed, "supervisors");
+    plan.topology.nodes = 1;
+    let count = draw.between(20, 90);
+    let actions = [
+        "panic",
+        "fail",
+        "leave",
+        "withdraw",
+        "kill",
+        "panic",
+        "fail",
+        "leave",
+        "stop_itself",
+        "start",
+        "restart",
+        "restart_group",
+        "terminate",
+        "delete",
+        "which_children",
+        "which_child",
+        "count",
+        "find",
+        "reconfigure",
+        "upgrade",
+        "stop",
+        "start_in_pool",
+        "start_in_pool",
+        "end_in_pool",
+        "terminate_in_pool",
+        "look_into_pool",
+        "reconfigure_pool",
+        "stop_pool",
+    ];
+    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
+    plan.episodes = fault_profiles::of_clocks(plan);
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    if plan.seed.is_multiple_of(8) {
+        invalid_specs::are_refused(&node).await?;
+    }
+    let (group, pool) = (Group::of(plan.seed), pool_flags(plan.seed));
+    let supervisor = |id: &str| {
+        let rules = ChildRules {
+            supervisor: true,
+            ..ChildRules::default()
+        };
+        (Label::from(id), rules)
+    };
+    let specs = [
+        (
+            "top",
+            SupervisorRules {
+                children: vec![supervisor(GROUP), supervisor(POOL)],
+                ..SupervisorRules::default()
+            },
+        ),
+        ("top/group", group.rules()),
+        ("top/group/nest", SupervisorRules::default()),
+        (
+            "top/pool",
+            SupervisorRules {
+                backoff: pool.backoff.map(backoff_rules),
+                max_children: Some(pool.max_children),
+                ..SupervisorRules::default()
+            },
+        ),
+    ];
+    for (path, rules) in specs {
+        let path = path.into();
+        let note = SupervisorNote::Spec { path, rules };
+        node.runtime().note(note.to_string());
+    }
+    let mut spec = DynamicSupervisorSpec::new()
+        .intensity(pool.limit.intensity, pool.limit.period)
+        .max_children(pool.max_children);
+    if let Some(backoff) = pool.backoff {
+        spec = spec.backoff(backoff);
+    }
+    let top = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(10_000, Duration::from_secs(1))
+        .child(ChildSpec::supervisor(GROUP, group.spec()))
+        .child(ChildSpec::dynamic_supervisor(POOL, spec));
+    // If one child fails to start, the whole tree fails to start.
+    while start_top(&node, top.clone()).await.is_err() {
+        node.runtime().sleep(Duration::from_millis(50)).await;
+    }
+    Ok(())
+}
+
+/// Number of concurrent callers. Each makes one call at a time.
+const CALLERS: usize = 3;
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let callers = (0..CALLERS).map(|caller| -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        let world = world.clone();
+        Box::pin(async move {
+            let plan = world.plan().clone();
+            let group = Group::of(plan.seed);
+            for operation in plan.operations.iter().skip(caller).step_by(CALLERS) {
+                world.sleep_until(operation.at).await;
+                perform(&world, &group, operation).await;
+            }
+        })
+    });
+    let mut callers: Vec<_> = callers.collect();
+    std::future::poll_fn(|task| {
+        callers.retain_mut(|caller| caller.as_mut().poll(task).is_pending());
+        if callers.is_empty() {
+            Poll::Ready(Ok(()))
+        } else {
+            Poll::Pending
+        }
+    })
+    .await
+}
+
+async fn perform(world: &World, group: &Group, operation: &Operation) {
+    let workers = world.shared_state::<Workers>();
+    let value = operation.value;
+    let child = &group.children[value as usize % CHILDREN.len()];
+    if let Some(command) = Command::parse(&operation.action, value % 400) {
+        let nested = value.is_multiple_of(9);
+        let id = if nested { "nested1" } else { child.id };
+        workers.send(operation.node, id, command);
+        return;
+    }
+    let Some(top) = top_supervisor(world, operation.node) else {
+        return;
+    };
+    let client = SupervisorClient::new(world, PATIENCE);
+    if operation.action.ends_with("pool") {
+        call_pool(client, &top, operation, world.plan().seed).await;
+    } else if let Some(supervisor) = client.child_supervisor(&top, GROUP).await {
+        call_group(world, client, &supervisor, (group, child), operation).await;
+    }
+}
+
+async fn call_group(
+    world: &World,
+    client: SupervisorClient<'_>,
+    to: &SupervisorRef<SimRuntime>,
+    (group, child): (&Group, &Child),
+    operation: &Operation,
+) {
+    let value = operation.value;
+    // Mutating calls may have to wait for children that stop slowly.
+    let limit = match value % 7 {
+        0 => Duration::from_millis(40),
+        _ => Duration::from_secs(30),
+    };
+    let patient = SupervisorClient::new(world, limit);
+    match &*operation.action {
+        "kill" => {
+            let process = to.which_child(child.id).await.ok();
+            let process = process.and_then(|info| info.process);
+            if let (Some(process), Some(node)) = (process, world.node(operation.node)) {
+                node.kill(process);
+            }
+        }
+        "start" => {
+            let wrong = value.is_multiple_of(5);
+            let mut spec = child.spec();
+            if wrong {
+                spec = spec.limit(RestartLimit {
+                    intensity: 1,
+                    period: Duration::ZERO,
+                });
+            }
+            patient.start_child(to, spec, wrong).await;
+        }
+        "restart" => patient.restart_child(to, child.id).await,
+        "restart_group" => patient.restart_group(to, child.id).await,
+        "terminate" => patient.terminate_child(to, child.id).await,
+        "delete" => patient.delete_child(to, child.id).await,
+        "which_children" => drop(client.which_children(to).await),
+        "which_child" => client.which_child(to, child.id).await,
+        "count" => client.count_children(to).await,
+        "find" => drop(client.child_supervisor(to, NEST).await),
+        "reconfigure" => {
+            let (flags, wrong) = changed(group, value);
+            patient.reconfigure(to, flags, wrong).await;
+        }
+        "upgrade" => {
+            let (flags, wrong) = changed(group, value);
+            let mut changed = child.clone();
+            changed.shutdown = ShutdownPolicy::Timeout(Duration::from_millis(value));
+            let never = flags.auto_shutdown == AutoShutdown::Never;
+            let wrong = wrong || never && child.significant;
+            let spec = with_flags(flags).child(changed.spec());
+            patient.upgrade(to, spec, &[child.id], wrong).await;
+        }
+        "stop" => {
+            let hasty = SupervisorClient::new(world, Duration::from_millis(value));
+            hasty.stop(to).await;
+        }
+        _ => {}
+    }
+}
+
+/// Returns modified flags for the group, and whether they are invalid.
+fn changed(group: &Group, value: u64) -> (SupervisorFlags, bool) {
+    let mut flags = group.flags;
+    let strategies = [
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+        Strategy::DependentsForOne,
+    ];
+    flags.strategy = strategies[value as usize % 4];
+    let wrong = value.is_multiple_of(6);
+    flags.limit = RestartLimit {
+        intensity: 1 + (value % 20) as u32,
+        period: Duration::from_millis(if wrong { 0 } else { 100 + value }),
+    };
+    if value.is_multiple_of(5) {
+        flags.auto_shutdown = AutoShutdown::Never;
+    }
+    (flags, wrong)
+}
+
+async fn call_pool(
+    client: SupervisorClient<'_>,
+    top: &SupervisorRef<SimRuntime>,
+    operation: &Operation,
+    seed: u64,
+) {
+    let Some(pool) = client.child_dynamic_supervisor(top, POOL).await else {
+        return;
+    };
+    let value = operation.value;
+    let pool = client.pool(&pool);
+    match &*operation.action {
+        "start_in_pool" => {
+            let wrong = value.is_multiple_of(7);
+            let restarts = [Restart::Permanent, Restart::Transient, Restart::Temporary];
+            let fate = value % 13;
+            let spec = ChildSpec::worker("job", move |context| work(context, fate))
+                .restart(restarts[value as usize % 3])
+                .shutdown(ShutdownPolicy::Timeout(Duration::from_millis(50)))
+                .significant(wrong);
+            let spec = if fate == 3 {
+                spec.acknowledged(START_LIMIT)
+            } else {
+                spec
+            };
+            pool.start_child(spec, wrong).await;
+        }
+        "end_in_pool" | "terminate_in_pool" => {
+            let SupervisorAnswer::Children(jobs) = pool.which_children().await else {
+                return;
+            };
+            let job = jobs.get(value as usize % jobs.len().max(1));
+            if let Some(process) = job.and_then(|job| job.process) {
+                pool.terminate_child(process).await;
+            }
+        }
+        "look_into_pool" => pool.count_children().await,
+        "reconfigure_pool" => {
+            let wrong = value.is_multiple_of(4);
+            let flags = DynamicSupervisorFlags {
+                limit: RestartLimit {
+                    intensity: 1 + (value % 10) as u32,
+                    period: Duration::from_millis(if wrong { 0 } else { 200 + value }),
+                },
+                max_children: 1 + (value % 7) as usize,
+                backoff: pool_flags(seed).backoff,
+            };
+            pool.reconfigure(flags, wrong).await;
+        }
+        "stop_pool" if value.is_multiple_of(3) => pool.stop().await,
+        _ => {}
+    }
+}
+
+/// Runs a job that succeeds, fails, panics, hangs or declines to start, depending on
+/// `fate`.
+async fn work(context: Context<SimRuntime>, fate: u64) -> ExitReason {
+    if fate == 3 {
+        return context.ignore();
+    }
+    context.sleep(Duration::from_millis(60 * fate)).await;
+    match fate {
+        0..4 => ExitReason::Normal,
+        4..7 => ExitReason::failed("a job has failed"),
+        7 => panic!("a job was told to panic"),
+        _ => std::future::pending().await,
+    }
+}
+
+async fn settle(world: World) -> Result<(), TestError> {
+    world
+        .shared_state::<Calm>()
+        .0
+        .store(true, Ordering::Relaxed);
+    let client = SupervisorClient::new(&world, PATIENCE);
+    // Long enough for all delayed restarts.
+    world.sleep(Duration::from_secs(2)).await;
+    for node in world.core() {
+        let Some(top) = top_supervisor(&world, node) else {
+            continue;
+        };
+        while !is_shown(client, &top).await? {
+            world.sleep(Duration::from_millis(200)).await;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the tree snapshot matches the supervisor's list of children. Returns
+/// `false` if the tree changed during the comparison, because children may still fail.
+async fn is_shown(
+    client: SupervisorClient<'_>,
+    top: &SupervisorRef<SimRuntime>,
+) -> Result<bool, TestError> {
+    let before = top.tree().await?;
+    let Some(group) = client.child_supervisor(top, GROUP).await else {
+        return Ok(false);
+    };
+    let SupervisorAnswer::Children(children) = client.which_children(&group).await else {
+        return Ok(false);
+    };
+    if before != top.tree().await? {
+        return Ok(false);
+    }
+    let shown = before.children.iter().find(|child| &*child.name == GROUP);
+    let shown = shown.map_or(&[][..], |group| &group.children);
+    let same = shown.len() == children.len()
+        && shown
+            .iter()
+            .zip(children.iter().rev())
+            .all(|(shown, child)| {
+                let nested = shown.children.len();
+                let expected = if &*child.id == NEST && child.process.is_some() {
+                    2
+                } else {
+                    0
+                };
+                (&shown.name, shown.process, shown.status)
+                    == (&child.id, child.process, child.status)
+                    && nested == expected
+            });
+    if same {
+        Ok(true)
+    } else {
+        Err(
+            format!("the tree snapshot lists {shown:?}, but the supervisor reports {children:?}")
+                .into(),
+        )
+    }
+}

@@ -1,0 +1,18 @@
+//! Code that the supervision scenarios share.
+//!
+//! - `worker` is a child that fails on command.
+//! - `supervisor_client` records calls to supervisors, and `invalid_specs` checks their
+//!   validation.
+//! - `checked_mailbox` and `discards` check mailboxes.
+
+mod checked_mailbox;
+pub(crate) mod discards;
+pub(crate) mod invalid_specs;
+mod supervisor_client;
+mod worker;
+
+pub(crate) use checked_mailbox::{
+    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
+};
+pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
+pub(crate) use worker::{Command, StopBehavior, Workers, ask_supervisor, obey, run_worker};

@@ -1,0 +1,181 @@
+//! Worker processes that execute a plan's commands, and the shared state that locates them.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::{Address, Context, ExitReason, FullPolicy, Next, Signal};
+use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::supervision::{
+    DeleteChildError, SupervisorCallError, SupervisorRef, TerminateChildError,
+};
+use steadfast_sim::SimRuntime;
+
+use crate::common::panics::PanicOnDrop;
+use crate::common::tree::local_top_supervisor;
+
+/// A command for a worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Command {
+    /// Panic.
+    Panic,
+    /// Return an error.
+    Fail,
+    /// Return normally.
+    Exit,
+    /// Exit with the shutdown reason.
+    Shutdown,
+    /// Ignore messages and signals for a while.
+    Block(Duration),
+    /// Request its own termination from its supervisor.
+    StopItself,
+}
+
+impl Command {
+    /// Parses the action name of a plan operation.
+    pub(crate) fn parse(action: &str, value: u64) -> Option<Self> {
+        match action {
+            "panic" => Some(Self::Panic),
+            "fail" => Some(Self::Fail),
+            "leave" => Some(Self::Exit),
+            "withdraw" => Some(Self::Shutdown),
+            "stop_itself" => Some(Self::StopItself),
+            "deafen" => Some(Self::Block(Duration::from_millis(value))),
+            _ => None,
+        }
+    }
+}
+
+/// The workers of one run.
+#[derive(Default)]
+pub(crate) struct Workers {
+    workers: Mutex<BTreeMap<(NodeId, Label), Address<Command>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Workers {
+    fn add(&self, node: NodeId, worker: Label, address: Address<Command>) {
+        lock(&self.workers).insert((node, worker), address);
+    }
+
+    /// Sends a command to a worker. Returns whether its mailbox accepted the command.
+    pub(crate) fn send(&self, node: NodeId, worker: &str, command: Command) -> bool {
+        let address = lock(&self.workers).get(&(node, worker.into())).cloned();
+        address.is_some_and(|address| address.try_send(command).is_ok())
+    }
+}
+
+/// The behaviour of a worker that receives an exit request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct StopBehavior {
+    /// Time that the worker takes to exit.
+    pub(crate) delay: Duration,
+    /// Whether the worker fails instead of exiting with the requested reason: with an error
+    /// or a panic after the delay, or with a panic in a destructor if it is killed first.
+    pub(crate) fails: bool,
+}
+
+impl StopBehavior {
+    /// Exits immediately with the requested reason.
+    pub(crate) const IMMEDIATE: Self = Self {
+        delay: Duration::ZERO,
+        fails: false,
+    };
+}
+
+/// Runs a worker, which executes commands until it receives an exit request.
+pub(crate) async fn run_worker(
+    context: Context<SimRuntime>,
+    worker: Label,
+    stop: StopBehavior,
+) -> ExitReason {
+    obey(&context, worker, stop).await
+}
+
+/// Executes commands until the process receives an exit request.
+pub(crate) async fn obey(
+    context: &Context<SimRuntime>,
+    worker: Label,
+    stop: StopBehavior,
+) -> ExitReason {
+    let workers = context.runtime().shared_state::<Workers>();
+    let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
+    let own = worker.clone();
+    workers.add(context.id().node, worker, address);
+    context.ready();
+    loop {
+        match context.next(&mut mailbox).await {
+            Next::Message(Command::Panic) => panic!("told to panic"),
+            Next::Message(Command::Fail) => return ExitReason::failed("told to fail"),
+            Next::Message(Command::Exit) => return ExitReason::Normal,
+            Next::Message(Command::Shutdown) => return ExitReason::SHUTDOWN,
+            Next::Message(Command::StopItself) => stop_itself(context, &own).await,
+            Next::Message(Command::Block(time)) => context.runtime().sleep(time).await,
+            Next::Signal(Signal::Exit { reason, .. }) => {
+                let mut destructor = PanicOnDrop::armed_if(stop.fails);
+                context.runtime().sleep(stop.delay).await;
+                destructor.disarm();
+                let panics = stop.fails && context.id().local.is_multiple_of(2);
+                assert!(!panics, "told to panic while stopping");
+                return if stop.fails {
+                    ExitReason::failed("injected failure during shutdown")
+                } else {
+                    reason
+                };
+            }
+            Next::Signal(_) => {}
+            Next::Closed => return ExitReason::Normal,
+        }
+    }
+}
+
+/// Returns the `group` supervisor on the process's node.
+async fn group_of(context: &Context<SimRuntime>) -> Option<SupervisorRef<SimRuntime>> {
+    let top = local_top_supervisor(context.runtime())?;
+    top.child_supervisor("group").await.ok()
+}
+
+/// Calls the group's supervisor while it may be waiting for this child to start or exit,
+/// and checks that it responds anyway.
+pub(crate) async fn ask_supervisor(context: &Context<SimRuntime>) {
+    let Some(group) = group_of(context).await else {
+        return;
+    };
+    let answer = group
+        .with_limit(Duration::from_secs(5))
+        .delete_child("unheard of")
+        .await;
+    if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = answer {
+        let note = "failed: a supervisor does not wait for who waits for it: the call timed out";
+        context.runtime().note(note);
+    }
+}
+
+/// Requests this child's own termination from the group's supervisor. The call must fail
+/// instead of deadlocking with the supervisor, which would wait for the child to exit.
+async fn stop_itself(context: &Context<SimRuntime>, own: &Label) {
+    let Some(group) = group_of(context).await else {
+        return;
+    };
+    let found = group.which_child(own).await.ok();
+    if found.and_then(|child| child.process) != Some(context.id()) {
+        return;
+    }
+    let answer = group.terminate_child(own).await;
+    let is_told = matches!(
+        answer,
+        Err(TerminateChildError::Call(
+            SupervisorCallError::WouldDeadlock
+                | SupervisorCallError::Stopping
+                | SupervisorCallError::Gone
+        ))
+    );
+    if !is_told {
+        let note = format!("failed: who stops itself does not wait: {own} received {answer:?}");
+        context.runtime().note(note);
+    }
+}
