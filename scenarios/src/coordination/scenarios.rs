@@ -13,9 +13,9 @@ use steadfast_sim::{Plan, Scenario, SimRuntime};
 
 use crate::common::fault_profiles;
 use crate::coordination::workload::{
-    COUNTERS, ConsensusImpl, CounterImpl, ELECTION, ElectionImpl, LAST, LOCKS, LockClient,
-    LockImpl, Wanted, all_can_be_learned, all_can_be_read, barriers_work, builder, candidate,
-    use_barriers, use_consensus, use_counters,
+    COUNTERS, ConsensusImpl, CounterImpl, ELECTION, ElectionImpl, LAST, LOCKS, LockClient, Wanted,
+    all_can_be_learned, all_can_be_read, barriers_work, builder, candidate, use_barriers,
+    use_consensus, use_counters,
 };
 
 /// Builds the `locks` scenario.
@@ -96,7 +96,7 @@ pub(super) fn with_locks(
     let works = move |coordinator| all_can_be_had(coordinator, client);
     let scenario = builder(name, story, faults, body, works);
     // Unlike its standard version, `LockHolders` keeps checking under small clock drift.
-    if client.strict && client.implementation == LockImpl::Library {
+    if client.strict && client.implementation.is_library() {
         let scenario = scenario.checker(LockHolders::new);
         scenario.checker(RequestLifecycle::new).build()
     } else if client.strict {

@@ -24,7 +24,7 @@ const LOOKS_MAX: u32 = 60;
 
 /// A bug planted in a barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BarrierBug {
+pub(super) enum BarrierBug {
     /// Checks that the barrier is free and then takes it, non-atomically.
     LooksThenHolds,
     /// A waiter treats any change to the key as a release.
@@ -32,7 +32,7 @@ pub(crate) enum BarrierBug {
 }
 
 /// Holds or waits at the barrier until the workload is closed.
-pub(crate) async fn use_broken_barrier(
+pub(super) async fn use_broken_barrier(
     context: Context<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
     bug: BarrierBug,

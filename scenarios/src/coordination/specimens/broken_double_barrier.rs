@@ -29,7 +29,7 @@ const PACE: Duration = Duration::from_millis(25);
 
 /// A bug planted in a double barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DoubleBarrierBug {
+pub(super) enum DoubleBarrierBug {
     /// A participant that times out leaves its key behind.
     CountsGhosts,
     /// A reset does not notify the waiters.
@@ -37,7 +37,7 @@ pub(crate) enum DoubleBarrierBug {
 }
 
 /// Uses the barrier, with a new session each time, until the workload is closed.
-pub(crate) async fn use_broken_double_barrier(
+pub(super) async fn use_broken_double_barrier(
     context: Context<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
     bug: DoubleBarrierBug,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::coordination::{FencingToken, Session};
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event};
-use steadfast::runtime::{Clock as _, EntropyStream, Observer as _, Timestamp, timeout};
+use steadfast::runtime::{BoxFuture, Clock as _, EntropyStream, Observer as _, Timestamp, timeout};
 use steadfast::store::{Compare, KeyRange, Operation, Read, Revision, Transaction};
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::millis;
+use crate::coordination::workload::{BrokenElection, millis};
 
 /// The election's name, and its leader key.
 const NAME: &str = "homemade";
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_millis(40);
 
 /// A bug planted in an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ElectionBug {
+pub(super) enum ElectionBug {
     /// Checks that there is no leader and then becomes leader, non-atomically.
     LeadsWhatSeemsFree,
     /// Derives terms from the clock of the leader's node.
@@ -33,11 +33,32 @@ pub(crate) enum ElectionBug {
     ShowsThePast,
 }
 
+impl BrokenElection for ElectionBug {
+    fn run_round<'a>(
+        &self,
+        runtime: &'a SimRuntime,
+        session: &'a Session<SimRuntime>,
+        draw: &'a mut EntropyStream,
+    ) -> BoxFuture<'a, ()> {
+        let participant = Participant {
+            runtime,
+            session,
+            bug: *self,
+        };
+        Box::pin(async move {
+            // Observer IDs must be unique on this node.
+            let observer = draw.next_u64();
+            participant.watch(observer, draw).await;
+            participant.stand(draw).await;
+        })
+    }
+}
+
 /// A participant with one session.
-pub(crate) struct BrokenElection<'a> {
-    pub(super) runtime: &'a SimRuntime,
-    pub(super) session: &'a Session<SimRuntime>,
-    pub(super) bug: ElectionBug,
+pub(crate) struct Participant<'a> {
+    runtime: &'a SimRuntime,
+    session: &'a Session<SimRuntime>,
+    bug: ElectionBug,
 }
 
 fn announce(runtime: &SimRuntime, event: ElectionEvent) {
@@ -45,9 +66,9 @@ fn announce(runtime: &SimRuntime, event: ElectionEvent) {
     runtime.observe(&event);
 }
 
-impl BrokenElection<'_> {
+impl Participant<'_> {
     /// Observes the election for a while, using `observer` as the observer ID.
-    pub(super) async fn watch(&self, observer: u64, draw: &mut EntropyStream) {
+    async fn watch(&self, observer: u64, draw: &mut EntropyStream) {
         let (mut first, mut shown) = (None, None);
         for _ in 0..draw.below(16) {
             let looked = timeout(self.runtime, PATIENCE, self.look()).await;
@@ -84,7 +105,7 @@ impl BrokenElection<'_> {
     }
 
     /// Campaigns for a limited time and, if elected, leads for a while.
-    pub(super) async fn stand(&self, draw: &mut EntropyStream) {
+    async fn stand(&self, draw: &mut EntropyStream) {
         let (began, within) = (self.runtime.now(), millis(draw, 2_000));
         let created = loop {
             if self.runtime.now().since(began) > within || !self.session.is_alive() {
@@ -144,14 +165,14 @@ impl BrokenElection<'_> {
 
 /// A guard that emits the resignation event on drop, including when the process is killed.
 struct Reign<'a> {
-    election: &'a BrokenElection<'a>,
+    election: &'a Participant<'a>,
     term: FencingToken,
     since: Timestamp,
 }
 
 impl Drop for Reign<'_> {
     fn drop(&mut self) {
-        let BrokenElection {
+        let Participant {
             runtime, session, ..
         } = self.election;
         let resigned = ElectionEvent::Resigned {

@@ -6,20 +6,20 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::coordination::{FencingToken, LockKind, Session};
 use steadfast::event::{CoordinationEvent, Event, LockEvent};
-use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
+use steadfast::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp, timeout};
 use steadfast::store::{
     Compare, KeyRange, Operation, Order, Read, Revision, Store, TransactError, Transaction,
 };
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::LOCKS;
+use crate::coordination::workload::{BrokenGuard, BrokenLock, LOCKS};
 
 /// Polling interval of a request.
 const PACE: Duration = Duration::from_millis(30);
 
 /// A bug planted in a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LockBug {
+pub(super) enum LockBug {
     /// Checks that the lock is free and then takes it, non-atomically.
     ChecksThenTakes,
     /// A release deletes the key regardless of its owner, and is repeated after a delay.
@@ -49,13 +49,40 @@ impl LockBug {
     }
 }
 
+/// All broken locks are mutexes.
+const KIND: LockKind = LockKind::Mutex;
+
+impl BrokenLock for LockBug {
+    fn acquire(
+        &self,
+        session: &Session<SimRuntime>,
+        runtime: &SimRuntime,
+        name: &'static str,
+        within: Duration,
+    ) -> BoxFuture<'static, Option<Box<dyn BrokenGuard>>> {
+        let suffix = if self.queues() {
+            format!("{}-{}", session.id(), runtime.now().0)
+        } else {
+            "taken".to_owned()
+        };
+        let request = Request {
+            session: session.clone(),
+            runtime: runtime.clone(),
+            bug: *self,
+            name,
+            key: format!("{}{suffix}", line(name)),
+        };
+        Box::pin(request.acquire(within))
+    }
+}
+
 /// A request for a broken lock.
-pub(crate) struct BrokenLock {
+struct Request {
     session: Session<SimRuntime>,
     runtime: SimRuntime,
     bug: LockBug,
     name: &'static str,
-    kind: LockKind,
+
     key: String,
 }
 
@@ -63,29 +90,7 @@ fn line(name: &str) -> String {
     format!("homemade/{name}/")
 }
 
-impl BrokenLock {
-    pub(super) fn new(
-        session: &Session<SimRuntime>,
-        runtime: &SimRuntime,
-        bug: LockBug,
-        name: &'static str,
-        kind: LockKind,
-    ) -> Self {
-        let place = if bug.queues() {
-            format!("{}-{}", session.id(), runtime.now().0)
-        } else {
-            "taken".to_owned()
-        };
-        Self {
-            session: session.clone(),
-            runtime: runtime.clone(),
-            bug,
-            name,
-            kind,
-            key: format!("{}{place}", line(name)),
-        }
-    }
-
+impl Request {
     fn store(&self) -> &Store {
         self.session.store()
     }
@@ -100,10 +105,10 @@ impl BrokenLock {
     }
 
     /// Acquires the lock, waiting at most `within`.
-    pub(super) async fn acquire(self, within: Duration) -> Option<Place> {
+    async fn acquire(self, within: Duration) -> Option<Box<dyn BrokenGuard>> {
         let began = self.runtime.now();
         let deadline = began + within;
-        let (lock, kind, session) = (Label::from(self.name), self.kind, self.session.id());
+        let (lock, kind, session) = (Label::from(self.name), KIND, self.session.id());
         self.announce(LockEvent::Requested {
             lock: lock.clone(),
             kind,
@@ -124,16 +129,12 @@ impl BrokenLock {
             });
             return None;
         };
-        let token = match self.bug {
-            LockBug::CountsByClock => self.runtime.unix_time().as_micros() as u64,
-            LockBug::ChecksThenTakes
-            | LockBug::ReleasesAnyone
-            | LockBug::Inverted
-            | LockBug::LeavesItsPlace
-            | LockBug::MissesWakeUps
-            | LockBug::OutlivesItsSession => created.0,
+        let token = if self.bug == LockBug::CountsByClock {
+            self.runtime.unix_time().as_micros() as u64
+        } else {
+            created.0
         };
-        let place = Place {
+        let place = Guard {
             lock: self,
             token: FencingToken(Revision(token)),
             created,
@@ -141,7 +142,7 @@ impl BrokenLock {
             released: false,
         };
         place.announce_grant(place.lock.runtime.now().since(began));
-        Some(place)
+        Some(Box::new(place))
     }
 
     /// Polls until the lock's single key is free, and creates it.
@@ -205,7 +206,7 @@ impl BrokenLock {
             if rest.is_zero() || !self.session.is_alive() {
                 self.announce(LockEvent::Withdrawn {
                     lock: self.name.into(),
-                    kind: self.kind,
+                    kind: KIND,
                     session: self.session.id(),
                     token: None,
                 });
@@ -239,30 +240,26 @@ impl BrokenLock {
 }
 
 /// A guard for a held broken lock.
-pub(crate) struct Place {
-    lock: BrokenLock,
+struct Guard {
+    lock: Request,
     token: FencingToken,
     created: Revision,
     since: Timestamp,
     released: bool,
 }
 
-impl Drop for Place {
+impl Drop for Guard {
     /// Emits the release event even if the holder is killed.
     fn drop(&mut self) {
         self.let_go();
     }
 }
 
-impl Place {
-    pub(super) const fn token(&self) -> u64 {
-        self.token.0.0
-    }
-
+impl Guard {
     fn announce_grant(&self, waited: Duration) {
         self.lock.announce(LockEvent::Granted {
             lock: Label::from(self.lock.name),
-            kind: self.lock.kind,
+            kind: KIND,
             session: self.lock.session.id(),
             token: self.token,
             waited,
@@ -276,28 +273,25 @@ impl Place {
         }
         self.lock.announce(LockEvent::Released {
             lock: Label::from(self.lock.name),
-            kind: self.lock.kind,
+            kind: KIND,
             session: self.lock.session.id(),
             token: self.token,
             held: self.lock.runtime.now().since(self.since),
         });
     }
+}
 
-    pub(super) async fn release(mut self) {
-        self.let_go();
-        let created = match self.lock.bug {
-            LockBug::ReleasesAnyone => None,
-            LockBug::ChecksThenTakes
-            | LockBug::Inverted
-            | LockBug::LeavesItsPlace
-            | LockBug::MissesWakeUps
-            | LockBug::CountsByClock
-            | LockBug::OutlivesItsSession => Some(self.created),
-        };
-        self.lock.leave(created).await;
-        if self.lock.bug == LockBug::ReleasesAnyone {
-            self.lock.runtime.sleep(PACE * 10).await;
+impl BrokenGuard for Guard {
+    fn release(mut self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.let_go();
+            let releases_anyone = self.lock.bug == LockBug::ReleasesAnyone;
+            let created = (!releases_anyone).then_some(self.created);
             self.lock.leave(created).await;
-        }
+            if releases_anyone {
+                self.lock.runtime.sleep(PACE * 10).await;
+                self.lock.leave(created).await;
+            }
+        })
     }
 }

@@ -1,6 +1,8 @@
 //! Coordination specimens. Each `broken_*` module implements one primitive with planted bugs.
 
 mod broken_barrier;
+mod broken_consensus;
+mod broken_counter;
 mod broken_double_barrier;
 mod broken_election;
 mod broken_lock;
@@ -11,17 +13,17 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::{Barriers, DoubleBarriers};
-use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 use crate::common::{fault_profiles, safety_ends, specimen};
 use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
 use crate::coordination::workload::{
-    ConsensusBug, ConsensusImpl, CounterBug, CounterImpl, ElectionImpl, Fixture, LockClient,
-    LockImpl, TTL,
+    ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl, TTL,
 };
 use crate::{CaughtBy, Specimen};
 use broken_barrier::{BarrierBug, use_broken_barrier};
+use broken_consensus::ConsensusBug;
+use broken_counter::CounterBug;
 use broken_double_barrier::{DoubleBarrierBug, use_broken_double_barrier};
 use broken_election::ElectionBug;
 use broken_lock::LockBug;
@@ -47,25 +49,22 @@ const SHORT: Duration = Duration::from_millis(600);
 
 /// Builds a scenario with a broken lock. A bug that appears on session expiry needs short
 /// sessions, long hold times and partitions; the other bugs need sessions that stay alive.
-fn lock_scenario(name: &'static str, story: &'static str, bug: LockBug) -> Arc<dyn Scenario> {
-    let connected: fn(&Plan) -> Vec<Episode> = fault_profiles::of_connected_replicas;
-    let (ttl, hold_max, faults) = match bug {
-        LockBug::OutlivesItsSession => (SHORT, 1_500, fault_profiles::of_punctual_replicas as _),
-        LockBug::ChecksThenTakes
-        | LockBug::ReleasesAnyone
-        | LockBug::Inverted
-        | LockBug::LeavesItsPlace
-        | LockBug::MissesWakeUps
-        | LockBug::CountsByClock => (LONG, 250, connected),
-    };
-    let client = LockClient {
+fn lock_scenario(
+    name: &'static str,
+    story: &'static str,
+    bug: &'static LockBug,
+) -> Arc<dyn Scenario> {
+    let mut client = LockClient {
         implementation: LockImpl::Broken(bug),
-        ttl,
-        hold_max,
+        ttl: LONG,
         looks: false,
-        strict: true,
+        ..LockClient::STRICT
     };
-    with_locks(name, story, faults, client)
+    if *bug == LockBug::OutlivesItsSession {
+        (client.ttl, client.hold_max) = (SHORT, 1_500);
+        return with_locks(name, story, fault_profiles::of_punctual_replicas, client);
+    }
+    with_locks(name, story, fault_profiles::of_connected_replicas, client)
 }
 
 fn broken_locks() -> Vec<Specimen> {
@@ -78,44 +77,44 @@ fn broken_locks() -> Vec<Specimen> {
         lock(
             "double_grant",
             "check-then-act race: two clients find a lock free and both acquire it",
-            LockBug::ChecksThenTakes,
+            &LockBug::ChecksThenTakes,
             holders("holders_fit"),
         ),
         lock(
             "late_unlock",
             "a retried release removes the lock of the next holder",
-            LockBug::ReleasesAnyone,
+            &LockBug::ReleasesAnyone,
             holders("holders_fit"),
         ),
         lock(
             "inverted_lock",
             "an inverted conflict check excludes requests for different locks instead of the \
              same lock",
-            LockBug::Inverted,
+            &LockBug::Inverted,
             holders("holders_fit"),
         ),
         lock(
             "zombie_request",
             "a timed-out lock request stays in the queue and blocks later requests",
-            LockBug::LeavesItsPlace,
+            &LockBug::LeavesItsPlace,
             CaughtBy::Stalled,
         ),
         lock(
             "lost_wake_up",
             "a waiter misses a release that happened before it started to watch",
-            LockBug::MissesWakeUps,
+            &LockBug::MissesWakeUps,
             CaughtBy::Stalled,
         ),
         lock(
             "clock_token",
             "fencing tokens are derived from skewed node clocks",
-            LockBug::CountsByClock,
+            &LockBug::CountsByClock,
             holders("tokens_grow"),
         ),
         lock(
             "stale_lease",
             "a lock holder does not check whether its session has expired",
-            LockBug::OutlivesItsSession,
+            &LockBug::OutlivesItsSession,
             CaughtBy::Checker("lock_holders"),
         ),
     ]
@@ -155,21 +154,21 @@ fn broken_elections() -> Vec<Specimen> {
         election(
             "two_leaders",
             "check-then-act race: two candidates see no leader and both become leader",
-            ElectionBug::LeadsWhatSeemsFree,
+            &ElectionBug::LeadsWhatSeemsFree,
             "leaderships",
             "one_leads",
         ),
         election(
             "clock_term",
             "election terms are derived from skewed node clocks",
-            ElectionBug::CountsByClock,
+            &ElectionBug::CountsByClock,
             "leaderships",
             "terms_grow",
         ),
         election(
             "backward_observer",
             "an observer whose read fails falls back to the first leader that it saw",
-            ElectionBug::ShowsThePast,
+            &ElectionBug::ShowsThePast,
             "observers",
             "an_observer_never_goes_back",
         ),
@@ -189,12 +188,12 @@ fn broken_counters() -> Vec<Specimen> {
         counter(
             "lost_increment",
             "a counter uses a non-atomic read-modify-write, so concurrent increments are lost",
-            CounterBug::WritesWhatItRead,
+            &CounterBug::WritesWhatItRead,
         ),
         counter(
             "increment_counted_twice",
             "an indeterminate increment is retried and may be applied twice",
-            CounterBug::AddsAgain,
+            &CounterBug::AddsAgain,
         ),
     ]
 }
@@ -210,19 +209,19 @@ fn broken_consensus() -> Vec<Specimen> {
         consensus(
             "lonely_decision",
             "a proposer that sees no decision treats its own proposal as decided",
-            ConsensusBug::TrustsItsView,
+            &ConsensusBug::TrustsItsView,
             "one_value_is_decided",
         ),
         consensus(
             "decision_by_clock",
             "the proposal with the earliest timestamp wins, although node clocks are skewed",
-            ConsensusBug::TrustsClocks,
+            &ConsensusBug::TrustsClocks,
             "one_value_is_decided",
         ),
         consensus(
             "aborted_and_decided",
             "an indeterminate proposal is reported as aborted although it may have been decided",
-            ConsensusBug::TakesUnknownForNothing,
+            &ConsensusBug::TakesUnknownForNothing,
             "what_came_to_nothing_is_not_decided",
         ),
     ]

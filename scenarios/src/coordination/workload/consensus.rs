@@ -1,42 +1,38 @@
-//! A common interface to the correct and the broken consensus implementations.
+//! A client that proposes values in successive rounds, to the correct or a broken consensus
+//! implementation.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use steadfast::Label;
 use steadfast::coordination::{Consensus, Coordinator, Decision};
-use steadfast::event::{ConsensusEvent, CoordinationEvent, Event};
-use steadfast::runtime::{Clock as _, Observer as _, Timestamp};
-use steadfast::store::{
-    Compare, Consistency, KeyRange, Operation, Read, Reading, Revision, Store, TransactError,
-    Transaction,
-};
+use steadfast::process::Context;
+use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, timeout};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
+use steadfast_sim::check::{Claims, ProposalAnswer};
 
-/// Time that the clock-based implementation waits for other proposals.
-const OTHERS: Duration = Duration::from_millis(60);
+use super::fenced_resources::FencedResources;
+use super::lock_client::millis;
 
-/// A bug planted in a consensus implementation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConsensusBug {
-    /// Checks only the local replica for a decision, and decides unilaterally if there is
-    /// none.
-    TrustsItsView,
-    /// Decides for the earliest proposal according to the proposers' clocks.
-    TrustsClocks,
-    /// Treats an indeterminate proposal as aborted.
-    TakesUnknownForNothing,
+/// A consensus implementation with a planted bug.
+pub(crate) trait BrokenConsensus: Sync {
+    /// Proposes a value. Returns whether a decision is known.
+    fn propose<'a>(
+        &'a self,
+        coordinator: &'a Coordinator<SimRuntime>,
+        instance: &'a str,
+        value: &'a str,
+    ) -> BoxFuture<'a, bool>;
 }
 
 /// The consensus implementation under test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) enum ConsensusImpl {
     /// The library's implementation.
     Library,
     /// An implementation with a planted bug.
-    Broken(ConsensusBug),
+    Broken(&'static dyn BrokenConsensus),
 }
 
 /// The decision returned to clients so far, per instance.
@@ -76,8 +72,12 @@ impl Decided {
 }
 
 impl ConsensusImpl {
+    const fn is_library(self) -> bool {
+        matches!(self, Self::Library)
+    }
+
     /// Proposes a value, waiting at most `within`. Returns whether a decision is known.
-    pub(super) async fn propose(
+    async fn propose(
         self,
         coordinator: &Coordinator<SimRuntime>,
         instance: &str,
@@ -94,22 +94,12 @@ impl ConsensusImpl {
                 }
                 told.is_ok()
             }
-            Self::Broken(bug) => {
-                let runtime = coordinator.node().runtime();
-                let proposal = BrokenConsensus {
-                    store: coordinator.store(),
-                    runtime,
-                    instance,
-                    value,
-                    began: runtime.now(),
-                };
-                proposal.decide(bug).await
-            }
+            Self::Broken(consensus) => consensus.propose(coordinator, instance, value).await,
         }
     }
 
     /// Queries the decision, waiting at most `within`. Returns whether the query succeeded.
-    pub(super) async fn learn(
+    async fn learn(
         self,
         coordinator: &Coordinator<SimRuntime>,
         instance: &str,
@@ -131,115 +121,94 @@ impl ConsensusImpl {
     }
 }
 
-/// A hand-written proposal that emits the same events as the library's.
-struct BrokenConsensus<'a> {
-    store: &'a Store,
-    runtime: &'a SimRuntime,
-    instance: &'a str,
-    value: &'a str,
-    began: Timestamp,
+/// Number of calls per round, summed over all nodes.
+const ROUND: u64 = 20;
+
+/// Number of most recent rounds in which clients still propose.
+const LATE_MAX: u64 = 4;
+
+/// Time by which a call may overrun its timeout. A node may be paused for this long.
+const SLACK: Duration = Duration::from_secs(5);
+
+fn round(number: u64) -> String {
+    format!("round {number}")
 }
 
-impl BrokenConsensus<'_> {
-    fn announce(&self, event: ConsensusEvent) {
-        let event = Event::Coordination(CoordinationEvent::Consensus(event));
-        self.runtime.observe(&event);
-    }
+/// Number of calls so far, summed over all nodes.
+#[derive(Default)]
+struct Calls(AtomicU64);
 
-    fn committed(&self, value: &str, index: Revision) -> bool {
-        self.announce(ConsensusEvent::Committed {
-            instance: self.instance.into(),
-            value: value.into(),
-            index,
-            took: self.runtime.now().since(self.began),
-        });
-        true
+impl Calls {
+    /// Counts a call and returns the current round.
+    fn next(&self) -> u64 {
+        self.0.fetch_add(1, Ordering::Relaxed) / ROUND
     }
+}
 
-    fn aborted(&self, why: &str) -> bool {
-        self.announce(ConsensusEvent::Aborted {
-            instance: self.instance.into(),
-            value: self.value.into(),
-            why: why.into(),
-        });
-        false
-    }
-
-    /// Emits the event for a failed transaction and returns `false`.
-    fn failed(&self, error: &TransactError) -> bool {
-        if !matches!(error, TransactError::Unknown(_)) {
-            return self.aborted("refused");
-        }
-        self.announce(ConsensusEvent::TimedOut {
-            instance: self.instance.into(),
-            value: self.value.into(),
-            waited: self.runtime.now().since(self.began),
-            pending: true,
-        });
-        false
-    }
-
-    async fn decide(&self, bug: ConsensusBug) -> bool {
-        self.announce(ConsensusEvent::Proposed {
-            instance: self.instance.into(),
-            value: Label::from(self.value),
-        });
-        match bug {
-            ConsensusBug::TrustsItsView => self.by_view().await,
-            ConsensusBug::TrustsClocks => self.by_clocks().await,
-            ConsensusBug::TakesUnknownForNothing => self.hastily().await,
-        }
-    }
-
-    async fn by_view(&self) -> bool {
-        let key = format!("homemade/{}", self.instance);
-        let read = Read::new(KeyRange::key(key.as_str())).consistency(Consistency::Local);
-        let known = self.store.read(read).await.map(Reading::into_first);
-        if let Ok(Some(entry)) = known {
-            return self.committed(&entry.value.to_string(), entry.create_revision);
-        }
-        match self.store.put(key, self.value).await {
-            Ok(index) => self.committed(self.value, index),
-            Err(error) => self.failed(&error),
-        }
-    }
-
-    async fn by_clocks(&self) -> bool {
-        let all = format!("homemade/{}/", self.instance);
-        let said = format!("{} {}", self.runtime.unix_time().as_micros(), self.value);
-        let own = format!("{all}{}", self.value);
-        if let Err(error) = self.store.put(own, said).await {
-            return self.failed(&error);
-        }
-        self.runtime.sleep(OTHERS).await;
-        let Ok(found) = self.store.read(Read::new(KeyRange::prefix(all))).await else {
-            return false;
+/// Proposes and learns values until the workload is closed.
+pub(crate) async fn use_consensus(
+    context: Context<SimRuntime>,
+    name: &'static str,
+    coordinator: Coordinator<SimRuntime>,
+    implementation: ConsensusImpl,
+) {
+    let runtime = context.runtime();
+    let mut draw = runtime.stream(name);
+    let guards = runtime.shared_state::<FencedResources>();
+    let calls = runtime.shared_state::<Calls>();
+    let node = context.id().node;
+    while !guards.is_closing() {
+        runtime.sleep(millis(&mut draw, 150)).await;
+        let instance = round(calls.next().saturating_sub(draw.below(LATE_MAX)));
+        let value = format!("{node}/{name}/{}", draw.below(1_000_000));
+        let within = millis(&mut draw, 1_500);
+        let (learns, dropped) = (draw.below(4) == 0, draw.below(10) == 0);
+        // Either cancel the call while it is in flight, or require it to complete in time.
+        let patience = if dropped {
+            millis(&mut draw, 40)
+        } else {
+            within + SLACK
         };
-        let first = found.entries.iter().filter_map(|entry| {
-            let said = entry.value.to_string();
-            let (time, value) = said.split_once(' ')?;
-            let time: u128 = time.parse().ok()?;
-            Some((time, value.to_owned(), entry.create_revision))
-        });
-        let first = first.min();
-        first.is_some_and(|(_, value, index)| self.committed(&value, index))
-    }
-
-    async fn hastily(&self) -> bool {
-        let key = format!("homemade/{}", self.instance);
-        let change = Transaction::when([Compare::missing(key.as_str())])
-            .then([Operation::put(key.as_str(), self.value)])
-            .otherwise([Operation::read(key.as_str())]);
-        match self.store.transact(change).await {
-            Ok(done) if done.succeeded => self.committed(self.value, done.revision),
-            Ok(done) => {
-                let reading = done.readings().next().cloned();
-                let entry = reading.and_then(Reading::into_first);
-                entry.is_some_and(|entry| {
-                    self.committed(&entry.value.to_string(), entry.create_revision)
-                })
+        let asking = async {
+            if learns {
+                implementation.learn(&coordinator, &instance, within).await
+            } else {
+                implementation
+                    .propose(&coordinator, &instance, &value, within)
+                    .await
             }
-            Err(_) => self.aborted("the store did not answer"),
+        };
+        let told = timeout(runtime, patience, asking).await;
+        let ended = told.is_ok();
+        if !learns && implementation.is_library() && patience > Duration::ZERO {
+            let (instance, decided) = (instance.as_str(), told == Ok(true));
+            runtime.note(ProposalAnswer { instance, decided }.to_string());
+        }
+        if !ended && !dropped && implementation.is_library() {
+            let prefix = Claims::PREFIX;
+            runtime.note(format!("{prefix}calls end in time: {value} in {instance}"));
         }
     }
+    std::future::pending::<()>().await;
+}
+
+/// Returns whether the decision of every round can be queried and a new value can be
+/// decided.
+pub(crate) async fn all_can_be_learned(
+    coordinator: Coordinator<SimRuntime>,
+    implementation: ConsensusImpl,
+    within: Duration,
+) -> bool {
+    let calls = coordinator.node().runtime().shared_state::<Calls>();
+    for number in 0..=calls.next() {
+        if !implementation
+            .learn(&coordinator, &round(number), within)
+            .await
+        {
+            return false;
+        }
+    }
+    implementation
+        .propose(&coordinator, "last", "last", within)
+        .await
 }

@@ -6,7 +6,7 @@ use steadfast::coordination::{
     Coordinator, Election, ElectionError, Leader, Leadership, Session, SessionOptions,
 };
 use steadfast::process::Context;
-use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, timeout};
+use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, EntropyStream, timeout};
 use steadfast::store::{Done, Operation};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Claims;
@@ -14,7 +14,6 @@ use steadfast_sim::check::Claims;
 use super::election_edge_cases::RareElections;
 use super::fenced_resources::FencedResources;
 use super::lock_client::{TTL, millis};
-use crate::coordination::specimens::broken_election::{BrokenElection, ElectionBug};
 
 /// Name of the election.
 pub(crate) const ELECTION: &str = "captain";
@@ -22,13 +21,24 @@ pub(crate) const ELECTION: &str = "captain";
 /// Session TTL for broken elections. In most runs only a crash makes such a session expire.
 const LONG: Duration = Duration::from_secs(4);
 
+/// An election with a planted bug.
+pub(crate) trait BrokenElection: Sync {
+    /// Observes the election for a while, then campaigns once.
+    fn run_round<'a>(
+        &self,
+        runtime: &'a SimRuntime,
+        session: &'a Session<SimRuntime>,
+        draw: &'a mut EntropyStream,
+    ) -> BoxFuture<'a, ()>;
+}
+
 /// The election implementation under test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) enum ElectionImpl {
     /// The library's implementation.
     Library,
     /// An implementation with a planted bug.
-    Broken(ElectionBug),
+    Broken(&'static dyn BrokenElection),
 }
 
 /// Alternately observes the election and campaigns, leading when elected, until the
@@ -52,20 +62,12 @@ pub(crate) async fn candidate(
         let Ok(session) = coordinator.session(SessionOptions::ttl(ttl)).await else {
             continue;
         };
-        if let ElectionImpl::Broken(bug) = implementation {
-            let election = BrokenElection {
-                runtime,
-                session: &session,
-                bug,
-            };
+        if let ElectionImpl::Broken(election) = implementation {
             for _ in 0..1 + draw.below(4) {
                 if guards.is_closing() {
                     break;
                 }
-                // Observer IDs must be unique on this node.
-                let number = draw.next_u64();
-                election.watch(number, &mut draw).await;
-                election.stand(&mut draw).await;
+                election.run_round(runtime, &session, &mut draw).await;
             }
             continue;
         }

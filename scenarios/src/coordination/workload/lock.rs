@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use steadfast::coordination::{
-    LockError, LockGuard, LockKind, MultiLock, Mutex, ReadWriteLock, Semaphore, Session,
+    LockError, LockGuard, MultiLock, Mutex, ReadWriteLock, Semaphore, Session,
 };
-use steadfast::runtime::Clock as _;
+use steadfast::runtime::{BoxFuture, Clock as _};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Claims, RequestAnswer};
-
-use crate::coordination::specimens::broken_lock::{BrokenLock, LockBug, Place};
 
 /// Names of the mutexes.
 pub(crate) const LOCKS: [&str; 2] = ["left", "right"];
@@ -76,36 +74,46 @@ impl Wanted {
     }
 }
 
+/// A mutex with a planted bug.
+pub(crate) trait BrokenLock: Sync {
+    /// Acquires the named mutex, waiting at most `within`.
+    fn acquire(
+        &self,
+        session: &Session<SimRuntime>,
+        runtime: &SimRuntime,
+        name: &'static str,
+        within: Duration,
+    ) -> BoxFuture<'static, Option<Box<dyn BrokenGuard>>>;
+}
+
+/// The guard of a [`BrokenLock`].
+pub(crate) trait BrokenGuard: Send + Sync {
+    fn release(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
 /// The lock implementation under test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) enum LockImpl {
     /// The library's implementation.
     Library,
     /// An implementation with a planted bug.
-    Broken(LockBug),
+    Broken(&'static dyn BrokenLock),
 }
 
 /// A guard for a held lock.
 pub(crate) enum Held {
     Guard(LockGuard<SimRuntime>),
     Write(steadfast::coordination::WriteGuard<SimRuntime>),
-    Broken(Place),
+    Broken(Box<dyn BrokenGuard>),
 }
 
 impl Held {
-    pub(super) fn token(&self) -> u64 {
+    /// Returns the library's guard, or `None` for a broken lock.
+    pub(super) fn guard(&self) -> Option<&LockGuard<SimRuntime>> {
         match self {
-            Self::Guard(guard) => guard.token().0.0,
-            Self::Write(guard) => guard.token().0.0,
-            Self::Broken(place) => place.token(),
-        }
-    }
-
-    pub(super) fn is_held(&self) -> bool {
-        match self {
-            Self::Guard(guard) => guard.is_held(),
-            Self::Write(guard) => guard.is_held(),
-            Self::Broken(_) => true,
+            Self::Guard(guard) => Some(guard),
+            Self::Write(guard) => Some(guard),
+            Self::Broken(_) => None,
         }
     }
 
@@ -115,8 +123,8 @@ impl Held {
         match self {
             Self::Guard(guard) => guard.release().await.is_ok(),
             Self::Write(guard) => guard.release().await.is_ok(),
-            Self::Broken(place) => {
-                place.release().await;
+            Self::Broken(guard) => {
+                guard.release().await;
                 true
             }
         }
@@ -124,6 +132,10 @@ impl Held {
 }
 
 impl LockImpl {
+    pub(crate) const fn is_library(self) -> bool {
+        matches!(self, Self::Library)
+    }
+
     /// Acquires a lock, waiting at most `within`.
     pub(crate) async fn acquire(
         self,
@@ -132,17 +144,14 @@ impl LockImpl {
         wanted: Wanted,
         within: Duration,
     ) -> Option<Held> {
-        if let Self::Broken(bug) = self {
-            let name = match wanted {
-                Wanted::Mutex(name) => name,
-                Wanted::Both
-                | Wanted::Read
-                | Wanted::Write
-                | Wanted::WriteThenRead
-                | Wanted::Permits(_) => LOCKS[0],
+        if let Self::Broken(lock) = self {
+            let name = if let Wanted::Mutex(name) = wanted {
+                name
+            } else {
+                LOCKS[0]
             };
-            let lock = BrokenLock::new(session, runtime, bug, name, LockKind::Mutex);
-            return lock.acquire(within).await.map(Held::Broken);
+            let guard = lock.acquire(session, runtime, name, within).await;
+            return guard.map(Held::Broken);
         }
         wait(session, runtime, wanted, within).await
     }

@@ -16,7 +16,7 @@ use super::lock_edge_cases::RareRequests;
 pub(crate) const TTL: Duration = Duration::from_millis(1_500);
 
 /// The configuration of a lock client.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(crate) struct LockClient {
     /// The lock implementation under test.
     pub(crate) implementation: LockImpl,
@@ -92,7 +92,7 @@ impl LockClient {
                     // queue.
                     std::future::pending::<()>().await;
                 }
-                let seldom = self.implementation == LockImpl::Library && self.strict;
+                let seldom = self.implementation.is_library() && self.strict;
                 if seldom && draw.below(10) == 0 {
                     let rare = RareRequests {
                         runtime,
@@ -134,7 +134,7 @@ impl LockClient {
         };
         let hold = millis(draw, self.hold_max);
         let let_go = draw.below(4) > 0;
-        let tries = self.implementation == LockImpl::Library && draw.below(4) == 0;
+        let tries = self.implementation.is_library() && draw.below(4) == 0;
         let asked = async {
             if tries {
                 return LockImpl::try_acquire(session, runtime, wanted).await;
@@ -165,19 +165,19 @@ impl LockClient {
     /// Accesses the resources that a lock protects. Broken locks protect none, because
     /// their events suffice to detect the bug.
     fn used(&self, runtime: &SimRuntime, wanted: Wanted, held: &Held) {
-        if matches!(held, Held::Broken(_)) {
+        let Some(guard) = held.guard() else {
             return;
-        }
+        };
         let guards = runtime.shared_state::<FencedResources>();
         for name in wanted.guarded() {
             // Non-strict clients skip this check and rely on fencing.
-            if self.strict && !held.is_held() {
+            if self.strict && !guard.is_held() {
                 return;
             }
-            let allowed = guards.used(runtime, name, held.token(), self.looks);
+            let allowed = guards.used(runtime, name, guard.token().0.0, self.looks);
             // With real processes, the lock may be lost between the check and the access.
-            if !allowed && self.strict && held.is_held() {
-                let token = held.token();
+            if !allowed && self.strict && guard.is_held() {
+                let token = guard.token().0.0;
                 runtime.note(format!(
                     "{}holders are let in: resource {name} rejected fencing token {token}",
                     Claims::PREFIX

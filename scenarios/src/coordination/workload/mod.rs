@@ -5,9 +5,7 @@
 
 mod barrier_client;
 mod consensus;
-mod consensus_client;
 mod counter;
-mod counter_client;
 mod crdt_replicas;
 mod election_client;
 mod election_edge_cases;
@@ -18,12 +16,12 @@ mod lock_client;
 mod lock_edge_cases;
 
 pub(crate) use barrier_client::{barriers_work, use_barriers};
-pub(crate) use consensus::{ConsensusBug, ConsensusImpl};
-pub(crate) use consensus_client::{all_can_be_learned, use_consensus};
-pub(crate) use counter::{CounterBug, CounterImpl};
-pub(crate) use counter_client::{COUNTERS, all_can_be_read, use_counters};
-pub(crate) use election_client::{ELECTION, ElectionImpl, candidate};
+pub(crate) use consensus::{BrokenConsensus, ConsensusImpl, all_can_be_learned, use_consensus};
+pub(crate) use counter::{
+    Ask, BrokenCounter, COUNTERS, CounterImpl, Told, all_can_be_read, use_counters,
+};
+pub(crate) use election_client::{BrokenElection, ELECTION, ElectionImpl, candidate};
 pub(crate) use fenced_resources::FencedResources;
 pub(crate) use fixture::{Fixture, LAST, NODES, builder};
-pub(crate) use lock::{LOCKS, LockImpl, Wanted};
+pub(crate) use lock::{BrokenGuard, BrokenLock, LOCKS, LockImpl, Wanted};
 pub(crate) use lock_client::{LockClient, TTL, millis};

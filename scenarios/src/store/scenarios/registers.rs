@@ -14,7 +14,6 @@ use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Handles, fault_profiles, network, panics, safety_ends};
-use crate::store::specimens::broken_wire::{BrokenWire, WireBug};
 use crate::store::workload::{ClientBehavior, Followers, HISTORY, Registers, client, follow};
 
 /// Number of voters, unless the plan has more nodes.
@@ -35,8 +34,14 @@ async fn keeps_what_is_put(node: NodeId, store: Store) -> bool {
 const MEMBER: Port = Port(2_379);
 const ANSWERS: Port = Port(2_378);
 
+/// Adds a planted bug to the etcd transport.
+pub(crate) trait WireWrapper: Sync {
+    /// Wraps a transport whose members are the nodes numbered from 1.
+    fn wrap(&self, runtime: SimRuntime, wire: MemberWire<SimRuntime>) -> Arc<dyn Wire>;
+}
+
 /// The way in which clients access the store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) enum Way {
     /// Through the replica on the client's node.
     Embedded,
@@ -44,7 +49,7 @@ pub(crate) enum Way {
     Alone,
     /// Through any member of an etcd cluster formed by the replicas, optionally over a
     /// transport with a planted bug.
-    Etcd(Option<WireBug>),
+    Etcd(Option<&'static dyn WireWrapper>),
 }
 
 /// Returns the store handle for a node's clients and, in etcd mode, the child spec of its
@@ -63,7 +68,7 @@ fn asked(
     let members = (1..=nodes).map(NodeId);
     let wire = MemberWire::open(runtime, members, MEMBER, ANSWERS)?;
     let wire: Arc<dyn Wire> = match bug {
-        Some(bug) => Arc::new(BrokenWire::new(runtime.clone(), wire, bug)),
+        Some(bug) => bug.wrap(runtime.clone(), wire),
         None => Arc::new(wire),
     };
     let store = EtcdStore::over(runtime.clone(), wire, EtcdOptions::default());

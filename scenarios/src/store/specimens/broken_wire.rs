@@ -1,6 +1,7 @@
 //! An etcd transport with one planted bug.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::runtime::{Identity as _, timeout};
@@ -12,12 +13,14 @@ use steadfast::store::{
 use steadfast_sim::SimRuntime;
 use steadfast_sim::etcd::MemberWire;
 
+use crate::store::scenarios::registers::WireWrapper;
+
 /// Timeout of a write under the `RepeatsWrites` bug.
 const SOON: Duration = Duration::from_millis(60);
 
 /// A bug planted in the transport.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WireBug {
+pub(super) enum WireBug {
     /// Reports a slow or lost write as not accepted, so that the engine retries it on the
     /// next member.
     RepeatsWrites,
@@ -29,20 +32,16 @@ pub(crate) enum WireBug {
 }
 
 /// A wrapper that adds one bug to the correct transport.
-pub(crate) struct BrokenWire {
+struct BrokenWire {
     runtime: SimRuntime,
     wire: MemberWire<SimRuntime>,
     bug: WireBug,
 }
 
-impl BrokenWire {
-    /// Wraps a transport whose members are the nodes numbered from 1.
-    pub(crate) const fn new(
-        runtime: SimRuntime,
-        wire: MemberWire<SimRuntime>,
-        bug: WireBug,
-    ) -> Self {
-        Self { runtime, wire, bug }
+impl WireWrapper for WireBug {
+    fn wrap(&self, runtime: SimRuntime, wire: MemberWire<SimRuntime>) -> Arc<dyn Wire> {
+        let bug = *self;
+        Arc::new(BrokenWire { runtime, wire, bug })
     }
 }
 

@@ -92,7 +92,7 @@ fn operator_errors() -> Vec<Specimen> {
 }
 
 fn broken_etcd_clients() -> Vec<Specimen> {
-    let engine = |name, story, bug| {
+    let engine = |name, story, bug: &'static WireBug| {
         let way = Way::Etcd(Some(bug));
         let (checker, invariant) = match bug {
             WireBug::RepeatsWrites | WireBug::ReadsNearby => (HISTORY, "linearizable"),
@@ -107,18 +107,18 @@ fn broken_etcd_clients() -> Vec<Specimen> {
         engine(
             "repeated_etcd_write",
             "the etcd client retries an indeterminate write on another member",
-            WireBug::RepeatsWrites,
+            &WireBug::RepeatsWrites,
         ),
         engine(
             "nearby_etcd_read",
             "the etcd client reads locally from the nearest member, which may be partitioned and \
              stale",
-            WireBug::ReadsNearby,
+            &WireBug::ReadsNearby,
         ),
         engine(
             "forgotten_etcd_place",
             "an etcd watch reconnects to another member at the current revision and skips events",
-            WireBug::ForgetsPlace,
+            &WireBug::ForgetsPlace,
         ),
     ]
 }
