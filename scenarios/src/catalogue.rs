@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
+use crate::registry::scenarios::{local, replicated};
 use crate::{cluster, coordination, membership, registry, runtime, store, supervision};
 
 /// Returns all scenarios, in the order in which they are listed and run.
@@ -24,19 +25,19 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         runtime::scenarios::journal::scenario(),
     ]);
     scenarios.extend([
-        registry::scenarios::race::SCENARIO.build(),
-        registry::scenarios::groups::SCENARIO.build(),
-        registry::scenarios::handover::SCENARIO.build(),
-        registry::scenarios::mass_death::SCENARIO.build(),
-        registry::scenarios::migration::SCENARIO.build(),
-        registry::scenarios::services::SCENARIO.build(),
-        registry::scenarios::sharing::SCENARIO.build(),
-        registry::scenarios::moving::SCENARIO.build(),
-        registry::scenarios::split::SCENARIO.build(),
-        registry::scenarios::flapping::SCENARIO.build(),
-        registry::scenarios::cluster::SCENARIO.build(),
-        registry::scenarios::late_join::SCENARIO.build(),
-        registry::scenarios::winner_crash::SCENARIO.build(),
+        local::RACE.build(),
+        local::GROUPS.build(),
+        local::HANDOVER.build(),
+        local::MASS_DEATH.build(),
+        local::MIGRATION.build(),
+        local::SERVICES.build(),
+        replicated::SHARING.build(),
+        replicated::MOVING.build(),
+        replicated::SPLIT.build(),
+        replicated::FLAPPING.build(),
+        replicated::CLUSTER.build(),
+        replicated::LATE_JOIN.build(),
+        replicated::WINNER_CRASH.build(),
     ]);
     scenarios.extend([
         registry::scenarios::consistent::scenario(),

@@ -9,7 +9,7 @@ use steadfast::Label;
 use steadfast::process::{Node, ProcessId};
 use steadfast::registry::{
     Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, EntryParts, Host as _, Keys,
-    Local, MetadataUpdate, MetadataValue, Query, Registered, Registration, Registry, RegistryEntry,
+    Local, MetadataUpdate, MetadataValue, Query, Registered, Registration, RegistryEntry,
     RegistryError, RegistryKey, Removal, SharedHost, Update, Updated,
 };
 use steadfast_sim::SimRuntime;
@@ -17,7 +17,7 @@ use steadfast_sim::SimRuntime;
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
 use super::second_table::SecondTable;
-use crate::registry::workload::{GROUPS, NAMES, Opened, Setup};
+use crate::registry::workload::{GROUPS, Setup};
 
 type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
 
@@ -40,16 +40,6 @@ pub(super) struct BrokenBackend {
     right: Arc<dyn Backend>,
     host_filter: Arc<FilteringHost>,
     memory: Mutex<Memory>,
-}
-
-/// Opens a registry with one bug.
-pub(super) fn open(
-    node: &Node<SimRuntime>,
-    setup: &Setup,
-    bug: RegistryBug,
-) -> Result<Opened, String> {
-    let flawed = |host| BrokenBackend::new(host, node, setup, bug);
-    Ok(Registry::with_backend(node, NAMES, flawed).into())
 }
 
 /// Yields to the executor once.

@@ -10,280 +10,246 @@ mod second_table;
 mod separate_stores;
 mod stale_rows;
 
-use std::sync::Arc;
-
+use steadfast::process::Node;
+use steadfast::registry::Registry;
 use steadfast::registry::replicated::{Claim, Resolver};
 use steadfast::runtime::Identity as _;
-use steadfast_sim::Scenario;
+use steadfast_sim::SimRuntime;
 
 use crate::common::specimen;
-use crate::registry::scenarios::{cluster, groups, handover, migration, race, split};
-use crate::registry::workload::{Make, Open, RegistryScenario, replicated_with};
+use crate::registry::scenarios::local::{GROUPS, HANDOVER, MIGRATION, RACE};
+use crate::registry::scenarios::replicated::{CLUSTER, SPLIT};
+use crate::registry::workload::{
+    BrokenRegistry, NAMES, Open, Opened, RegistryScenario, Setup, replicated_with,
+};
 use crate::{CaughtBy, Specimen};
-use broken_backend::open;
+use broken_backend::BrokenBackend;
 use bug::RegistryBug;
 
 /// The checkers that can detect a missed update on one node. Any of them may be first.
 const SEEN_BY: &[&str] = &["registry_agreement", "registry_reports", "registry_holders"];
 
+impl BrokenRegistry for RegistryBug {
+    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
+        if matches!(
+            self,
+            Self::Resurrection | Self::ZombieRow | Self::LostDelete
+        ) {
+            return replicated::open(node, setup, *self);
+        }
+        let backend = |host| BrokenBackend::new(host, node, setup, *self);
+        Ok(Registry::with_backend(node, NAMES, backend).into())
+    }
+}
+
+/// Returns a specimen that runs the `base` scenario on a registry with a bug.
 fn broken(
     base: RegistryScenario,
     name: &'static str,
     story: &'static str,
-    open: Make,
-) -> Arc<dyn Scenario> {
+    bug: &'static RegistryBug,
+    caught_by: CaughtBy,
+) -> Specimen {
+    let open = Open::Broken(bug);
     let scenario = RegistryScenario {
         name,
         story,
-        open: Open::Bare(open),
+        open,
         ..base
     };
-    scenario.build()
+    specimen(scenario.build(), caught_by)
 }
 
 /// Returns all registry specimens.
 pub(crate) fn all() -> Vec<Specimen> {
-    let mut specimens = of_names();
-    specimens.extend(of_promises());
-    specimens.extend(of_answers());
-    specimens.extend(of_conflicts());
-    specimens.push(specimen(
-        separate_stores::scenario(),
-        CaughtBy::Checker("registry_exclusive"),
-    ));
-    specimens
+    let exclusive = CaughtBy::Checker("registry_exclusive");
+    let separate_stores = vec![specimen(separate_stores::scenario(), exclusive)];
+    [
+        lifecycle_bugs(),
+        write_bugs(),
+        read_bugs(),
+        replication_bugs(),
+        separate_stores,
+    ]
+    .concat()
 }
 
-fn of_conflicts() -> Vec<Specimen> {
-    let split = split::SCENARIO;
+fn lifecycle_bugs() -> Vec<Specimen> {
     vec![
-        specimen(
-            broken(
-                split,
-                "polite_resolver",
-                "each node resolves a name conflict in favour of the other, so both holders lose \
-                 the name",
-                |node, setup| {
+        broken(
+            RACE,
+            "check_then_insert",
+            "check-then-act race: two processes find a name free and both register it",
+            &RegistryBug::CheckThenInsert,
+            CaughtBy::Checker("registry_holders"),
+        ),
+        broken(
+            HANDOVER,
+            "table_of_first_caller",
+            "the table is owned by the first process that registers, and is lost when that \
+             process exits",
+            &RegistryBug::TableOfFirstCaller,
+            CaughtBy::Checker("registry_endings"),
+        ),
+        broken(
+            HANDOVER,
+            "lazy_clean_up",
+            "names of dead processes are removed only when a lookup finds them",
+            &RegistryBug::LazyCleanUp,
+            CaughtBy::Checker("registry_endings"),
+        ),
+        broken(
+            RACE,
+            "kept_metadata",
+            "re-registration keeps the metadata of the first registration",
+            &RegistryBug::KeptMetadata,
+            CaughtBy::Checker("claims"),
+        ),
+    ]
+}
+
+fn write_bugs() -> Vec<Specimen> {
+    vec![
+        broken(
+            RACE,
+            "half_bulk",
+            "a failed batch registration is not rolled back",
+            &RegistryBug::HalfBulk,
+            CaughtBy::Checker("claims"),
+        ),
+        broken(
+            RACE,
+            "wide_clear",
+            "clearing a scope also clears every scope that has its name as a prefix",
+            &RegistryBug::WideClear,
+            CaughtBy::Checker("claims"),
+        ),
+        broken(
+            RACE,
+            "owner_ignored",
+            "any process can unregister a name, regardless of the ownership mode",
+            &RegistryBug::OwnerIgnored,
+            CaughtBy::Checker("claims"),
+        ),
+        broken(
+            GROUPS,
+            "lost_joins",
+            "leaving a group once removes all joins of the process",
+            &RegistryBug::LostJoins,
+            CaughtBy::Checker("claims"),
+        ),
+        broken(
+            RACE,
+            "blind_swap",
+            "compare-and-set skips the comparison",
+            &RegistryBug::BlindSwap,
+            CaughtBy::Checker("claims"),
+        ),
+    ]
+}
+
+fn read_bugs() -> Vec<Specimen> {
+    vec![
+        broken(
+            RACE,
+            "stale_index",
+            "an index reflects registrations but not updates or removals",
+            &RegistryBug::StaleIndex,
+            CaughtBy::Checker("registry_answers"),
+        ),
+        broken(
+            RACE,
+            "stale_cache",
+            "a lookup cache is not invalidated until the cached process exits",
+            &RegistryBug::StaleCache,
+            CaughtBy::Checker("registry_answers"),
+        ),
+        broken(
+            RACE,
+            "hybrid",
+            "two tables of the same names diverge; lookups read the first and queries read \
+             the second",
+            &RegistryBug::TwoTables,
+            CaughtBy::Checker("registry_answers"),
+        ),
+        broken(
+            RACE,
+            "stale_reverse_table",
+            "the reverse index from process to names is not updated on unregistration",
+            &RegistryBug::StaleReverse,
+            CaughtBy::Checker("registry_answers"),
+        ),
+        broken(
+            RACE,
+            "watch_gap",
+            "some changes are not delivered to watchers",
+            &RegistryBug::WatchGap,
+            CaughtBy::Checker("registry_watchers"),
+        ),
+        broken(
+            MIGRATION,
+            "lost_in_migration",
+            "switching the backend loses a registration",
+            &RegistryBug::LostInMigration,
+            CaughtBy::Checker("registry_reports"),
+        ),
+        broken(
+            RACE,
+            "old_holder",
+            "a rejected registration reports the first holder of the name instead of the \
+             current one",
+            &RegistryBug::OldHolder,
+            CaughtBy::Checker("registry_refusals"),
+        ),
+    ]
+}
+
+fn replication_bugs() -> Vec<Specimen> {
+    vec![
+        specimen(RegistryScenario {
+ name: "polite_resolver",
+ story: "each node resolves a name conflict in favour of the other, so both holders lose \
+             the name",
+ open: Open::Bare(|node, setup| {
                     let me = node.runtime().node();
                     let polite = move |claim: &Claim| u64::from(claim.process.node != me);
                     replicated_with(node, setup, Some(Resolver::new(polite)))
-                },
-            ),
-            CaughtBy::Checker("registry_conflicts"),
-        ),
-        specimen(
-            broken(
-                split,
-                "selfish_resolver",
-                "each node resolves a name conflict in its own favour, so the name keeps two \
-                 holders",
-                |node, setup| {
+                }),
+ ..SPLIT }.build(), CaughtBy::Checker("registry_conflicts")),
+        specimen(RegistryScenario {
+ name: "selfish_resolver",
+ story: "each node resolves a name conflict in its own favour, so the name keeps two \
+             holders",
+ open: Open::Bare(|node, setup| {
                     let me = node.runtime().node();
                     let selfish = move |claim: &Claim| u64::from(claim.process.node == me);
                     replicated_with(node, setup, Some(Resolver::new(selfish)))
-                },
-            ),
-            CaughtBy::Checker("registry_agreement"),
-        ),
-        specimen(
-            broken(
-                split,
-                "resurrected_loser",
-                "the loser of a name conflict is re-registered when the winner releases the name",
-                |node, setup| replicated::open(node, setup, RegistryBug::Resurrection),
-            ),
+                }),
+ ..SPLIT }.build(), CaughtBy::Checker("registry_agreement")),
+        broken(
+            SPLIT,
+            "resurrected_loser",
+            "the loser of a name conflict is re-registered when the winner releases the name",
+            &RegistryBug::Resurrection,
             CaughtBy::Invariant {
                 checker: "registry_conflicts",
                 invariant: "a_loser_stays_away",
             },
         ),
-        specimen(
-            broken(
-                split,
-                "zombie_row",
-                "a third node misses the removal of the loser of a name conflict and keeps a \
-                 stale entry",
-                |node, setup| replicated::open(node, setup, RegistryBug::ZombieRow),
-            ),
+        broken(
+            SPLIT,
+            "zombie_row",
+            "a third node misses the removal of the loser of a name conflict and keeps a \
+             stale entry",
+            &RegistryBug::ZombieRow,
             CaughtBy::OneOf(SEEN_BY),
         ),
-        specimen(
-            broken(
-                cluster::SCENARIO,
-                "lost_delete",
-                "removals are dropped when a queue overflows, and no snapshot repairs the replica",
-                |node, setup| replicated::open(node, setup, RegistryBug::LostDelete),
-            ),
+        broken(
+            CLUSTER,
+            "lost_delete",
+            "removals are dropped when a queue overflows, and no snapshot repairs the replica",
+            &RegistryBug::LostDelete,
             CaughtBy::OneOf(SEEN_BY),
-        ),
-    ]
-}
-
-fn of_names() -> Vec<Specimen> {
-    let race = race::SCENARIO;
-    let handover = handover::SCENARIO;
-    let claims = CaughtBy::Checker("claims");
-    vec![
-        specimen(
-            broken(
-                race,
-                "check_then_insert",
-                "check-then-act race: two processes find a name free and both register it",
-                |node, setup| open(node, setup, RegistryBug::CheckThenInsert),
-            ),
-            CaughtBy::Checker("registry_holders"),
-        ),
-        specimen(
-            broken(
-                handover,
-                "table_of_first_caller",
-                "the table is owned by the first process that registers, and is lost when that \
-                 process exits",
-                |node, setup| open(node, setup, RegistryBug::TableOfFirstCaller),
-            ),
-            CaughtBy::Checker("registry_endings"),
-        ),
-        specimen(
-            broken(
-                handover,
-                "lazy_clean_up",
-                "names of dead processes are removed only when a lookup finds them",
-                |node, setup| open(node, setup, RegistryBug::LazyCleanUp),
-            ),
-            CaughtBy::Checker("registry_endings"),
-        ),
-        specimen(
-            broken(
-                race,
-                "kept_metadata",
-                "re-registration keeps the metadata of the first registration",
-                |node, setup| open(node, setup, RegistryBug::KeptMetadata),
-            ),
-            claims,
-        ),
-    ]
-}
-
-fn of_promises() -> Vec<Specimen> {
-    let race = race::SCENARIO;
-    let groups = groups::SCENARIO;
-    let claims = CaughtBy::Checker("claims");
-    vec![
-        specimen(
-            broken(
-                race,
-                "half_bulk",
-                "a failed batch registration is not rolled back",
-                |node, setup| open(node, setup, RegistryBug::HalfBulk),
-            ),
-            claims,
-        ),
-        specimen(
-            broken(
-                race,
-                "wide_clear",
-                "clearing a scope also clears every scope that has its name as a prefix",
-                |node, setup| open(node, setup, RegistryBug::WideClear),
-            ),
-            claims,
-        ),
-        specimen(
-            broken(
-                race,
-                "owner_ignored",
-                "any process can unregister a name, regardless of the ownership mode",
-                |node, setup| open(node, setup, RegistryBug::OwnerIgnored),
-            ),
-            claims,
-        ),
-        specimen(
-            broken(
-                groups,
-                "lost_joins",
-                "leaving a group once removes all joins of the process",
-                |node, setup| open(node, setup, RegistryBug::LostJoins),
-            ),
-            claims,
-        ),
-        specimen(
-            broken(
-                race,
-                "blind_swap",
-                "compare-and-set skips the comparison",
-                |node, setup| open(node, setup, RegistryBug::BlindSwap),
-            ),
-            claims,
-        ),
-    ]
-}
-
-fn of_answers() -> Vec<Specimen> {
-    let race = race::SCENARIO;
-    vec![
-        specimen(
-            broken(
-                race,
-                "stale_index",
-                "an index reflects registrations but not updates or removals",
-                |node, setup| open(node, setup, RegistryBug::StaleIndex),
-            ),
-            CaughtBy::Checker("registry_answers"),
-        ),
-        specimen(
-            broken(
-                race,
-                "stale_cache",
-                "a lookup cache is not invalidated until the cached process exits",
-                |node, setup| open(node, setup, RegistryBug::StaleCache),
-            ),
-            CaughtBy::Checker("registry_answers"),
-        ),
-        specimen(
-            broken(
-                race,
-                "hybrid",
-                "two tables of the same names diverge; lookups read the first and queries read \
-                 the second",
-                |node, setup| open(node, setup, RegistryBug::TwoTables),
-            ),
-            CaughtBy::Checker("registry_answers"),
-        ),
-        specimen(
-            broken(
-                race,
-                "stale_reverse_table",
-                "the reverse index from process to names is not updated on unregistration",
-                |node, setup| open(node, setup, RegistryBug::StaleReverse),
-            ),
-            CaughtBy::Checker("registry_answers"),
-        ),
-        specimen(
-            broken(
-                race,
-                "watch_gap",
-                "some changes are not delivered to watchers",
-                |node, setup| open(node, setup, RegistryBug::WatchGap),
-            ),
-            CaughtBy::Checker("registry_watchers"),
-        ),
-        specimen(
-            broken(
-                migration::SCENARIO,
-                "lost_in_migration",
-                "switching the backend loses a registration",
-                |node, setup| open(node, setup, RegistryBug::LostInMigration),
-            ),
-            CaughtBy::Checker("registry_reports"),
-        ),
-        specimen(
-            broken(
-                race,
-                "old_holder",
-                "a rejected registration reports the first holder of the name instead of the \
-                 current one",
-                |node, setup| open(node, setup, RegistryBug::OldHolder),
-            ),
-            CaughtBy::Checker("registry_refusals"),
         ),
     ]
 }

@@ -27,4 +27,4 @@ pub(crate) use command::VALUES;
 pub(crate) use process_tree::ProcessTree;
 pub(crate) use replicated::{replicated, replicated_behind, replicated_with};
 pub(crate) use scenario::RegistryScenario;
-pub(crate) use setup::{GROUPS, Make, NAMES, Open, Opened, Setup, local};
+pub(crate) use setup::{BrokenRegistry, GROUPS, NAMES, Open, Opened, Setup, local};

@@ -1,5 +1,6 @@
 //! The supervision tree of a node in a registry scenario, and the driver of its operations.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use steadfast::Label;
@@ -24,17 +25,25 @@ use crate::common::tree::{self, start_top, top_supervisor};
 /// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
 
-/// The processes that run on each node.
+/// The bounds from which the processes of each node are generated.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ProcessTree {
-    /// Number of clients.
-    pub(crate) players: u64,
-    /// Number of watchers.
-    pub(crate) watchers: u64,
+    /// The minimum and maximum number of clients.
+    pub(crate) players: (u64, u64),
+    /// The minimum and maximum number of watchers.
+    pub(crate) watchers: (u64, u64),
     /// Maximum time that a watcher sleeps after each notice.
     pub(crate) naps: Duration,
-    /// A node whose first start is delayed, and the delay.
-    pub(crate) late: Option<(NodeId, Duration)>,
+    /// A node whose first start is delayed by 1 to 5 seconds.
+    pub(crate) late_node: Option<NodeId>,
+}
+
+/// The values that a seed selects within the bounds of a [`ProcessTree`].
+pub(super) struct Shape {
+    pub(super) players: u64,
+    watchers: u64,
+    /// The start delay of the late node.
+    delay: Duration,
 }
 
 fn child(role: &str, index: u64) -> Label {
@@ -42,6 +51,23 @@ fn child(role: &str, index: u64) -> Label {
 }
 
 impl ProcessTree {
+    pub(super) fn shape(self, seed: u64) -> Shape {
+        let mut draw = Draw::new(seed, "tree");
+        // A fixed count consumes no random number.
+        let mut count = |(min, max)| {
+            if min == max {
+                min
+            } else {
+                draw.between(min, max)
+            }
+        };
+        Shape {
+            players: count(self.players),
+            watchers: count(self.watchers),
+            delay: draw.time(Duration::from_secs(1), Duration::from_secs(5)),
+        }
+    }
+
     /// Opens the registry of a node, then starts the groups `players` and `watchers` under
     /// the top supervisor.
     pub(crate) async fn grow(
@@ -51,25 +77,23 @@ impl ProcessTree {
         open: Open,
     ) -> Result<(), String> {
         let (seed, runtime) = (plan.seed, node.runtime());
-        let id = runtime.node();
-        if let Some((late, by)) = self.late
-            && (late, Incarnation(1)) == (id, runtime.incarnation())
-        {
-            runtime.sleep(by).await;
+        let (id, shape) = (runtime.node(), self.shape(seed));
+        if self.late_node == Some(id) && runtime.incarnation() == Incarnation(1) {
+            runtime.sleep(shape.delay).await;
         }
         let setup = Setup::of(seed, plan.topology.nodes);
         let Opened { registry, children } = open.registry(node, &setup).await?;
         open_scopes(&registry).await.map_err(|e| e.to_string())?;
         let spec = || SupervisorSpec::new(Strategy::OneForOne).intensity(10_000, PACE * 10);
         let mut players = spec();
-        for index in 0..self.players {
+        for index in 0..shape.players {
             let (registry, owner_only) = (registry.clone(), setup.owner_only);
             let body = move |context| play(context, registry.clone(), index, owner_only);
             let spec = ChildSpec::worker(child("player", index), body);
             players = players.child(spec.restart(Restart::Permanent));
         }
         let mut watchers = spec();
-        for index in 0..self.watchers {
+        for index in 0..shape.watchers {
             let registry = registry.clone();
             let (scope, asked, naps) = self.drawn(seed, index);
             let body =

@@ -8,7 +8,7 @@ use steadfast_sim::{Plan, Scenario, TestError, World};
 use super::convergence::{converged, settled};
 use super::process_tree::{ProcessTree, perform};
 use super::setup::{NAMES, Open};
-use crate::common::{network, panics};
+use crate::common::{Draw, network, panics};
 
 /// A registry scenario, with either an independent registry per node or one that all nodes
 /// share.
@@ -18,12 +18,12 @@ pub(crate) struct RegistryScenario {
     pub(crate) name: &'static str,
     /// A one-line description.
     pub(crate) story: &'static str,
-    /// Generates the processes of each node from the seed.
-    pub(crate) tree: fn(u64) -> ProcessTree,
+    /// The minimum and maximum number of nodes.
+    pub(crate) nodes: (u64, u64),
+    /// The processes on each node.
+    pub(crate) tree: ProcessTree,
     /// Adds generated operations and faults to an empty plan.
-    pub(crate) draw: fn(&mut Plan),
-    /// Generates the number of nodes from the seed.
-    pub(crate) nodes: fn(u64) -> u32,
+    pub(crate) plan: fn(&mut Plan),
     /// The constructor of each node's registry.
     pub(crate) open: Open,
     /// Whether all nodes must eventually converge.
@@ -32,29 +32,22 @@ pub(crate) struct RegistryScenario {
 
 impl RegistryScenario {
     pub(crate) fn build(self) -> Arc<dyn Scenario> {
-        let Self {
-            tree,
-            draw,
-            nodes,
-            open,
-            shared,
-            ..
-        } = self;
         let scenario = panics::builder(self.name, self.story)
             .plan(move |plan| {
-                plan.topology.nodes = nodes(plan.seed);
+                let (min, max) = self.nodes;
+                plan.topology.nodes = Draw::new(plan.seed, "nodes").between(min, max) as u32;
                 network(plan);
-                draw(plan);
+                (self.plan)(plan);
             })
             .boot(move |node, plan| async move {
-                tree(plan.seed).grow(&node, &plan, open).await?;
+                self.tree.grow(&node, &plan, self.open).await?;
                 Ok(())
             })
-            .drive(move |world| drive(world, tree))
-            .settle(move |world| settle(world, tree, shared))
+            .drive(move |world| drive(world, self.tree))
+            .settle(move |world| settle(world, self.tree, self.shared))
             .single_threaded()
             .checker(Reports::new);
-        if shared {
+        if self.shared {
             // `Exclusive` reports nothing for nodes that never share a store.
             scenario
                 .checker(|| Agreement::of(NAMES))
@@ -66,20 +59,20 @@ impl RegistryScenario {
     }
 }
 
-async fn drive(world: World, tree: fn(u64) -> ProcessTree) -> Result<(), TestError> {
-    let tree = tree(world.plan().seed);
+async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
+    let players = tree.shape(world.plan().seed).players;
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        perform(&world, operation, tree.players).await;
+        perform(&world, operation, players).await;
     }
     Ok(())
 }
 
-async fn settle(world: World, tree: fn(u64) -> ProcessTree, shared: bool) -> Result<(), TestError> {
-    let tree = tree(world.plan().seed);
+async fn settle(world: World, tree: ProcessTree, shared: bool) -> Result<(), TestError> {
+    let players = tree.shape(world.plan().seed).players;
     if shared {
-        converged(&world, tree.players).await
+        converged(&world, players).await
     } else {
-        settled(&world, tree.players).await
+        settled(&world, players).await
     }
 }

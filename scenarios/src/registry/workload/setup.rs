@@ -27,11 +27,18 @@ pub(crate) const TESTS: &str = "test/other";
 /// A function that creates the registry of a node.
 pub(crate) type Make = fn(&Node<SimRuntime>, &Setup) -> Result<Opened, String>;
 
+/// A registry with a planted bug.
+pub(crate) trait BrokenRegistry: Sync {
+    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String>;
+}
+
 /// The constructor of a node's registry.
 #[derive(Clone, Copy)]
 pub(crate) enum Open {
     /// A registry without processes of its own.
     Bare(Make),
+    /// Like `Bare`, but with a planted bug.
+    Broken(&'static dyn BrokenRegistry),
     /// A configured registry, with the processes that it needs.
     Configured(fn(&Node<SimRuntime>, &Setup) -> Result<Configured, String>),
 }
@@ -60,6 +67,7 @@ impl Open {
     ) -> Result<Opened, String> {
         let make = match self {
             Self::Bare(make) => return make(node, setup),
+            Self::Broken(bug) => return bug.open(node, setup),
             Self::Configured(make) => make,
         };
         let made = make(node, setup)?;
