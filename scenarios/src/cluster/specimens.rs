@@ -15,8 +15,8 @@ use steadfast::runtime::{
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
-use crate::common::{Draw, safety_ends, specimen};
-use crate::{CaughtBy, Specimen};
+use crate::Specimen;
+use crate::common::{Draw, safety_ends, specimen, violation};
 
 const PORT: Port = Port(1);
 const PACE: Duration = Duration::from_millis(100);
@@ -181,7 +181,7 @@ fn scenario(name: &'static str, story: &'static str, bug: Bug) -> Arc<dyn Scenar
 
 pub(crate) fn all() -> Vec<Specimen> {
     let broken = |name, story, bug, (checker, invariant)| {
-        let caught_by = CaughtBy::Invariant { checker, invariant };
+        let caught_by = violation(checker, invariant);
         specimen(scenario(name, story, bug), caught_by)
     };
     vec![

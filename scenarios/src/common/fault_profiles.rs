@@ -118,31 +118,23 @@ pub(crate) fn of_disks(plan: &Plan) -> Vec<Episode> {
 /// All faults that store replicas must tolerate: synced data survives, and unsynced writes
 /// may be torn.
 pub(crate) fn of_replicas(plan: &Plan) -> Vec<Episode> {
-    let swarm = Swarm::of(FaultKind::MESSAGES)
-        .and(&[
-            FaultKind::Crash,
-            FaultKind::Pause,
-            FaultKind::Slow,
-            FaultKind::TornTail,
-        ])
-        .and(FaultKind::CLOCKS)
-        .weight(FaultKind::Crash, 3)
-        .on_events(2.0, OF_REPLICAS)
-        .sequences(0.3);
-    and_of_leaders(draw(&swarm, plan), plan, true)
+    replicas_with(&[], plan)
 }
 
 /// Replica faults, plus disk errors and full disks.
 pub(crate) fn of_replicas_and_disks(plan: &Plan) -> Vec<Episode> {
+    replicas_with(&[FaultKind::DiskError, FaultKind::DiskFull], plan)
+}
+
+fn replicas_with(more: &[FaultKind], plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(&[
             FaultKind::Crash,
             FaultKind::Pause,
             FaultKind::Slow,
             FaultKind::TornTail,
-            FaultKind::DiskError,
-            FaultKind::DiskFull,
         ])
+        .and(more)
         .and(FaultKind::CLOCKS)
         .weight(FaultKind::Crash, 3)
         .on_events(2.0, OF_REPLICAS)
@@ -220,11 +212,7 @@ pub(crate) fn of_punctual_replicas(plan: &Plan) -> Vec<Episode> {
         .on_events(2.0, OF_REPLICAS)
         .sequences(0.3);
     let mut episodes = and_of_leaders(draw(&swarm, plan), plan, false);
-    for episode in &mut episodes {
-        if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
-            *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);
-        }
-    }
+    limit_drift(&mut episodes);
     episodes
 }
 
@@ -244,15 +232,7 @@ pub(crate) fn of_connected_replicas(plan: &Plan) -> Vec<Episode> {
 /// every node must eventually reach the store's leader, which healing a majority does not
 /// guarantee for each of its members.
 pub(crate) fn of_passing_replicas(plan: &Plan) -> Vec<Episode> {
-    let kinds = [
-        FaultKind::Drop,
-        FaultKind::Delay,
-        FaultKind::Cut,
-        FaultKind::Crash,
-        FaultKind::Pause,
-    ];
-    let swarm = Swarm::of(&kinds).intensity(3.0).calm(0.3);
-    let mut episodes = draw(&swarm.slow_disks(0.5), plan);
+    let mut episodes = draw(&mild_swarm().slow_disks(0.5), plan);
     episodes.retain(|episode| match (&episode.start, episode.duration) {
         (Start::At(at), Some(duration)) => *at + duration < plan.limits.safety,
         _ => false,
@@ -285,4 +265,25 @@ pub(crate) fn of_everything(plan: &Plan) -> Vec<Episode> {
         .on_events(1.5, OF_MEMBERS)
         .sequences(0.3);
     draw(&swarm, plan)
+}
+
+/// Limits the clock drift of the episodes to what sessions and leases tolerate.
+pub(crate) fn limit_drift(episodes: &mut [Episode]) {
+    for episode in episodes {
+        if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
+            *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);
+        }
+    }
+}
+
+/// Returns a swarm of a few node and message faults.
+pub(crate) fn mild_swarm() -> Swarm {
+    let kinds = [
+        FaultKind::Drop,
+        FaultKind::Delay,
+        FaultKind::Cut,
+        FaultKind::Crash,
+        FaultKind::Pause,
+    ];
+    Swarm::of(&kinds).intensity(3.0).calm(0.3)
 }

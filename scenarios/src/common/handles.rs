@@ -1,12 +1,13 @@
 //! Handles that the nodes of a run expose to its workload.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::RaftStore;
 use steadfast_sim::{SimRuntime, World};
+
+use super::mutex::Mutex;
 
 /// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
@@ -21,14 +22,11 @@ impl<T> Default for Handles<T> {
 }
 
 impl<T: Clone + Send + 'static> Handles<T> {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Incarnation, T)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Publishes the handle of a node.
     pub(crate) fn offer(runtime: &SimRuntime, handle: T) {
         runtime
             .shared_state::<Self>()
+            .0
             .lock()
             .insert(runtime.node(), (runtime.incarnation(), handle));
     }
@@ -36,7 +34,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
     /// Returns the handles of the running nodes, in ascending node order.
     pub(crate) fn present(world: &World) -> Vec<(NodeId, T)> {
         let handles = world.shared_state::<Self>();
-        let known = handles.lock().clone();
+        let known = handles.0.lock().clone();
         let present = known.into_iter().filter(|(node, (incarnation, _))| {
             world.is_up(*node) && world.incarnation(*node) == Some(*incarnation)
         });
@@ -56,7 +54,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
         let handles = world.shared_state::<Self>();
         while !lacks_voters(world) {
             for node in world.core() {
-                let handle = handles.lock().get(&node).cloned();
+                let handle = handles.0.lock().get(&node).cloned();
                 if let Some((incarnation, handle)) = handle
                     && world.incarnation(node) == Some(incarnation)
                     && works(node, handle).await
@@ -75,7 +73,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
 /// first snapshot. The quorum is a bare majority, so it needs every vote.
 fn lacks_voters(world: &World) -> bool {
     let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
-    let stores = stores.lock();
+    let stores = stores.0.lock();
     let core = world.core();
     let status = || core.iter().filter_map(|node| stores.get(node)?.1.status());
     status().any(|status| status.cluster.is_some())

@@ -9,18 +9,25 @@ mod draw;
 pub(crate) mod fault_profiles;
 mod handles;
 pub(crate) mod model;
+mod mutex;
 pub(crate) mod panics;
 pub(crate) mod tree;
 mod uniform;
 
+use std::fmt::{Debug, Display};
 use std::sync::Arc;
+use std::time::Duration;
 
-use steadfast_sim::{Scenario, TestError, World};
+use steadfast::process::Node;
+use steadfast::runtime::Clock as _;
+use steadfast_sim::check::Claims;
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::{CaughtBy, Specimen};
 
 pub(crate) use draw::{Draw, network};
 pub(crate) use handles::Handles;
+pub(crate) use mutex::Mutex;
 pub(crate) use uniform::Uniform;
 
 /// Pairs a scenario that has a planted bug with the failure that must detect it.
@@ -50,4 +57,48 @@ pub(crate) fn assert_passes(scenario: &dyn Scenario, seeds: impl Iterator<Item =
         let ending = on_fresh_thread(|| run().report.outcome).unwrap();
         assert_eq!(ending, Ending::Returned(Outcome::Passed), "seed {seed}");
     }
+}
+
+/// Implements the listed trait methods by calling the same methods on a field.
+macro_rules! forward {
+    ($field:ident; $(fn $name:ident(&self $(, $argument:ident: $type:ty)* $(,)?) $(-> $output:ty)?;)*) => {
+        $(fn $name(&self $(, $argument: $type)*) $(-> $output)? {
+            self.$field.$name($($argument),*)
+        })*
+    };
+}
+pub(crate) use forward;
+
+/// Fails the run with a violation of `invariant`.
+pub(crate) fn fail(runtime: &SimRuntime, invariant: &str, detail: impl Display) {
+    runtime.note(format!("{}{invariant}: {detail}", Claims::PREFIX));
+}
+
+/// Like [`fail`], but only if `holds` is false.
+pub(crate) fn ensure(runtime: &SimRuntime, holds: bool, invariant: &str, detail: impl Debug) {
+    if !holds {
+        fail(runtime, invariant, format!("{detail:?}"));
+    }
+}
+
+/// Calls `start` until it succeeds, as a service manager would. A disk fault can make the
+/// start of a node fail.
+pub(crate) async fn retry_start<F>(
+    node: &Node<SimRuntime>,
+    delay: Duration,
+    start: impl Fn() -> F,
+) -> Result<(), TestError>
+where
+    F: Future<Output = Result<(), TestError>>,
+{
+    while let Err(error) = start().await {
+        node.runtime().note(error.to_string());
+        node.runtime().sleep(delay).await;
+    }
+    Ok(())
+}
+
+/// Returns the failure that is a violation of one invariant.
+pub(crate) const fn violation(checker: &'static str, invariant: &'static str) -> CaughtBy {
+    CaughtBy::Invariant { checker, invariant }
 }

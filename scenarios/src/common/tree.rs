@@ -1,33 +1,19 @@
 //! Starts the top supervisor of a node, and lets drivers inspect and kill the children below it.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
-use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::process::{Node, ProcessId};
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::supervision::{ChildStatus, Restart, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast::supervision::{
+    ChildStatus, Restart, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
+};
 use steadfast_sim::{SimRuntime, TestError, World};
+
+use super::mutex::Mutex;
 
 /// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
-
-/// Awaits `call`, or returns `None` after `limit`. A call to a crashed node never
-/// completes.
-pub(crate) async fn in_time<T>(
-    world: &World,
-    limit: Duration,
-    call: impl Future<Output = T> + Send,
-) -> Option<T> {
-    let (mut call, mut late) = (pin!(call), pin!(world.sleep(limit)));
-    std::future::poll_fn(|task| match call.as_mut().poll(task) {
-        Poll::Ready(answer) => Poll::Ready(Some(answer)),
-        Poll::Pending => late.as_mut().poll(task).map(|()| None),
-    })
-    .await
-}
 
 /// The latest top supervisor of each node.
 #[derive(Default)]
@@ -35,12 +21,13 @@ struct TopSupervisors(Mutex<BTreeMap<NodeId, SupervisorRef<SimRuntime>>>);
 
 impl TopSupervisors {
     fn get(&self, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&node)
-            .cloned()
+        self.0.lock().get(&node).cloned()
     }
+}
+
+/// Returns a one-for-one supervisor that allows `restarts` per second.
+pub(crate) fn one_for_one(restarts: u32) -> SupervisorSpec<SimRuntime> {
+    SupervisorSpec::new(Strategy::OneForOne).intensity(restarts, Duration::from_secs(1))
 }
 
 /// Starts and records the top supervisor of a node.
@@ -50,10 +37,7 @@ pub(crate) async fn start_top(
 ) -> Result<(), TestError> {
     let top = Supervisor::start(node, "top", top).await?;
     let tops = node.runtime().shared_state::<TopSupervisors>();
-    tops.0
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(top.id().node, top);
+    tops.0.lock().insert(top.id().node, top);
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Cluster membership under all node and network faults.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::membership::{
@@ -10,12 +10,13 @@ use steadfast::membership::{
 };
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, Port};
-use steadfast::supervision::{ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast::supervision::{ChildStatus, Supervisor, SupervisorRef};
 use steadfast_sim::check::Membership as MembershipChecker;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Draw, fault_profiles, network, panics};
+use crate::common::tree::one_for_one;
+use crate::common::{Draw, Mutex, fault_profiles, network, panics};
 
 const DRIVER: &str = "membership";
 /// Polling interval, in simulated time.
@@ -77,10 +78,7 @@ impl View {
     /// other.
     fn check(&self) -> Result<(), TestError> {
         let peers = self.membership.peers();
-        let mut followers = self
-            .followers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut followers = self.followers.lock();
         for follower in &mut *followers {
             let told = follower.follow();
             if told != peers {
@@ -129,12 +127,8 @@ impl View {
 struct Views(Mutex<BTreeMap<NodeId, View>>);
 
 impl Views {
-    fn with<T>(&self, action: impl FnOnce(&mut BTreeMap<NodeId, View>) -> T) -> T {
-        action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
     fn of(&self, node: NodeId) -> Option<View> {
-        self.with(|views| views.get(&node).cloned())
+        self.0.lock().get(&node).cloned()
     }
 }
 
@@ -180,9 +174,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     let membership = Membership::new(node.runtime(), config)?;
     let followers = [membership.subscribe(), membership.subscribe_with(2)];
     let followers = Arc::new(Mutex::new(followers.map(Follower::new)));
-    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(20, Duration::from_secs(1))
-        .child(membership.child_spec(DRIVER));
+    let mut spec = one_for_one(20).child(membership.child_spec(DRIVER));
     let mut stranger = None;
     if plan.seed.is_multiple_of(4) {
         // Its leave events would be indistinguishable from those of the main instance.
@@ -202,7 +194,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         followers,
     };
     let views = node.runtime().shared_state::<Views>();
-    views.with(|views| views.insert(node.runtime().node(), view));
+    views.0.lock().insert(node.runtime().node(), view);
     Ok(())
 }
 
@@ -220,7 +212,7 @@ async fn drive(world: World) -> Result<(), TestError> {
         view.check()?;
         match &*operation.action {
             "leave" => leave(&world, &view).await?,
-            "join" => join(&view, NodeId(1 + operation.value as u32))?,
+            "join" => view.membership.join(NodeId(1 + operation.value as u32))?,
             "crash_driver" => crash_driver(&world, &view).await,
             other => return Err(format!("unknown action {other}").into()),
         }
@@ -243,7 +235,7 @@ async fn settle(world: World) -> Result<(), TestError> {
             view.check()?;
             // Nodes that have left rejoin at the end.
             if view.membership.members().is_empty() {
-                join(&view, core[0])?;
+                view.membership.join(core[0])?;
             }
         }
         world.sleep(PACE).await;
@@ -297,10 +289,6 @@ fn keeps_time(world: &World) -> bool {
             Fault::Slow { .. } | Fault::Pause | Fault::ClockDrift { .. }
         )
     })
-}
-
-fn join(view: &View, through: NodeId) -> Result<(), TestError> {
-    Ok(view.membership.join(through)?)
 }
 
 async fn crash_driver(world: &World, view: &View) {

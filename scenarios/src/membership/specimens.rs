@@ -17,8 +17,8 @@ use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::Membership as MembershipChecker;
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
 
-use crate::common::{Draw, fault_profiles, specimen};
-use crate::{CaughtBy, Specimen};
+use crate::Specimen;
+use crate::common::{Draw, fault_profiles, specimen, violation};
 
 const PORT: Port = Port(7);
 /// Heartbeat interval.
@@ -38,8 +38,7 @@ enum MembershipBug {
 /// Returns the membership specimens.
 pub(crate) fn all() -> Vec<Specimen> {
     let membership = |name, story, bug, invariant| {
-        let checker = "membership";
-        let caught_by = CaughtBy::Invariant { checker, invariant };
+        let caught_by = violation("membership", invariant);
         specimen(scenario(name, story, Some(bug)), caught_by)
     };
     vec![
@@ -216,23 +215,9 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use steadfast_sim::trace::Capture;
-    use steadfast_sim::{Outcome, run_plan};
-
-    use super::*;
-
     #[test]
-    fn heartbeats_pass_without_a_flaw() {
-        for seed in 0..30 {
-            #[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
-            let run = std::thread::spawn(move || {
-                let scenario = scenario("heartbeats", "heartbeats that make no mistake", None);
-                run_plan(&*scenario, &scenario.plan(seed), Capture::Nothing)
-                    .report
-                    .outcome
-            });
-            let outcome = run.join().expect("a run does not panic");
-            assert_eq!(outcome, Outcome::Passed, "seed {seed}");
-        }
+    fn passes_without_a_planted_bug() {
+        let scenario = super::scenario("heartbeats", "heartbeats without a bug", None);
+        crate::common::assert_passes(&*scenario, 0..30);
     }
 }

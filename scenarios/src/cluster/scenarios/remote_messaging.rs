@@ -15,7 +15,7 @@ use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast::{Context, System};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Handles, fault_profiles, network, panics, safety_ends};
+use crate::common::{Handles, fail, fault_profiles, network, panics, safety_ends};
 
 const NAMES: &str = "receivers";
 const GROUPS: &str = "groups";
@@ -67,7 +67,7 @@ async fn work(context: Context, Work(duration, number): Work) -> Result<u64, Str
 /// Fails the run unless the condition holds.
 fn claim(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce() -> String) {
     if !holds && let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>() {
-        runtime.note(format!("failed: {invariant}: {}", detail()));
+        fail(runtime, invariant, detail());
     }
 }
 

@@ -115,10 +115,10 @@ mod tests {
             actions: &["lock"],
         };
         let wrong_value = builder("value", "", workload(), |world, context| {
-            Box::pin(client(world, context, false))
+            client(world, context, false)
         });
         let wrong_count = builder("count", "", workload(), |world, context| {
-            Box::pin(client(world, context, true))
+            client(world, context, true)
         });
         for (scenario, key, observed) in [
             (

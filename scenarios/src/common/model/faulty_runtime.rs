@@ -2,7 +2,7 @@
 //! demand.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use steadfast::Label;
@@ -13,6 +13,8 @@ use steadfast::runtime::{
     Incarnation, Network, NodeId, Observer, Port, SendError, Spawner, Storage, StorageError,
     TaskHandle, Timestamp,
 };
+
+use crate::common::Mutex;
 
 /// Port offset of a duplicate node relative to the node whose ID it shares.
 const DUPLICATE_PORTS: u16 = 10_000;
@@ -53,7 +55,7 @@ impl FaultyRuntime {
     }
 
     pub(crate) fn faults(&self) -> MutexGuard<'_, Faults> {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
+        self.faults.lock()
     }
 
     async fn disk(&self) -> &AnyRuntime {

@@ -1,7 +1,7 @@
 //! An in-memory store that injects faults on demand.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use steadfast::store::{
 use steadfast_sim::World;
 
 use super::harness::{Checked, expect_matches, ms};
-use crate::common::Draw;
+use crate::common::{Draw, Mutex};
 
 /// Limit on requests during one outage. Reaching it indicates a retry loop without backoff.
 const REFUSED_MAX: u32 = 100;
@@ -78,37 +78,33 @@ impl FaultyStore {
         Ok((this, coordinator.await?))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Schedules a random fault for one of the next requests, with probability 0.7.
     pub(crate) fn disturb(&self, draw: &mut Draw) {
         let fault = draw.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
-        self.state().next = draw
+        self.state.lock().next = draw
             .chance(0.7)
             .then_some((fault, draw.one_of(&[0, 0, 1, 2])));
     }
 
     pub(crate) fn fail_next(&self, fault: Fault) {
-        self.state().next = Some((fault, 0));
+        self.state.lock().next = Some((fault, 0));
     }
 
     /// Applies a fault to all requests until the store is healed. Such an outage also
     /// affects lease renewals.
     pub(crate) fn fail_always(&self, fault: Fault) {
-        self.state().always = Some(fault);
+        self.state.lock().always = Some(fault);
     }
 
     /// Fails all open watches.
     pub(crate) fn break_watches(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.breaks += 1;
         state.watchers.drain(..).for_each(Waker::wake);
     }
 
     pub(crate) fn heal(&self) -> Checked {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         (state.next, state.always, state.down_until) = (None, None, Duration::ZERO);
         expect_matches!(
             "requests during an outage",
@@ -119,7 +115,7 @@ impl FaultyStore {
 
     /// Applies the delayed transactions.
     pub(crate) async fn deliver_late(&self) {
-        let late = std::mem::take(&mut self.state().late);
+        let late = std::mem::take(&mut self.state.lock().late);
         for transaction in late {
             // The caller has stopped waiting for the response.
             drop(self.inner.transact(transaction).await);
@@ -128,7 +124,7 @@ impl FaultyStore {
 
     /// Returns the fault for the next request, or an error during an outage.
     fn admit(&self) -> Result<Option<Fault>, Unavailable> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let fault = state
             .next
             .take_if(|(_, before)| *before == 0)
@@ -189,7 +185,7 @@ impl Engine for FaultyStore {
                     .into());
                 }
                 Some(Fault::LostAnswer) => drop(self.inner.transact(transaction).await),
-                Some(Fault::LateRequest) => self.state().late.push(transaction),
+                Some(Fault::LateRequest) => self.state.lock().late.push(transaction),
             }
             Err(Unknown::LeaderChanged.into())
         })
@@ -209,7 +205,7 @@ impl Engine for FaultyStore {
 
     fn keep_alive(&self, lease: LeaseId, _: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
-            if self.state().always.is_some() {
+            if self.state.lock().always.is_some() {
                 self.admit()?;
             }
             self.inner.keep_alive(lease).await
@@ -238,7 +234,7 @@ impl Engine for FaultyStore {
                 Some(revision) => self.inner.watch_from(from.range, revision).await?,
                 None => self.inner.watch(from.range).await?,
             };
-            let (state, breaks) = (self.state.clone(), self.state().breaks);
+            let (state, breaks) = (self.state.clone(), self.state.lock().breaks);
             Ok(Watch::new(FaultyWatch {
                 inner,
                 state,
@@ -260,7 +256,7 @@ struct FaultyWatch {
 
 impl WatchSource for FaultyWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.breaks > self.breaks {
             return Poll::Ready(Err(Unavailable::NotRunning.into()));
         }

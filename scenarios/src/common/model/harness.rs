@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::panic::Location;
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
@@ -33,7 +34,23 @@ pub(crate) struct Workload {
 }
 
 /// Returns a builder for a scenario whose client is a process on the first node.
-pub(crate) fn builder(
+pub(crate) fn builder<F>(
+    name: &'static str,
+    story: &'static str,
+    workload: Workload,
+    client: fn(World, Context) -> F,
+) -> ScenarioBuilder
+where
+    F: Future<Output = Checked> + Send + 'static,
+{
+    let client = move |world, context| Box::pin(client(world, context)) as BoxFuture<'static, _>;
+    boxed_builder(name, story, workload, Arc::new(client))
+}
+
+type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send + Sync>;
+
+/// Implements [`builder`] once for all clients, to keep the build short.
+fn boxed_builder(
     name: &'static str,
     story: &'static str,
     Workload {
@@ -41,7 +58,7 @@ pub(crate) fn builder(
         operations,
         actions,
     }: Workload,
-    client: fn(World, Context) -> BoxFuture<'static, Checked>,
+    client: Client,
 ) -> ScenarioBuilder {
     panics::builder(name, story)
         .checkers(|| standard_except(&[]))
@@ -56,22 +73,24 @@ pub(crate) fn builder(
             let mut draw = Draw::new(plan.seed, name);
             plan.operations = draw.operations(operations, ms(1_000), nodes, actions, 1 << 20);
         })
-        .drive(move |world| async move {
-            let node = node(&world, NodeId(1))?;
-            let outside = world.clone();
-            let process = node.start(ProcessSpec::new("client"), |context| async move {
-                if let Err(error) = client(world.clone(), context).await {
-                    world.note(claim(&error));
-                }
-            })?;
-            let reason = node.exited(process).await;
-            Host::stop_all(&outside).await?;
-            if reason == ExitReason::Normal {
-                Ok(())
-            } else {
-                Err(reason.to_string().into())
-            }
-        })
+        .drive(move |world| drive(world, client.clone()))
+}
+
+async fn drive(world: World, client: Client) -> Checked {
+    let node = node(&world, NodeId(1))?;
+    let outside = world.clone();
+    let process = node.start(ProcessSpec::new("client"), |context| async move {
+        if let Err(error) = client(world.clone(), context).await {
+            world.note(claim(&error));
+        }
+    })?;
+    let reason = node.exited(process).await;
+    Host::stop_all(&outside).await?;
+    if reason == ExitReason::Normal {
+        Ok(())
+    } else {
+        Err(reason.to_string().into())
+    }
 }
 
 /// A check of the model that failed.

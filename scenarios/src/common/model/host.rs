@@ -1,7 +1,7 @@
 //! Nodes that the client itself starts, partitions and stops.
 
 use std::ops::Deref;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::{Node, ProcessId};
@@ -13,6 +13,7 @@ use steadfast_sim::trace::{Record, TraceEvent};
 
 use super::faulty_runtime::{Faults, FaultyRuntime};
 use super::harness::{Checked, LONG, expect_eq, node, supervise};
+use crate::common::Mutex;
 
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
@@ -28,7 +29,7 @@ struct Hosts {
 
 fn with_hosts<T>(world: &World, change: impl FnOnce(&mut Hosts) -> T) -> T {
     let hosts = world.shared_state::<Mutex<Hosts>>();
-    change(&mut hosts.lock().unwrap_or_else(PoisonError::into_inner))
+    change(&mut hosts.lock())
 }
 
 /// An additional incarnation of a simulated node, sharing its network and disk.

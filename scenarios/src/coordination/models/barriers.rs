@@ -41,10 +41,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "barriers and counters take effect exactly once, even with delayed or duplicate requests";
-    builder("barrier_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("barrier_model", story, WORKLOAD, run).build()
 }
 
 struct Model {

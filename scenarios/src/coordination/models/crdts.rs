@@ -18,8 +18,8 @@ const WORKLOAD: Workload = Workload {
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "vector clocks and PN counters count each update once, in any merge order";
-    builder("crdt_model", story, WORKLOAD, |world, _| {
-        Box::pin(async move { run(&world) })
+    builder("crdt_model", story, WORKLOAD, |world, _| async move {
+        run(&world)
     })
     .build()
 }

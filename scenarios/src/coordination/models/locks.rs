@@ -48,10 +48,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "locks and elections are granted in FIFO order, even with delayed or duplicate requests";
-    builder("lock_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("lock_model", story, WORKLOAD, run).build()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -47,10 +47,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "sessions expire on time, and calls return accurate errors when the store is down or full";
-    builder("session_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("session_model", story, WORKLOAD, run).build()
 }
 
 struct Model<'a> {

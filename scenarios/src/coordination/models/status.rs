@@ -21,10 +21,7 @@ const WORKLOAD: Workload = Workload {
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "a node's status lists the holders and waiters of each semaphore";
-    builder("status_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("status_model", story, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {

@@ -15,10 +15,10 @@ use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::{Barriers, DoubleBarriers};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
-use crate::common::{fault_profiles, safety_ends, specimen};
+use crate::common::{fault_profiles, safety_ends, specimen, violation};
 use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
 use crate::coordination::workload::{
-    ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl, TTL,
+    ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl,
 };
 use crate::{CaughtBy, Specimen};
 use broken_barrier::{BarrierBug, use_broken_barrier};
@@ -69,10 +69,7 @@ fn lock_scenario(
 
 fn broken_locks() -> Vec<Specimen> {
     let lock = |name, story, bug, caught_by| specimen(lock_scenario(name, story, bug), caught_by);
-    let holders = |invariant| CaughtBy::Invariant {
-        checker: "lock_holders",
-        invariant,
-    };
+    let holders = |invariant| violation("lock_holders", invariant);
     vec![
         lock(
             "double_grant",
@@ -123,11 +120,8 @@ fn broken_locks() -> Vec<Specimen> {
 /// Returns a specimen with correct locks and a resource that ignores fencing tokens.
 fn unfenced() -> Specimen {
     let client = LockClient {
-        implementation: LockImpl::Library,
-        ttl: TTL,
-        hold_max: 250,
         looks: false,
-        strict: false,
+        ..LockClient::FENCED
     };
     specimen(
         with_locks(
@@ -142,7 +136,7 @@ fn unfenced() -> Specimen {
 
 fn broken_elections() -> Vec<Specimen> {
     let election = |name, story, bug, checker, invariant| {
-        let caught_by = CaughtBy::Invariant { checker, invariant };
+        let caught_by = violation(checker, invariant);
         let implementation = ElectionImpl::Broken(bug);
         let faults = fault_profiles::of_connected_replicas;
         specimen(
@@ -201,8 +195,7 @@ fn broken_counters() -> Vec<Specimen> {
 fn broken_consensus() -> Vec<Specimen> {
     let consensus = |name, story, bug, invariant| {
         let implementation = ConsensusImpl::Broken(bug);
-        let checker = "decisions";
-        let caught_by = CaughtBy::Invariant { checker, invariant };
+        let caught_by = violation("decisions", invariant);
         specimen(with_consensus(name, story, implementation), caught_by)
     };
     vec![
@@ -269,7 +262,7 @@ fn broken_barriers() -> Vec<Specimen> {
             Broken::Double(_) => "assemblies",
             Broken::Single(_) => "gates",
         };
-        let caught_by = CaughtBy::Invariant { checker, invariant };
+        let caught_by = violation(checker, invariant);
         specimen(barrier_scenario(name, story, broken), caught_by)
     };
     vec![

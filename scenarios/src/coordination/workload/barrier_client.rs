@@ -6,10 +6,11 @@ use steadfast::coordination::{Barrier, Coordinator, DoubleBarrier, Session, Sess
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, timeout};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Claims, Leaving};
+use steadfast_sim::check::Leaving;
 
 use super::fenced_resources::FencedResources;
-use super::lock_client::{TTL, millis};
+use super::fixture::{TTL, end_session, millis};
+use crate::common::fail;
 
 /// Name of the double barrier.
 const ROUND: &str = "round";
@@ -55,12 +56,7 @@ pub(crate) async fn use_barriers(
         // A participant whose call failed may still be counted, so it continues with a new
         // session.
         while !guards.is_closing() && guest.turn().await {}
-        match draw.below(3) {
-            // If the close fails, the session expires.
-            0 => drop(session.close().await),
-            1 => session.orphan(),
-            _ => drop(session),
-        }
+        end_session(session, &mut draw).await;
     }
     std::future::pending::<()>().await;
 }
@@ -96,11 +92,9 @@ impl Participant<'_> {
     ) -> Option<T> {
         let ended = timeout(self.runtime, within + SLACK, call).await;
         if ended.is_err() {
-            let (prefix, session) = (Claims::PREFIX, self.session.id());
-            let note = format!(
-                "{prefix}calls end in time: a call of {session} did not return within its timeout"
-            );
-            self.runtime.note(note);
+            let session = self.session.id();
+            let detail = format!("a call of {session} did not return within its timeout");
+            fail(self.runtime, "calls end in time", detail);
         }
         ended.ok()?.ok()
     }

@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use steadfast::coordination::{Consensus, Coordinator, Decision};
 use steadfast::process::Context;
 use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, timeout};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Claims, ProposalAnswer};
+use steadfast_sim::check::ProposalAnswer;
 
 use super::fenced_resources::FencedResources;
-use super::lock_client::millis;
+use super::fixture::millis;
+use crate::common::{Mutex, fail};
 
 /// A consensus implementation with a planted bug.
 pub(crate) trait BrokenConsensus: Sync {
@@ -43,7 +43,7 @@ impl Decided {
     /// Returns the decision that is known before a call starts.
     fn of(coordinator: &Coordinator<SimRuntime>, instance: &str) -> Option<Decision> {
         let board = coordinator.node().runtime().shared_state::<Self>();
-        let known = board.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = board.0.lock();
         known.get(instance).cloned()
     }
 
@@ -57,15 +57,12 @@ impl Decided {
     ) {
         let runtime = coordinator.node().runtime();
         if before.is_some() && told != before {
-            let prefix = Claims::PREFIX;
-            runtime.note(format!(
-                "{prefix}a decision is final: {instance} returned {told:?} after {before:?} was \
-                 decided"
-            ));
+            let detail = format!("{instance} returned {told:?} after {before:?} was decided");
+            fail(runtime, "a decision is final", detail);
         }
         if let Some(told) = told {
             let board = runtime.shared_state::<Self>();
-            let mut known = board.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = board.0.lock();
             known.insert(instance.to_owned(), told.clone());
         }
     }
@@ -185,8 +182,8 @@ pub(crate) async fn use_consensus(
             runtime.note(ProposalAnswer { instance, decided }.to_string());
         }
         if !ended && !dropped && implementation.is_library() {
-            let prefix = Claims::PREFIX;
-            runtime.note(format!("{prefix}calls end in time: {value} in {instance}"));
+            let detail = format!("{value} in {instance}");
+            fail(runtime, "calls end in time", detail);
         }
     }
     std::future::pending::<()>().await;

@@ -12,7 +12,7 @@ use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 
 use super::crdt_replicas::Copies;
 use super::fenced_resources::FencedResources;
-use super::lock_client::millis;
+use super::fixture::millis;
 
 /// A counter with a planted bug.
 pub(crate) trait BrokenCounter: Sync {

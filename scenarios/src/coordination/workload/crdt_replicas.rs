@@ -1,12 +1,12 @@
 //! PN counters and vector clocks that nodes merge without using a store.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 
 use steadfast::coordination::{Causality, PnCounter, VectorClock};
 use steadfast::runtime::{EntropyStream, Identity as _, NodeId};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
+
+use crate::common::{Mutex, fail};
 
 /// The state of one node, both in the library's types and as a reference set of updates
 /// (origin, sequence number, amount).
@@ -26,7 +26,7 @@ impl Copies {
     /// and the clock against the reference set.
     pub(super) fn turn(&self, runtime: &SimRuntime, draw: &mut EntropyStream) {
         let me = runtime.node();
-        let mut copies = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut copies = self.0.lock();
         let others: Vec<Copy> = copies.values().cloned().collect();
         let own = copies.entry(me).or_default();
         let wrong = match draw.below(2) {
@@ -37,10 +37,7 @@ impl Copies {
             }
         };
         if let Err(detail) = wrong.and_then(|()| own.agrees()) {
-            let prefix = Claims::PREFIX;
-            runtime.note(format!(
-                "{prefix}merged copies say what they have seen: {detail}"
-            ));
+            fail(runtime, "merged copies say what they have seen", detail);
         }
     }
 }

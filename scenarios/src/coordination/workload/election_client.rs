@@ -9,11 +9,11 @@ use steadfast::process::Context;
 use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, EntropyStream, timeout};
 use steadfast::store::{Done, Operation};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
 
 use super::election_edge_cases::RareElections;
 use super::fenced_resources::FencedResources;
-use super::lock_client::{TTL, millis};
+use super::fixture::{TTL, end_session, millis};
+use crate::common::ensure;
 
 /// Name of the election.
 pub(crate) const ELECTION: &str = "captain";
@@ -87,18 +87,9 @@ pub(crate) async fn candidate(
             };
             rare.make().await;
         }
-        end(session, &mut draw).await;
+        end_session(session, &mut draw).await;
     }
     std::future::pending::<()>().await;
-}
-
-async fn end(session: Session<SimRuntime>, draw: &mut EntropyStream) {
-    match draw.below(3) {
-        // If the close fails, the session expires.
-        0 => drop(session.close().await),
-        1 => session.orphan(),
-        _ => drop(session),
-    }
 }
 
 /// Observes the election for a while.
@@ -120,19 +111,12 @@ fn says(session: &Session<SimRuntime>, word: &str) -> String {
     format!("{} {word}", session.id().0)
 }
 
-fn must(runtime: &SimRuntime, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
-    if !holds {
-        let prefix = Claims::PREFIX;
-        runtime.note(format!("{prefix}{invariant}: {detail:?}"));
-    }
-}
-
 /// Checks that an observed leader's value matches its session and term.
 fn says_what_it_said(runtime: &SimRuntime, leader: &Leader) {
     let value = leader.value.to_string();
     let session = value.split_once(' ').and_then(|(id, _)| id.parse().ok());
     let fits = session == leader.session.map(|session| session.0) && leader.said >= leader.term.0;
-    must(runtime, fits, "a leader is seen as it says", leader);
+    ensure(runtime, fits, "a leader is seen as it says", leader);
 }
 
 async fn stand(
@@ -168,7 +152,7 @@ async fn knows_that_it_leads(
     let term = leadership.term();
     let own = election.leadership().map(|own| own.term());
     let leads = leadership.is_leading();
-    must(
+    ensure(
         runtime,
         !leads || own == Some(term),
         "a session knows that it leads",
@@ -178,7 +162,7 @@ async fn knows_that_it_leads(
     let unanswered = matches!(leader, Err(ElectionError::Unreadable { .. }));
     let seen = leader.as_ref().map(|leader| leader.term);
     let fits = unanswered || !leadership.is_leading() || seen == Ok(term);
-    must(runtime, fits, "the leader is who leads", &leader);
+    ensure(runtime, fits, "the leader is who leads", &leader);
     leader
         .iter()
         .for_each(|leader| says_what_it_said(runtime, leader));
@@ -191,7 +175,7 @@ async fn knows_that_it_leads(
     {
         let before = before.value.to_string();
         let fits = before.parse().is_ok_and(|before: u64| before <= term.0.0);
-        must(runtime, fits, "only a leader does what leaders do", before);
+        ensure(runtime, fits, "only a leader does what leaders do", before);
     }
 }
 

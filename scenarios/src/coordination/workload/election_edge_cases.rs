@@ -7,7 +7,8 @@ use steadfast::Label;
 use steadfast::coordination::{Election, ElectionError, Session};
 use steadfast::runtime::timeout;
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
+
+use crate::common::fail;
 
 /// Timeout of an operation in an uncontended election.
 const WITHIN: Duration = Duration::from_millis(900);
@@ -40,9 +41,7 @@ impl RareElections<'_> {
     ) {
         let fits = fits(answer) || answer.as_ref().is_err_and(is_outage);
         if !fits && self.session.is_alive() {
-            let prefix = Claims::PREFIX;
-            self.runtime
-                .note(format!("{prefix}{invariant}: {answer:?}"));
+            fail(self.runtime, invariant, format!("{answer:?}"));
         }
     }
 

@@ -6,10 +6,11 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Use;
+
+use crate::common::Mutex;
 
 /// External resources that are accessed under locks and reject any fencing token lower than
 /// the highest they have seen.
@@ -28,7 +29,7 @@ impl FencedResources {
             // skipped.
             return used_in(folder, by, name, token, looks).unwrap_or(true);
         }
-        let mut highest = self.highest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut highest = self.highest.lock();
         let highest = highest.entry(name.to_owned()).or_default();
         if token < *highest && looks {
             return false;

@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
-use steadfast::coordination::{Coordinator, CoordinatorOptions};
+use steadfast::coordination::{Coordinator, CoordinatorOptions, Session};
 use steadfast::process::{Context, Node};
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{EntropyStream, NodeId};
 use steadfast::store::{Limits, RaftOptions, RaftStore};
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 
 use super::fenced_resources::FencedResources;
+use crate::common::tree::one_for_one;
 use crate::common::{Handles, network, panics, safety_ends};
 
 /// Number of voters, unless the plan has more nodes.
@@ -54,8 +55,7 @@ impl Fixture {
 
     /// Starts the node with the given clients.
     pub(crate) async fn run(self, clients: Vec<ChildSpec<SimRuntime>>) -> Result<(), TestError> {
-        let mut spec = SupervisorSpec::new(Strategy::OneForOne)
-            .intensity(100, Duration::from_secs(1))
+        let mut spec = one_for_one(100)
             .child(self.store)
             .child(self.coordinator.child_spec());
         for client in clients {
@@ -65,27 +65,6 @@ impl Fixture {
         Handles::offer(self.node.runtime(), self.raft);
         Handles::offer(self.node.runtime(), self.coordinator);
         Ok(())
-    }
-
-    /// Starts the node with two identical clients, `a` and `b`.
-    pub(crate) async fn run_two<F>(
-        self,
-        body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> F
-        + Copy
-        + Send
-        + Sync
-        + 'static,
-    ) -> Result<(), TestError>
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        let clients = ["a", "b"].map(|name| {
-            let coordinator = self.coordinator.clone();
-            ChildSpec::worker(name, move |context| {
-                body(context, name, coordinator.clone())
-            })
-        });
-        self.run(clients.into()).await
     }
 
     /// Closes the workload, and retries `works` until it succeeds on one node of the healed
@@ -126,7 +105,34 @@ where
             plan.episodes = faults(plan);
         })
         .takes_any_nodes()
-        .boot(move |node, plan| Fixture::new(node, &plan).run_two(body))
+        .boot(move |node, plan| {
+            let fixture = Fixture::new(node, &plan);
+            let clients = ["a", "b"].map(|name| {
+                let coordinator = fixture.coordinator.clone();
+                ChildSpec::worker(name, move |context| {
+                    body(context, name, coordinator.clone())
+                })
+            });
+            fixture.run(clients.into())
+        })
         .drive(safety_ends)
         .settle(move |world| async move { Fixture::settles(&world, works).await })
+}
+
+/// Closes, orphans or drops a session.
+pub(super) async fn end_session(session: Session<SimRuntime>, draw: &mut EntropyStream) {
+    match draw.below(3) {
+        // If the close fails, the session expires.
+        0 => drop(session.close().await),
+        1 => session.orphan(),
+        _ => drop(session),
+    }
+}
+
+/// Time for which a client relies on its session after a renewal.
+pub(crate) const TTL: Duration = Duration::from_millis(1_500);
+
+/// Returns a random duration from 1 to `below` milliseconds.
+pub(crate) fn millis(draw: &mut EntropyStream, below: u64) -> Duration {
+    Duration::from_millis(1 + draw.below(below))
 }

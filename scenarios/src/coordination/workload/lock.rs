@@ -7,7 +7,9 @@ use steadfast::coordination::{
 };
 use steadfast::runtime::{BoxFuture, Clock as _};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Claims, RequestAnswer};
+use steadfast_sim::check::RequestAnswer;
+
+use crate::common::fail;
 
 /// Names of the mutexes.
 pub(crate) const LOCKS: [&str; 2] = ["left", "right"];
@@ -229,10 +231,8 @@ async fn wait(
     tell(session, runtime, wanted, &guard);
     let passed = runtime.now().since(began);
     if matches!(guard, Err(LockError::TimedOut { .. })) && passed < within {
-        let prefix = Claims::PREFIX;
-        runtime.note(format!(
-            "{prefix}requests wait as long as they may: {passed:?} of {within:?}"
-        ));
+        let detail = format!("{passed:?} of {within:?}");
+        fail(runtime, "requests wait as long as they may", detail);
     }
     guard.ok().map(Held::Guard)
 }

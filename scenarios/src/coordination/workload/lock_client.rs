@@ -6,14 +6,13 @@ use steadfast::coordination::{Coordinator, Session, SessionOptions};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Timestamp, timeout};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Claims, RequestAnswer};
+use steadfast_sim::check::RequestAnswer;
 
 use super::fenced_resources::FencedResources;
+use super::fixture::{TTL, millis};
 use super::lock::{Held, LockImpl, Wanted};
 use super::lock_edge_cases::RareRequests;
-
-/// Time for which a client relies on its session after a renewal.
-pub(crate) const TTL: Duration = Duration::from_millis(1_500);
+use crate::common::fail;
 
 /// The configuration of a lock client.
 #[derive(Clone, Copy)]
@@ -31,20 +30,18 @@ pub(crate) struct LockClient {
     pub(crate) strict: bool,
 }
 
-/// Returns a random duration from 1 to `below` milliseconds.
-pub(crate) fn millis(draw: &mut EntropyStream, below: u64) -> Duration {
-    Duration::from_millis(1 + draw.below(below))
-}
-
 /// Fails the run unless a newly opened session is valid for the requested TTL.
 fn lasts(runtime: &SimRuntime, session: &Session<SimRuntime>, began: Timestamp, ttl: Duration) {
     let until = session.until();
     let latest = runtime.now() + ttl;
     if until.is_some_and(|until| until < began + ttl || until > latest) {
-        let (prefix, id) = (Claims::PREFIX, session.id());
-        runtime.note(format!(
-            "{prefix}sessions last as long as they are asked for: {id} until {until:?}, {ttl:?}"
-        ));
+        let id = session.id();
+        let detail = format!("{id} until {until:?}, {ttl:?}");
+        fail(
+            runtime,
+            "sessions last as long as they are asked for",
+            detail,
+        );
     }
 }
 
@@ -178,10 +175,8 @@ impl LockClient {
             // With real processes, the lock may be lost between the check and the access.
             if !allowed && self.strict && guard.is_held() {
                 let token = guard.token().0.0;
-                runtime.note(format!(
-                    "{}holders are let in: resource {name} rejected fencing token {token}",
-                    Claims::PREFIX
-                ));
+                let detail = format!("resource {name} rejected fencing token {token}");
+                fail(runtime, "holders are let in", detail);
             }
         }
     }

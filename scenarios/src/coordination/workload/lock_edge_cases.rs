@@ -11,7 +11,8 @@ use steadfast::coordination::{
 use steadfast::runtime::{Elapsed, timeout};
 use steadfast::store::{Consistency, KeyRange, Read};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
+
+use crate::common::ensure;
 
 /// Timeout for acquiring an uncontended lock.
 const WITHIN: Duration = Duration::from_millis(900);
@@ -46,11 +47,7 @@ impl RareRequests<'_> {
     }
 
     fn must(&self, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
-        if !holds {
-            let prefix = Claims::PREFIX;
-            self.runtime
-                .note(format!("{prefix}{invariant}: {detail:?}"));
-        }
+        ensure(self.runtime, holds, invariant, detail);
     }
 
     /// Requests a lock that the session already holds.

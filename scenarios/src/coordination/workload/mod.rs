@@ -22,6 +22,6 @@ pub(crate) use counter::{
 };
 pub(crate) use election_client::{BrokenElection, ELECTION, ElectionImpl, candidate};
 pub(crate) use fenced_resources::FencedResources;
-pub(crate) use fixture::{Fixture, LAST, NODES, builder};
+pub(crate) use fixture::{Fixture, LAST, NODES, TTL, builder, millis};
 pub(crate) use lock::{BrokenGuard, BrokenLock, LOCKS, LockImpl, Wanted};
-pub(crate) use lock_client::{LockClient, TTL, millis};
+pub(crate) use lock_client::LockClient;

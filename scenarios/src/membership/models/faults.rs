@@ -34,7 +34,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "members are suspected, declared down and rediscovered on time; duplicate node \
         IDs are reported";
     builder("membership_fault_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
+        run(world)
     })
     .checkers(checkers)
     .build()

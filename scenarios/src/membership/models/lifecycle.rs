@@ -41,11 +41,9 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "members leave, stop and rejoin promptly; foreign clusters and exceeded limits \
         are reported once";
-    builder("membership_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
-    })
-    .checkers(checkers)
-    .build()
+    builder("membership_model", story, WORKLOAD, |world, _| run(world))
+        .checkers(checkers)
+        .build()
 }
 
 /// Omits the membership checker, which assumes one cluster per node; here each operation

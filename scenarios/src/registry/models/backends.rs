@@ -48,10 +48,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "every registry backend matches a map model, and a replica receives each change promptly";
-    builder("registry_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("registry_model", story, WORKLOAD, run).build()
 }
 
 fn config() -> RegistryConfig {

@@ -42,13 +42,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "store-backed names survive short outages and driver restarts, and expire with \
         their session";
-    builder(
-        "consistent_name_model",
-        story,
-        WORKLOAD,
-        |world, context| Box::pin(run(world, context)),
-    )
-    .build()
+    builder("consistent_name_model", story, WORKLOAD, run).build()
 }
 
 /// The registry of one node, and a process that holds the name `a` in it.

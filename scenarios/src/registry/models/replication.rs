@@ -41,10 +41,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "registry replicas recover missed changes, directly or through peers, and report \
         when they lag";
-    builder("replication_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
-    })
-    .build()
+    builder("replication_model", story, WORKLOAD, |world, _| run(world)).build()
 }
 
 struct Model<'a> {

@@ -33,10 +33,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "subscribers receive exactly the changes that match their filters; limits and \
         counts are exact";
-    builder("subscription_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("subscription_model", story, WORKLOAD, run).build()
 }
 
 /// Drains the pending notices and returns a summary of them.

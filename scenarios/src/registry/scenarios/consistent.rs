@@ -10,11 +10,12 @@ use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
 use steadfast::runtime::{Clock as _, Entropy as _, Identity as _, Incarnation, NodeId};
 use steadfast::store::{Limits, RaftOptions, RaftStore};
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
+use crate::common::tree::one_for_one;
 use crate::common::{Handles, fault_profiles, panics, safety_ends};
 
 /// Number of voters.
@@ -173,9 +174,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     });
     let registry = registry.with_limit(LIMIT);
     registry.open_scope(SCOPE, Keys::Unique).await?;
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
-        .child(child);
+    let spec = one_for_one(100).child(child);
     let top = Supervisor::start(&node, "top", spec).await?;
     Handles::offer(runtime, raft);
     Handles::offer(runtime, registry.clone());

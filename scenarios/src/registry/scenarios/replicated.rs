@@ -62,15 +62,7 @@ fn plan_sharing(plan: &mut Plan) {
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
     plan.operations = draw.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    let kinds = [
-        FaultKind::Drop,
-        FaultKind::Delay,
-        FaultKind::Cut,
-        FaultKind::Crash,
-        FaultKind::Pause,
-    ];
-    let swarm = Swarm::of(&kinds).intensity(3.0).calm(0.3);
-    plan.episodes = fault_profiles::draw(&swarm, plan);
+    plan.episodes = fault_profiles::draw(&fault_profiles::mild_swarm(), plan);
 }
 
 /// Nodes migrate their registries into and out of a shared store while names are being

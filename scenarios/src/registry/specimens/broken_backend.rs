@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 
 use steadfast::Label;
@@ -17,8 +17,10 @@ use steadfast_sim::SimRuntime;
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
 use super::second_table::SecondTable;
+use crate::common::{Mutex, forward};
 use crate::registry::workload::{GROUPS, Setup};
 
+type Outcome<T> = Answer<Result<T, RegistryError>>;
 type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
 
 /// The extra state that the planted bugs use.
@@ -82,12 +84,8 @@ impl BrokenBackend {
         }
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn remember(&self, wanted: &Registration) {
-        let mut memory = self.memory();
+        let mut memory = self.memory.lock();
         memory.first_caller.get_or_insert(wanted.process);
         let names = memory.reverse.entry(wanted.process).or_default();
         if !names.contains(&wanted.key) {
@@ -110,14 +108,11 @@ impl BrokenBackend {
             return None;
         }
         let place = (scope.to_owned(), name.to_owned());
-        let entry = self.memory().cache.get(&place).cloned()?;
+        let entry = self.memory.lock().cache.get(&place).cloned()?;
         self.host_filter.admits(entry.process).then_some(entry)
     }
 
-    fn insert_all_the_same(
-        &self,
-        wanted: Registration,
-    ) -> Answer<Result<Registered, RegistryError>> {
+    fn insert_all_the_same(&self, wanted: Registration) -> Outcome<Registered> {
         let (right, host_filter) = (self.right.clone(), self.host_filter.clone());
         Answer::Later(Box::pin(async move {
             // The bug: the earlier check is not repeated after yielding.
@@ -156,10 +151,13 @@ impl BrokenBackend {
     }
 
     /// Registers in the first table, then in the second.
-    fn register_twice(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
+    fn register_twice(&self, wanted: Registration) -> Outcome<Registered> {
         let done = self.right.register(wanted);
         if let Answer::Now(Ok(registered)) = &done {
-            self.memory().second_table.registered(&registered.entry);
+            self.memory
+                .lock()
+                .second_table
+                .registered(&registered.entry);
         }
         done
     }
@@ -189,7 +187,7 @@ impl BrokenBackend {
 
     /// Evaluates a query against an index that is updated only on registration.
     fn found_by_index(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
-        let memory = self.memory();
+        let memory = self.memory.lock();
         let entries = memory.index.iter().rev();
         let mut latest = BTreeMap::new();
         for entry in entries.filter(|entry| *entry.key.scope == *scope) {
@@ -203,31 +201,35 @@ impl BrokenBackend {
 }
 
 impl Backend for BrokenBackend {
+    forward! {
+        right;
+        fn open_scope(&self, scope: &Label, keys: Keys) -> Outcome<()>;
+        fn sees_other_nodes(&self) -> bool;
+        fn scopes(&self) -> Vec<(Label, Keys)>;
+        fn unregister_matching(&self, scope: &Label, query: &Query, owner: ProcessId)
+            -> Outcome<Vec<RegistryEntry>>;
+        fn put_meta(&self, field: Label, value: MetadataValue) -> Outcome<Option<MetadataValue>>;
+        fn meta(&self, field: &str) -> Option<MetadataValue>;
+        fn delete_meta(&self, field: &str) -> Outcome<Option<MetadataValue>>;
+        fn health(&self) -> BackendHealth;
+        fn audit(&self) -> Vec<Label>;
+        fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError>;
+        fn retire(&self);
+    }
+
     fn kind(&self) -> &'static str {
         "flawed"
     }
 
-    fn open_scope(&self, scope: &Label, keys: Keys) -> Answer<Result<(), RegistryError>> {
-        self.right.open_scope(scope, keys)
-    }
-
-    fn close_scope(&self, scope: &Label) -> Answer<Result<usize, RegistryError>> {
+    fn close_scope(&self, scope: &Label) -> Outcome<usize> {
         if self.bug == RegistryBug::WideClear {
             self.clear_like(scope);
         }
-        self.memory().second_table.clear(scope);
+        self.memory.lock().second_table.clear(scope);
         self.right.close_scope(scope)
     }
 
-    fn sees_other_nodes(&self) -> bool {
-        self.right.sees_other_nodes()
-    }
-
-    fn scopes(&self) -> Vec<(Label, Keys)> {
-        self.right.scopes()
-    }
-
-    fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
+    fn register(&self, wanted: Registration) -> Outcome<Registered> {
         self.remember(&wanted);
         if let Some(error) = self.haunted(&wanted.key) {
             return Answer::Now(Err(error));
@@ -267,7 +269,7 @@ impl Backend for BrokenBackend {
         Answer::Now(Ok(registered))
     }
 
-    fn unregister(&self, mut removal: Removal) -> Answer<Result<RegistryEntry, RegistryError>> {
+    fn unregister(&self, mut removal: Removal) -> Outcome<RegistryEntry> {
         if let Some(error) = self.out_of_reach(&removal.key) {
             return Answer::Now(Err(error));
         }
@@ -290,21 +292,12 @@ impl Backend for BrokenBackend {
         if let Answer::Now(Ok(entry)) = &done
             && by == Some(entry.process)
         {
-            self.memory().second_table.let_go(entry);
+            self.memory.lock().second_table.let_go(entry);
         }
         done
     }
 
-    fn unregister_matching(
-        &self,
-        scope: &Label,
-        query: &Query,
-        owner: ProcessId,
-    ) -> Answer<Result<Vec<RegistryEntry>, RegistryError>> {
-        self.right.unregister_matching(scope, query, owner)
-    }
-
-    fn update(&self, mut update: Update) -> Answer<Result<Updated, RegistryError>> {
+    fn update(&self, mut update: Update) -> Outcome<Updated> {
         if self.bug == RegistryBug::BlindSwap
             && let MetadataUpdate::CompareAndSet(_, wanted) = update.revision
         {
@@ -315,7 +308,7 @@ impl Backend for BrokenBackend {
         }
         let done = self.right.update(update);
         if let Answer::Now(Ok(updated)) = &done {
-            self.memory().second_table.updated(&updated.entry);
+            self.memory.lock().second_table.updated(&updated.entry);
         }
         done
     }
@@ -335,11 +328,11 @@ impl Backend for BrokenBackend {
         let entry = self.right.lookup(scope, name)?;
         if self.bug == RegistryBug::TwoTables && entry.is_none() {
             let lives = |process| self.host_filter.admits(process);
-            return Ok(self.memory().second_table.find(scope, name, lives));
+            return Ok(self.memory.lock().second_table.find(scope, name, lives));
         }
         if let Some(entry) = &entry {
             let place = (scope.to_owned(), name.to_owned());
-            self.memory().cache.insert(place, entry.clone());
+            self.memory.lock().cache.insert(place, entry.clone());
             if self.bug == RegistryBug::LazyCleanUp && !self.host_filter.admits(entry.process) {
                 self.right.process_exited(entry.process);
                 return Ok(None);
@@ -368,7 +361,7 @@ impl Backend for BrokenBackend {
             query.check()?;
             self.right.count(scope, &Query::all())?;
             let lives = |process| self.host_filter.admits(process);
-            return Ok(self.memory().second_table.select(scope, query, lives));
+            return Ok(self.memory.lock().second_table.select(scope, query, lives));
         }
         if self.has_stale_rows() {
             let all = self.right.select(scope, &Query::all())?;
@@ -399,7 +392,7 @@ impl Backend for BrokenBackend {
 
     fn held_by(&self, process: ProcessId) -> Vec<RegistryKey> {
         if self.bug == RegistryBug::StaleReverse && self.host_filter.admits(process) {
-            let memory = self.memory();
+            let memory = self.memory.lock();
             return memory.reverse.get(&process).cloned().unwrap_or_default();
         }
         let mut held = self.right.held_by(process);
@@ -411,36 +404,16 @@ impl Backend for BrokenBackend {
         held
     }
 
-    fn put_meta(
-        &self,
-        field: Label,
-        value: MetadataValue,
-    ) -> Answer<Result<Option<MetadataValue>, RegistryError>> {
-        self.right.put_meta(field, value)
-    }
-
-    fn meta(&self, field: &str) -> Option<MetadataValue> {
-        self.right.meta(field)
-    }
-
-    fn delete_meta(&self, field: &str) -> Answer<Result<Option<MetadataValue>, RegistryError>> {
-        self.right.delete_meta(field)
-    }
-
     fn process_exited(&self, process: ProcessId) {
         if self.bug == RegistryBug::LazyCleanUp {
             return;
         }
-        let owns_the_table = self.memory().first_caller == Some(process);
+        let owns_the_table = self.memory.lock().first_caller == Some(process);
         if self.bug == RegistryBug::TableOfFirstCaller && owns_the_table {
-            self.memory().first_caller = None;
+            self.memory.lock().first_caller = None;
             self.lose_everything();
         }
         self.right.process_exited(process);
-    }
-
-    fn health(&self) -> BackendHealth {
-        self.right.health()
     }
 
     fn stats(&self) -> BackendStats {
@@ -454,24 +427,12 @@ impl Backend for BrokenBackend {
         stats
     }
 
-    fn audit(&self) -> Vec<Label> {
-        self.right.audit()
-    }
-
     fn export(&self) -> Result<BackendSnapshot, RegistryError> {
         let mut transfer = self.right.export()?;
         if self.bug == RegistryBug::LostInMigration {
             transfer.entries.pop();
         }
         Ok(transfer)
-    }
-
-    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
-        self.right.import(transfer)
-    }
-
-    fn retire(&self) {
-        self.right.retire();
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use steadfast::Label;
 use steadfast::event::RegistryEvent;
@@ -12,6 +11,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::bug::RegistryBug;
 use super::stale_rows::StaleRows;
+use crate::common::{Mutex, forward};
 
 /// One in this many batches of changes is withheld from watchers.
 const GAP: u64 = 5;
@@ -50,39 +50,25 @@ impl FilteringHost {
 
     /// Returns the loser of the latest conflict over each name.
     pub(super) fn losers(&self) -> BTreeMap<RegistryKey, ProcessId> {
-        let losers = self.losers.lock().unwrap_or_else(PoisonError::into_inner);
-        losers.clone()
+        self.losers.lock().clone()
     }
 
     /// Returns the first holder of a name, recording `holder` if there is none yet.
     fn first_holder(&self, key: &RegistryKey, holder: ProcessId) -> ProcessId {
-        let mut holders = self
-            .first_holders
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut holders = self.first_holders.lock();
         *holders.entry(key.clone()).or_insert(holder)
     }
 }
 
 impl Host for FilteringHost {
-    fn registry(&self) -> &Label {
-        self.host.registry()
-    }
-
-    fn node(&self) -> NodeId {
-        self.host.node()
-    }
-
-    fn incarnation(&self) -> Incarnation {
-        self.host.incarnation()
-    }
-
-    fn admits(&self, process: ProcessId) -> bool {
-        self.host.admits(process)
-    }
-
-    fn lives(&self, process: ProcessId) -> bool {
-        self.host.lives(process)
+    forward! {
+        host;
+        fn registry(&self) -> &Label;
+        fn node(&self) -> NodeId;
+        fn incarnation(&self) -> Incarnation;
+        fn admits(&self, process: ProcessId) -> bool;
+        fn lives(&self, process: ProcessId) -> bool;
+        fn exit(&self, process: ProcessId, reason: &ExitReason);
     }
 
     fn changed(&self, changes: &[RegistryChange]) {
@@ -121,13 +107,9 @@ impl Host for FilteringHost {
             *holder = self.first_holder(key, *holder);
         }
         if let RegistryEvent::ConflictLost { key, loser, .. } = &event {
-            let mut losers = self.losers.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut losers = self.losers.lock();
             losers.insert(key.clone(), *loser);
         }
         self.host.announce(event);
-    }
-
-    fn exit(&self, process: ProcessId, reason: &ExitReason) {
-        self.host.exit(process, reason);
     }
 }

@@ -16,7 +16,7 @@ use steadfast::registry::replicated::{Claim, Resolver};
 use steadfast::runtime::Identity as _;
 use steadfast_sim::SimRuntime;
 
-use crate::common::specimen;
+use crate::common::{specimen, violation};
 use crate::registry::scenarios::local::{GROUPS, HANDOVER, MIGRATION, RACE};
 use crate::registry::scenarios::replicated::{CLUSTER, SPLIT};
 use crate::registry::workload::{
@@ -231,10 +231,7 @@ fn replication_bugs() -> Vec<Specimen> {
             "resurrected_loser",
             "the loser of a name conflict is re-registered when the winner releases the name",
             &RegistryBug::Resurrection,
-            CaughtBy::Invariant {
-                checker: "registry_conflicts",
-                invariant: "a_loser_stays_away",
-            },
+            violation("registry_conflicts", "a_loser_stays_away"),
         ),
         broken(
             SPLIT,

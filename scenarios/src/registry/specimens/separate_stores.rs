@@ -8,9 +8,11 @@ use steadfast::registry::consistent::{Consistent, ConsistentConfig};
 use steadfast::registry::{Keys, Registration, Registry, RegistryError};
 use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{LocalOptions, LocalStore};
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::Exclusive;
 use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError};
+
+use crate::common::tree::one_for_one;
 
 const SCOPE: &str = "services";
 
@@ -56,8 +58,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     });
     registry.open_scope(SCOPE, Keys::Unique).await?;
     let leader = ChildSpec::worker("leader", move |context| lead(context, registry.clone()));
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
+    let spec = one_for_one(100)
         .child(served)
         .child(session.ok_or("the registry session was not created")?)
         .child(leader);

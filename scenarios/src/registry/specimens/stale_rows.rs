@@ -1,12 +1,12 @@
 //! Rows that remain visible on a node after their owner has released them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use steadfast::registry::{Cause, Query, RegistryChange, RegistryEntry, RegistryKey};
 use steadfast::runtime::NodeId;
 
 use super::bug::RegistryBug;
+use crate::common::Mutex;
 use crate::registry::workload::GROUPS;
 
 /// Number of removals per batch that fit into the undersized queue.
@@ -26,13 +26,9 @@ impl StaleRows {
         Self { me, bug, rows }
     }
 
-    fn rows(&self) -> MutexGuard<'_, BTreeMap<RegistryKey, RegistryEntry>> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the stale row for a name.
     pub(super) fn of(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
-        let rows = self.rows();
+        let rows = self.rows.lock();
         let mut rows = rows.values();
         rows.find(|row| *row.key.scope == *scope && *row.key.name == *name)
             .cloned()
@@ -40,7 +36,7 @@ impl StaleRows {
 
     /// Returns the keys of the stale rows of a process.
     pub(super) fn held_by(&self, process: steadfast::process::ProcessId) -> Vec<RegistryKey> {
-        let rows = self.rows();
+        let rows = self.rows.lock();
         let rows = rows.values().filter(|row| row.process == process);
         rows.map(|row| row.key.clone()).collect()
     }
@@ -52,7 +48,7 @@ impl StaleRows {
         query: &Query,
         all: Vec<RegistryEntry>,
     ) -> Vec<RegistryEntry> {
-        let rows = self.rows();
+        let rows = self.rows.lock();
         let others = all.into_iter().filter(|row| !rows.contains_key(&row.key));
         let stale_rows = rows.values().filter(|row| *row.key.scope == *scope);
         let mut found: Vec<_> = others.chain(stale_rows.cloned()).collect();
@@ -67,7 +63,7 @@ impl StaleRows {
     /// Returns the changes that this node observes, and records dropped removals as stale
     /// rows.
     pub(super) fn pass(&self, changes: &[RegistryChange]) -> Vec<RegistryChange> {
-        let mut rows = self.rows();
+        let mut rows = self.rows.lock();
         let (mut passed, mut removals) = (Vec::new(), 0);
         for change in changes {
             let key = &change.entry().key;

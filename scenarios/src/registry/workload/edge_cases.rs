@@ -17,6 +17,7 @@ use super::client::Player;
 use super::command::Command;
 use super::fixture::Fixture;
 use super::setup::{GROUPS, SERVICES};
+use crate::common::ensure;
 
 /// Capacity of the small registry.
 const ROOM: usize = 3;
@@ -34,9 +35,7 @@ impl Deref for Rare<'_> {
 
 impl Rare<'_> {
     fn must(&self, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
-        if !holds {
-            self.reader.failed(invariant, format!("{detail:?}"));
-        }
+        ensure(self.context.runtime(), holds, invariant, detail);
     }
 
     /// Makes invalid requests, and checks that they are rejected without effect.

@@ -1,8 +1,8 @@
 //! Shared state through which the workload finds the registries and clients of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use steadfast::Label;
 use steadfast::process::{Address, ProcessId};
@@ -12,6 +12,7 @@ use steadfast_sim::SimRuntime;
 
 use super::command::Command;
 use super::setup::Switches;
+use crate::common::Mutex;
 
 /// The process ID and address of a client.
 type Entered = (ProcessId, Address<Command>);
@@ -41,62 +42,60 @@ pub(super) struct Inside {
 
 impl Drop for Inside {
     fn drop(&mut self) {
-        lock(&self.fixture.rooms).remove(&self.room);
+        self.fixture.rooms.lock().remove(&self.room);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Fixture {
     /// Records the registry of a node.
     pub(crate) fn open(&self, node: NodeId, registry: Registry<SimRuntime>) {
-        lock(&self.registries).insert(node, registry);
+        self.registries.lock().insert(node, registry);
     }
 
     /// Returns the registry of a node's latest incarnation.
     pub(crate) fn registry(&self, node: NodeId) -> Option<Registry<SimRuntime>> {
-        lock(&self.registries).get(&node).cloned()
+        self.registries.lock().get(&node).cloned()
     }
 
     /// Records a client.
     pub(crate) fn enter(&self, player: u64, process: ProcessId, address: Address<Command>) {
-        lock(&self.players).insert((process.node, player), (process, address));
+        self.players
+            .lock()
+            .insert((process.node, player), (process, address));
     }
 
     /// Sends a command to a client. Returns whether its mailbox accepted the command.
     pub(crate) fn send(&self, node: NodeId, player: u64, command: Command) -> bool {
-        let address = lock(&self.players).get(&(node, player)).cloned();
+        let address = self.players.lock().get(&(node, player)).cloned();
         address.is_some_and(|(_, address)| address.try_send(command).is_ok())
     }
 
     /// Returns the latest process of a client.
     pub(crate) fn player(&self, node: NodeId, player: u64) -> Option<ProcessId> {
-        let players = lock(&self.players);
+        let players = self.players.lock();
         players.get(&(node, player)).map(|(process, _)| *process)
     }
 
     /// Records the backends that a node's registry can switch to, and the kind of its
     /// shared backend.
     pub(super) fn offer(&self, node: NodeId, switches: Switches, shared: &'static str) {
-        lock(&self.switches).insert(node, (switches, shared));
+        self.switches.lock().insert(node, (switches, shared));
     }
 
     /// Returns the kind of a node's shared backend, if its registry supports switching.
     pub(super) fn shared_kind(&self, node: NodeId) -> Option<&'static str> {
-        lock(&self.switches).get(&node).map(|(_, shared)| *shared)
+        self.switches.lock().get(&node).map(|(_, shared)| *shared)
     }
 
     /// Returns the backend that `value` selects, if the node has recorded switch targets.
     pub(super) fn offered(&self, node: NodeId, value: u64) -> Option<BackendSpec<SimRuntime>> {
-        let switches = lock(&self.switches).get(&node).cloned();
+        let switches = self.switches.lock().get(&node).cloned();
         switches.map(|(switches, _)| switches(value))
     }
 
     /// Marks the backend of a node as unhealthy or healthy.
     pub(super) fn set_unhealthy(&self, node: NodeId, ill: bool) {
-        let mut all = lock(&self.ill);
+        let mut all = self.ill.lock();
         if ill {
             all.insert(node);
         } else {
@@ -106,14 +105,14 @@ impl Fixture {
 
     /// Returns whether the backend of a node is marked unhealthy.
     pub(super) fn is_unhealthy(&self, node: NodeId) -> bool {
-        lock(&self.ill).contains(&node)
+        self.ill.lock().contains(&node)
     }
 
     /// Enters a critical section. Returns `None` if it is occupied.
     pub(super) fn enter_room(self: &Arc<Self>, who: ProcessId, name: &Label) -> Option<Inside> {
         let room = (who.node, who.incarnation, name.clone());
         let fixture = self.clone();
-        let alone = lock(&self.rooms).insert(room.clone());
+        let alone = self.rooms.lock().insert(room.clone());
         alone.then_some(Inside { fixture, room })
     }
 

@@ -7,7 +7,7 @@ use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::registry::{BackendSpec, Keys, RegistryError, SwitchError, SwitchOptions};
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
-use steadfast::supervision::{ChildSpec, Restart, Strategy, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Restart, SupervisorSpec};
 use steadfast_sim::check::Asked;
 use steadfast_sim::{Operation, Plan, SimRuntime, World};
 
@@ -20,7 +20,7 @@ use super::reader::Reader;
 use super::setup::{GROUPS, Open, Opened, SERVICES, Setup, TEST, open_scopes};
 use super::watcher::watch;
 use crate::common::Draw;
-use crate::common::tree::{self, start_top, top_supervisor};
+use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
 
 /// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
@@ -84,7 +84,7 @@ impl ProcessTree {
         let setup = Setup::of(seed, plan.topology.nodes);
         let Opened { registry, children } = open.registry(node, &setup).await?;
         open_scopes(&registry).await.map_err(|e| e.to_string())?;
-        let spec = || SupervisorSpec::new(Strategy::OneForOne).intensity(10_000, PACE * 10);
+        let spec = || one_for_one(10_000);
         let mut players = spec();
         for index in 0..shape.players {
             let (registry, owner_only) = (registry.clone(), setup.owner_only);
@@ -166,7 +166,7 @@ async fn vacate(world: &World, node: NodeId) {
         return;
     };
     let cleared = registry.clear_scope(TEST, PACE * 2);
-    let Some(cleared) = tree::in_time(world, PACE * 20, cleared).await else {
+    let Some(cleared) = world.within(PACE * 20, cleared).await else {
         return;
     };
     let left = registry.scopes().iter().any(|(scope, _)| &**scope == TEST);
@@ -176,7 +176,7 @@ async fn vacate(world: &World, node: NodeId) {
     }
     let opened = registry.open_scope(TEST, Keys::Unique);
     // Ignore the result, because the node may be down.
-    tree::in_time(world, PACE * 20, opened).await;
+    world.within(PACE * 20, opened).await;
 }
 
 /// Kills the clients' supervisor, which terminates all of them.

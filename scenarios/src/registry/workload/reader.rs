@@ -3,10 +3,11 @@
 use steadfast::process::ProcessId;
 use steadfast::registry::{Registry, RegistryEntry, RegistryError, RegistryKey};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Asked, Claims, Reading, Row};
+use steadfast_sim::check::{Asked, Reading, Row};
 
 use super::query::{drawn, query};
 use super::setup::{GROUPS, SERVICES, TEST, TESTS};
+use crate::common::fail;
 
 /// A wrapper that records the reads of one registry.
 #[derive(Clone)]
@@ -41,8 +42,7 @@ impl Reader {
 
     /// Fails the run.
     pub(crate) fn failed(&self, invariant: &str, detail: impl std::fmt::Display) {
-        let runtime = self.registry.node().runtime();
-        runtime.note(format!("{}{invariant}: {detail}", Claims::PREFIX));
+        fail(self.registry.node().runtime(), invariant, detail);
     }
 
     /// Looks up a unique name through every lookup method and checks that the results

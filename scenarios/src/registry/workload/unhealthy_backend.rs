@@ -14,6 +14,7 @@ use steadfast::registry::{
 use steadfast::runtime::NodeId;
 
 use super::fixture::Fixture;
+use crate::common::forward;
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;
 
@@ -30,97 +31,39 @@ impl UnhealthyBackend {
 }
 
 impl Backend for UnhealthyBackend {
+    forward! {
+        right;
+        fn open_scope(&self, scope: &Label, keys: Keys) -> Outcome<()>;
+        fn close_scope(&self, scope: &Label) -> Outcome<usize>;
+        fn scopes(&self) -> Vec<(Label, Keys)>;
+        fn register(&self, wanted: Registration) -> Outcome<Registered>;
+        fn register_all(&self, wanted: Vec<Registration>)
+            -> Answer<Result<Vec<Registered>, (usize, RegistryError)>>;
+        fn unregister(&self, removal: Removal) -> Outcome<RegistryEntry>;
+        fn unregister_matching(&self, scope: &Label, query: &Query, owner: ProcessId)
+            -> Outcome<Vec<RegistryEntry>>;
+        fn update(&self, update: Update) -> Outcome<Updated>;
+        fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError>;
+        fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError>;
+        fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError>;
+        fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError>;
+        fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError>;
+        fn frozen(&self, scope: &str, query: &Query, action: &mut dyn FnMut())
+            -> Result<Vec<RegistryEntry>, RegistryError>;
+        fn held_by(&self, process: ProcessId) -> Vec<RegistryKey>;
+        fn put_meta(&self, field: Label, value: MetadataValue) -> Outcome<Option<MetadataValue>>;
+        fn meta(&self, field: &str) -> Option<MetadataValue>;
+        fn delete_meta(&self, field: &str) -> Outcome<Option<MetadataValue>>;
+        fn process_exited(&self, process: ProcessId);
+        fn stats(&self) -> BackendStats;
+        fn audit(&self) -> Vec<Label>;
+        fn export(&self) -> Result<BackendSnapshot, RegistryError>;
+        fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError>;
+        fn retire(&self);
+    }
+
     fn kind(&self) -> &'static str {
         Self::KIND
-    }
-
-    fn open_scope(&self, scope: &Label, keys: Keys) -> Outcome<()> {
-        self.right.open_scope(scope, keys)
-    }
-
-    fn close_scope(&self, scope: &Label) -> Outcome<usize> {
-        self.right.close_scope(scope)
-    }
-
-    fn scopes(&self) -> Vec<(Label, Keys)> {
-        self.right.scopes()
-    }
-
-    fn register(&self, wanted: Registration) -> Outcome<Registered> {
-        self.right.register(wanted)
-    }
-
-    fn register_all(
-        &self,
-        wanted: Vec<Registration>,
-    ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
-        self.right.register_all(wanted)
-    }
-
-    fn unregister(&self, removal: Removal) -> Outcome<RegistryEntry> {
-        self.right.unregister(removal)
-    }
-
-    fn unregister_matching(
-        &self,
-        scope: &Label,
-        query: &Query,
-        owner: ProcessId,
-    ) -> Outcome<Vec<RegistryEntry>> {
-        self.right.unregister_matching(scope, query, owner)
-    }
-
-    fn update(&self, update: Update) -> Outcome<Updated> {
-        self.right.update(update)
-    }
-
-    fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
-        self.right.whereis(scope, name)
-    }
-
-    fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
-        self.right.lookup(scope, name)
-    }
-
-    fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
-        self.right.members(scope, name)
-    }
-
-    fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
-        self.right.select(scope, query)
-    }
-
-    fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
-        self.right.count(scope, query)
-    }
-
-    fn frozen(
-        &self,
-        scope: &str,
-        query: &Query,
-        action: &mut dyn FnMut(),
-    ) -> Result<Vec<RegistryEntry>, RegistryError> {
-        self.right.frozen(scope, query, action)
-    }
-
-    fn held_by(&self, process: ProcessId) -> Vec<RegistryKey> {
-        self.right.held_by(process)
-    }
-
-    fn put_meta(&self, field: Label, value: MetadataValue) -> Outcome<Option<MetadataValue>> {
-        self.right.put_meta(field, value)
-    }
-
-    fn meta(&self, field: &str) -> Option<MetadataValue> {
-        self.right.meta(field)
-    }
-
-    fn delete_meta(&self, field: &str) -> Outcome<Option<MetadataValue>> {
-        self.right.delete_meta(field)
-    }
-
-    fn process_exited(&self, process: ProcessId) {
-        self.right.process_exited(process);
     }
 
     fn health(&self) -> BackendHealth {
@@ -130,26 +73,6 @@ impl Backend for UnhealthyBackend {
             health.detail = "told to be ill".into();
         }
         health
-    }
-
-    fn stats(&self) -> BackendStats {
-        self.right.stats()
-    }
-
-    fn audit(&self) -> Vec<Label> {
-        self.right.audit()
-    }
-
-    fn export(&self) -> Result<BackendSnapshot, RegistryError> {
-        self.right.export()
-    }
-
-    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
-        self.right.import(transfer)
-    }
-
-    fn retire(&self) {
-        self.right.retire();
     }
 }
 

@@ -22,8 +22,8 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "inboxes and tasks terminate in every way and wake their waiters; invalid file \
         names are rejected";
-    builder("adapter_model", story, WORKLOAD, |world, _| {
-        Box::pin(async move { run(&world) })
+    builder("adapter_model", story, WORKLOAD, |world, _| async move {
+        run(&world)
     })
     .build()
 }

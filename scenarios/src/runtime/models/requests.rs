@@ -42,10 +42,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "a request returns the first response from its target; late and invalid messages \
         are counted";
-    builder("request_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
-    })
-    .build()
+    builder("request_model", story, WORKLOAD, |world, _| run(world)).build()
 }
 
 type Answer = Result<Vec<u8>, RequestError>;

@@ -1,18 +1,18 @@
 //! A journal writer that acknowledges entries only after fsync, under disk faults.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::failure::{Failure, Severity};
 use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, FileName, NodeId, Storage as _, StorageError};
-use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorSpec};
+use steadfast::supervision::{Backoff, ChildSpec};
 use steadfast_sim::check::Claims;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::start_top;
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::tree::{one_for_one, start_top};
+use crate::common::{Draw, Mutex, fault_profiles, panics};
 
 /// Size of an entry: its sequence number, stored twice to detect torn writes.
 const ENTRY_LEN: usize = 16;
@@ -35,25 +35,18 @@ struct Ledger {
 
 impl Ledger {
     fn acknowledge(&self, node: NodeId, entry: u64) {
-        self.acknowledged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(node, entry);
+        self.acknowledged.lock().insert(node, entry);
     }
 
     fn acknowledged(&self, node: NodeId) -> u64 {
-        let acknowledged = self
-            .acknowledged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        acknowledged.get(&node).copied().unwrap_or(0)
+        self.acknowledged.lock().get(&node).copied().unwrap_or(0)
     }
 
     /// Compares the last entry recovered from disk with the last acknowledged entry.
     fn compare(&self, node: NodeId, found: u64) {
         let acknowledged = self.acknowledged(node);
         if found < acknowledged {
-            *self.missing.lock().unwrap_or_else(PoisonError::into_inner) = Some(format!(
+            *self.missing.lock() = Some(format!(
                 "{node} acknowledged entry {acknowledged}, but its disk ends at {found}"
             ));
         }
@@ -61,7 +54,7 @@ impl Ledger {
 
     /// Fails the run if an acknowledged entry was lost.
     fn judge(&self, world: &World) {
-        let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut missing = self.missing.lock();
         if let Some(missing) = missing.take() {
             world.note(format!(
                 "{}acknowledged entries stay: {missing}",
@@ -170,9 +163,7 @@ async fn boot(node: Node<SimRuntime>, acknowledge: Acknowledge) -> Result<(), Te
             jitter: 0.5,
             reset_after: Duration::from_secs(1),
         });
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(1_000, Duration::from_secs(1))
-        .child(writer);
+    let top = one_for_one(1_000).child(writer);
     start_top(&node, top).await
 }
 

@@ -1,7 +1,7 @@
 //! Nodes crash and restart while other nodes send them requests.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::failure::{Failure, Severity};
@@ -9,11 +9,11 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::{
     BindError, Clock as _, Entropy as _, NodeId, Port, RequestLimits, Requester, Responder,
 };
-use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
+use steadfast::supervision::ChildSpec;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::start_top;
-use crate::common::{Draw, fault_profiles, network, panics};
+use crate::common::tree::{one_for_one, start_top};
+use crate::common::{Draw, Mutex, fault_profiles, network, panics};
 
 const QUESTIONS: Port = Port(1);
 const ANSWERS: Port = Port(2);
@@ -21,12 +21,6 @@ const ANSWERS: Port = Port(2);
 /// The (client, server) pairs that completed a request since the set was last cleared.
 #[derive(Default)]
 struct Answered(Mutex<BTreeSet<(NodeId, NodeId)>>);
-
-impl Answered {
-    fn with<T>(&self, action: impl FnOnce(&mut BTreeSet<(NodeId, NodeId)>) -> T) -> T {
-        action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
 
 /// Echoes the payload of every request.
 async fn serve(context: Context<SimRuntime>) -> Result<(), Failure<BindError>> {
@@ -62,7 +56,7 @@ async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Fai
             .await;
         match context.track_failure(asked) {
             Ok(answer) if answer == payload => {
-                answered.with(|list| list.insert((here, peer)));
+                answered.0.lock().insert((here, peer));
             }
             Ok(answer) => {
                 let wrong = format!("request {payload:?} received the wrong response {answer:?}");
@@ -96,8 +90,7 @@ fn plan(plan: &mut Plan) {
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     let nodes = plan.topology.nodes;
-    let group = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(20, Duration::from_secs(1))
+    let group = one_for_one(20)
         .child(ChildSpec::worker("server", serve))
         .child(ChildSpec::worker("client", move |context| {
             ask(context, nodes)
@@ -107,13 +100,13 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 
 async fn settle(world: World) -> Result<(), TestError> {
     let answered = world.shared_state::<Answered>();
-    answered.with(BTreeSet::clear);
+    answered.0.lock().clear();
     let core = world.core();
     let pairs: Vec<_> = core
         .iter()
         .flat_map(|from| core.iter().map(|to| (*from, *to)))
         .collect();
-    while !answered.with(|list| pairs.iter().all(|pair| list.contains(pair))) {
+    while !pairs.iter().all(|pair| answered.0.lock().contains(pair)) {
         world.sleep(Duration::from_millis(100)).await;
     }
     Ok(())

@@ -43,10 +43,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "the etcd client fails over to the next member, never retries a write and \
         respects timeouts";
-    builder("etcd_client_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("etcd_client_model", story, WORKLOAD, run).build()
 }
 
 struct Model<'a> {

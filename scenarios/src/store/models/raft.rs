@@ -44,11 +44,9 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "an operator transfers leadership, replaces nodes and restores backups; each step succeeds";
-    builder("raft_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
-    })
-    .checkers(checkers)
-    .build()
+    builder("raft_model", story, WORKLOAD, |world, _| run(world))
+        .checkers(checkers)
+        .build()
 }
 
 /// Omits the Raft checkers, which assume one cluster per run and that only crashes wipe

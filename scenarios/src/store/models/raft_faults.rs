@@ -44,11 +44,9 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "a Raft store with a partition or stalled disk responds promptly or returns the \
         exact error";
-    builder("raft_fault_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
-    })
-    .checkers(checkers)
-    .build()
+    builder("raft_fault_model", story, WORKLOAD, |world, _| run(world))
+        .checkers(checkers)
+        .build()
 }
 
 async fn run(world: World) -> Checked {

@@ -33,10 +33,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "a Raft store bootstraps once all or a majority of voters are up; obstacles are reported";
-    builder("raft_start_model", story, WORKLOAD, |world, _| {
-        Box::pin(run(world))
-    })
-    .build()
+    builder("raft_start_model", story, WORKLOAD, |world, _| run(world)).build()
 }
 
 fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {

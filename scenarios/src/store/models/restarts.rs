@@ -28,10 +28,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "requests wait while a store restarts, and fail within a bounded time if it stays down";
-    builder("store_restart_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("store_restart_model", story, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {

@@ -28,9 +28,12 @@ const WORKLOAD: Workload = Workload {
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "the store's state machine deduplicates retried commands and enforces its limits";
-    builder("state_machine_model", story, WORKLOAD, |world, _| {
-        Box::pin(async move { run(&world) })
-    })
+    builder(
+        "state_machine_model",
+        story,
+        WORKLOAD,
+        |world, _| async move { run(&world) },
+    )
     .build()
 }
 

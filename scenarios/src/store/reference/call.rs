@@ -135,6 +135,30 @@ pub(crate) enum Call {
     Watch(Keys, u64),
 }
 
+impl Call {
+    /// Returns a transaction without conditions.
+    pub(crate) const fn write(then: Vec<Step>) -> Self {
+        Self::Change {
+            tests: Vec::new(),
+            then,
+            otherwise: Vec::new(),
+        }
+    }
+
+    /// Returns a linearizable read of one key, optionally at an earlier revision.
+    pub(crate) const fn read(key: String, at: Option<u64>) -> Self {
+        Self::Read(Search {
+            keys: Keys::One(key),
+            at,
+            created_until: None,
+            limit: None,
+            by: By::Key,
+            descending: false,
+            local: false,
+        })
+    }
+}
+
 /// The reason for which a store definitely rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {

@@ -260,12 +260,7 @@ impl StoreAnswers {
         let wanted = match &asked.what {
             Call::Read(search) => search.at,
             Call::Compact(revision) | Call::Watch(_, revision) => Some(*revision),
-            Call::Change { .. }
-            | Call::Grant { .. }
-            | Call::Renew(_)
-            | Call::Revoke(_)
-            | Call::Lease(_)
-            | Call::Leases => None,
+            _ => None,
         };
         let Some(wanted) = wanted else { return };
         let compacts = matches!(asked.what, Call::Compact(_));
@@ -636,19 +631,9 @@ impl Checker for StoreAnswers {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;
-        let text = match &record.event {
-            TraceEvent::Run(RunEvent::Note { text }) => text,
-            TraceEvent::Fault(FaultEvent::Fired { .. }) => {
-                self.disturbed = true;
-                return;
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => return,
+        self.disturbed |= matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
+        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+            return;
         };
         self.disturbed |= text.as_str() == RESTARTS;
         match Note::parse(text) {

@@ -3,9 +3,7 @@
 use steadfast_sim::check::{Checker as _, Findings};
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 
-use super::call::{
-    Bounds, By, Call, Change, Done, Found, Keys, Note, Refusal, Row, Search, Step, Told,
-};
+use super::call::{Bounds, Call, Change, Done, Found, Keys, Note, Refusal, Row, Step, Told};
 use super::checker::StoreAnswers;
 
 const BOUNDS: Bounds = Bounds {
@@ -80,11 +78,7 @@ impl Story {
                 before: old.clone(),
             }],
         };
-        let change = Call::Change {
-            tests: Vec::new(),
-            then: vec![put],
-            otherwise: Vec::new(),
-        };
+        let change = Call::write(vec![put]);
         let answer = Told::Changed {
             succeeded: true,
             revision,
@@ -94,22 +88,13 @@ impl Story {
     }
 
     fn read(self, at: Option<u64>, revision: u64, rows: Vec<Row>) -> Self {
-        let search = Search {
-            keys: Keys::One("a".to_owned()),
-            at,
-            created_until: None,
-            limit: None,
-            by: By::Key,
-            descending: false,
-            local: false,
-        };
         let found = Found {
             revision,
             count: rows.len(),
             rows,
             more: false,
         };
-        self.call("read", Call::Read(search), Told::Found(found))
+        self.call("read", Call::read("a".to_owned(), at), Told::Found(found))
     }
 
     fn broken(self) -> Vec<String> {

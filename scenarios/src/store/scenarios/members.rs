@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::store::{Limits, RaftOptions, RaftStore};
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::store::{RaftOptions, RaftStore};
+use steadfast::supervision::Supervisor;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::fault::{Episode, Start};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::in_time;
+use crate::common::tree::one_for_one;
 use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
-use crate::store::workload::{CHANGES, ClientBehavior, ClusterAdmin, HISTORY, Registers, client};
+use crate::store::workload::{
+    CHANGES, ClientBehavior, ClusterAdmin, HISTORY, register_client, with_short_history,
+};
 
 /// Total number of nodes, and number of initial voters.
 const NODES: u32 = 5;
@@ -94,7 +96,7 @@ async fn remove(world: &World, removed: NodeId) {
         let parts = Handles::<RaftStore<SimRuntime>>::present(world);
         if let Some(turn) = turn.checked_rem(parts.len()) {
             let done = parts[turn].1.remove_node(removed, LIMIT);
-            let done = in_time(world, LIMIT * 2, done).await;
+            let done = world.within(LIMIT * 2, done).await;
             if done.is_some_and(|done| done.is_ok()) {
                 return;
             }
@@ -110,7 +112,7 @@ async fn works(world: &World, voters: &BTreeSet<NodeId>) -> u64 {
             && voters.contains(&leader)
         {
             let store = part.store().within(LIMIT);
-            let put = in_time(world, LIMIT * 2, store.put("settled", "1")).await;
+            let put = world.within(LIMIT * 2, store.put("settled", "1")).await;
             if put.is_some_and(|put| put.is_ok()) {
                 return status.term;
             }
@@ -156,20 +158,11 @@ fn plan(plan: &mut Plan) {
 }
 
 async fn boot(node: Node<SimRuntime>, newcomer: Newcomer) -> Result<(), TestError> {
-    // Keep the history and the log short, so that snapshots are created and sent.
-    let options = options(node.runtime().node(), newcomer)
-        .limits(Limits::default().history_len_max(150))
-        .snapshot_after(60, 20);
+    let options = with_short_history(options(node.runtime().node(), newcomer));
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
     let store = raft.store().within(LIMIT);
-    let client = ChildSpec::worker("client", move |context| {
-        let registers = Registers::new(store.clone(), ClientBehavior::Correct);
-        client(context, "client".to_owned(), registers)
-    });
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
-        .child(child)
-        .child(client);
+    let client = register_client("client", &store, ClientBehavior::Correct);
+    let spec = one_for_one(100).child(child).child(client);
     Supervisor::start(&node, "top", spec).await?;
     Handles::offer(node.runtime(), raft);
     Ok(())

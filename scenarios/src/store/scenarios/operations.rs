@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::runtime::NodeId;
 use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
-use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
+use steadfast::supervision::ChildSpec;
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{in_time, start_top, top_supervisor};
-use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
+use crate::common::tree::{one_for_one, start_top, top_supervisor};
+use crate::common::{Draw, Handles, fault_profiles, panics, retry_start, safety_ends};
 use crate::store::reference::{RESTARTS, StoreAnswers};
 use crate::store::workload::{Bounded, hear_everything, keeps_its_promises, use_everything};
 
@@ -28,9 +28,6 @@ const AGAIN: Duration = Duration::from_millis(100);
 /// Watch limit of the in-memory store: the clients' watches plus one on all keys.
 const WATCHES: usize = 3;
 
-/// Maximum clock drift. It is bounded because the model checks lease durations.
-const DRIFT_PPM_MAX: i64 = 40_000;
-
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
@@ -39,7 +36,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
          model",
     )
     .plan(plan)
-    .boot(|node, plan| async move { boot(&node, &plan).await })
+    .boot(|node, plan| async move { retry_start(&node, AGAIN, || start(&node, &plan)).await })
     .drive(drive)
     .settle(|world| async move {
         let works = |_, (runtime, store)| keeps_its_promises(runtime, store);
@@ -60,11 +57,8 @@ fn plan(plan: &mut Plan) {
     if plan.topology.nodes > 1 {
         plan.episodes.extend(windows(plan));
     }
-    for episode in &mut plan.episodes {
-        if let Fault::ClockDrift { rate_ppm } = &mut episode.fault {
-            *rate_ppm = (*rate_ppm).clamp(-DRIFT_PPM_MAX, DRIFT_PPM_MAX);
-        }
-    }
+    // The model checks lease durations.
+    fault_profiles::limit_drift(&mut plan.episodes);
     let restarts = draw.between(0, 4).saturating_sub(1);
     let until = plan.limits.safety;
     plan.operations = draw.operations(restarts, until, plan.topology.nodes, &["restart"], 2);
@@ -92,9 +86,7 @@ fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store)
 async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let (child, store) = store(node, plan);
     let store = store.within(LIMIT);
-    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
-        .child(child);
+    let mut spec = one_for_one(100).child(child);
     let heard = store.clone();
     let hears = move |context| hear_everything(context, heard.clone());
     spec = spec.child(ChildSpec::worker("watcher", hears));
@@ -109,15 +101,6 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     Ok(())
 }
 
-async fn boot(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    // Retry if a disk fault makes the start fail.
-    while let Err(error) = start(node, plan).await {
-        node.runtime().note(error.to_string());
-        node.runtime().sleep(AGAIN).await;
-    }
-    Ok(())
-}
-
 /// Occasionally restarts or kills the store process; its supervisor starts it again.
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
@@ -129,8 +112,8 @@ async fn drive(world: World) -> Result<(), TestError> {
         world.note(RESTARTS);
         if operation.value == 0 {
             // Restart it as an operator would.
-            drop(in_time(&world, LIMIT, top.restart_child("store")).await);
-        } else if let Some(Ok(child)) = in_time(&world, LIMIT, top.which_child("store")).await
+            drop(world.within(LIMIT, top.restart_child("store")).await);
+        } else if let Some(Ok(child)) = world.within(LIMIT, top.which_child("store")).await
             && let (Some(process), Some(node)) = (child.process, world.node(node))
         {
             node.kill(process);

@@ -6,15 +6,13 @@ use std::time::Duration;
 
 use steadfast::coordination::Coordinator;
 use steadfast::process::Node;
-use steadfast::runtime::Clock as _;
-use steadfast::store::Store;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
-use crate::common::{fault_profiles, network, panics, safety_ends};
-use crate::coordination::workload::{Fixture, LockClient, LockImpl, TTL};
-use crate::store::workload::{ClientBehavior, HISTORY, Registers, client};
+use crate::common::{fault_profiles, network, panics, retry_start, safety_ends};
+use crate::coordination::workload::{Fixture, LockClient};
+use crate::store::workload::{ClientBehavior, HISTORY, register_client};
 
 /// Delay before a failed node start is retried.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -31,45 +29,27 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         plan.episodes = fault_profiles::of_outages(plan);
     })
     .takes_any_nodes()
-    .boot(|node, plan| async move { boot(node, &plan).await })
+    .boot(
+        |node, plan| async move { retry_start(&node, AGAIN, || start(node.clone(), &plan)).await },
+    )
     .drive(safety_ends)
     .settle(|world| async move { Fixture::settles(&world, takes_writes).await })
     .checker(|| Linearizable::new(HISTORY, Register))
     .build()
 }
 
-async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    // Retry if a disk fault makes the start fail.
-    while let Err(error) = start(node.clone(), plan).await {
-        node.runtime().note(error.to_string());
-        node.runtime().sleep(AGAIN).await;
-    }
-    Ok(())
-}
-
 async fn start(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let locker = LockClient {
-        implementation: LockImpl::Library,
-        ttl: TTL,
-        hold_max: 250,
-        looks: true,
-        // A paused holder may not notice that it has lost its lock.
-        strict: false,
-    };
     let fixture = Fixture::new(node, plan);
-    let (locks, writes) = (fixture.coordinator.clone(), fixture.coordinator.clone());
+    let locks = fixture.coordinator.clone();
     let clients = vec![
         ChildSpec::worker("player", move |context| {
-            locker.run(context, "player", locks.clone())
+            LockClient::FENCED.run(context, "player", locks.clone())
         }),
-        ChildSpec::worker("client", move |context| {
-            let store: Store = writes.store().clone();
-            client(
-                context,
-                "client".to_owned(),
-                Registers::new(store, ClientBehavior::Correct),
-            )
-        }),
+        register_client(
+            "client",
+            fixture.coordinator.store(),
+            ClientBehavior::Correct,
+        ),
     ];
     fixture.run(clients).await
 }

@@ -5,16 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::{Clock as _, Identity as _, NodeId, Port};
+use steadfast::runtime::{Identity as _, NodeId, Port};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore, Wire};
-use steadfast::store::{Limits, RaftOptions, RaftStore, Store};
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::store::{RaftOptions, RaftStore, Store};
+use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Handles, fault_profiles, network, panics, safety_ends};
-use crate::store::workload::{ClientBehavior, Followers, HISTORY, Registers, client, follow};
+use crate::common::tree::one_for_one;
+use crate::common::{Handles, fault_profiles, network, panics, retry_start, safety_ends};
+use crate::store::workload::{
+    ClientBehavior, Followers, HISTORY, follow, register_client, with_short_history,
+};
 
 /// Number of voters, unless the plan has more nodes.
 const NODES: u32 = 3;
@@ -86,16 +89,11 @@ async fn start(
         Way::Embedded | Way::Etcd(_) => (1..=nodes).map(NodeId).collect(),
         Way::Alone => vec![node.runtime().node()],
     };
-    // Keep the history and the log short, so that snapshots are created and sent.
-    let options = RaftOptions::new(voters)
-        .limits(Limits::default().history_len_max(150))
-        .snapshot_after(60, 20);
+    let options = with_short_history(RaftOptions::new(voters));
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
     let (store, member) = asked(node, nodes, &raft, way)?;
     let store = store.within(LIMIT);
-    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
-        .child(child);
+    let mut spec = one_for_one(100).child(child);
     if let Some(member) = member {
         let followed = store.clone();
         let follower = move |context| follow(context, followed.clone());
@@ -104,11 +102,7 @@ async fn start(
             .child(ChildSpec::worker("follower", follower));
     }
     for name in ["a", "b"] {
-        let store = store.clone();
-        spec = spec.child(ChildSpec::worker(name, move |context| {
-            let registers = Registers::new(store.clone(), behavior);
-            client(context, name.to_owned(), registers)
-        }));
+        spec = spec.child(register_client(name, &store, behavior));
     }
     Supervisor::start(node, "top", spec).await?;
     Handles::offer(node.runtime(), raft);
@@ -151,7 +145,10 @@ pub(crate) fn build(
             plan.episodes = fault_profiles::of_replicas_and_disks(plan);
         })
         .takes_any_nodes()
-        .boot(move |node, plan| boot(node, plan.topology.nodes.max(NODES), behavior, way))
+        .boot(move |node, plan| async move {
+            let nodes = plan.topology.nodes.max(NODES);
+            retry_start(&node, AGAIN, || start(&node, nodes, behavior, way)).await
+        })
         .drive(safety_ends)
         .settle(settle)
         .checker(|| Linearizable::new(HISTORY, Register));
@@ -159,20 +156,6 @@ pub(crate) fn build(
         Way::Embedded | Way::Alone => scenario.build(),
         Way::Etcd(_) => scenario.checker(Followers::default).build(),
     }
-}
-
-async fn boot(
-    node: Node<SimRuntime>,
-    nodes: u32,
-    behavior: ClientBehavior,
-    way: Way,
-) -> Result<(), TestError> {
-    // Retry if a disk fault makes the start fail.
-    while let Err(error) = start(&node, nodes, behavior, way).await {
-        node.runtime().note(error.to_string());
-        node.runtime().sleep(AGAIN).await;
-    }
-    Ok(())
 }
 
 async fn settle(world: World) -> Result<(), TestError> {

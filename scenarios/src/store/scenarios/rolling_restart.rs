@@ -14,12 +14,9 @@ use steadfast_sim::check::{Leaderships, LockHolders, Observers, RequestLifecycle
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::in_time;
 use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
-use crate::coordination::workload::{
-    ElectionImpl, Fixture, LAST, LockClient, LockImpl, NODES, TTL, candidate,
-};
-use crate::store::workload::{ClientBehavior, HISTORY, Registers, Service, client, hold_session};
+use crate::coordination::workload::{ElectionImpl, Fixture, LAST, LockClient, NODES, candidate};
+use crate::store::workload::{ClientBehavior, HISTORY, Service, hold_session, register_client};
 
 /// Duration of the workload.
 const LENGTH: Duration = Duration::from_secs(15);
@@ -96,10 +93,14 @@ async fn retire(world: &World, node: NodeId) {
             .is_some_and(|status| status.leader == Some(node))
     {
         // If the transfer fails, the remaining nodes elect a leader after this one stops.
-        drop(in_time(world, HANDING * 2, part.transfer_lead(heir, HANDING)).await);
+        drop(
+            world
+                .within(HANDING * 2, part.transfer_lead(heir, HANDING))
+                .await,
+        );
     }
     if let Some(node) = world.node(node) {
-        in_time(world, NOTICE, node.stop(NOTICE)).await;
+        world.within(NOTICE, node.stop(NOTICE)).await;
     }
 }
 
@@ -150,29 +151,23 @@ pub(crate) fn build(
 }
 
 async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let locker = LockClient {
-        implementation: LockImpl::Library,
-        ttl: TTL,
-        hold_max: 250,
-        looks: true,
-        strict: true,
-    };
     let fixture = Fixture::new(node, plan);
-    let [keeper, locks, stands, writes] = [(); 4].map(|()| fixture.coordinator.clone());
+    let [keeper, locks, stands] = [(); 3].map(|()| fixture.coordinator.clone());
     let clients = vec![
         ChildSpec::worker("keeper", move |context| {
             hold_session(context, keeper.clone())
         }),
         ChildSpec::worker("player", move |context| {
-            locker.run(context, "player", locks.clone())
+            LockClient::STRICT.run(context, "player", locks.clone())
         }),
         ChildSpec::worker("candidate", move |context| {
             candidate(context, "candidate", stands.clone(), ElectionImpl::Library)
         }),
-        ChildSpec::worker("client", move |context| {
-            let registers = Registers::new(writes.store().clone(), ClientBehavior::Correct);
-            client(context, "client".to_owned(), registers)
-        }),
+        register_client(
+            "client",
+            fixture.coordinator.store(),
+            ClientBehavior::Correct,
+        ),
     ];
     fixture.run(clients).await
 }

@@ -13,6 +13,7 @@ use steadfast::store::{
 use steadfast_sim::SimRuntime;
 use steadfast_sim::etcd::MemberWire;
 
+use crate::common::forward;
 use crate::store::scenarios::registers::WireWrapper;
 
 /// Timeout of a write under the `RepeatsWrites` bug.
@@ -46,8 +47,16 @@ impl WireWrapper for WireBug {
 }
 
 impl Wire for BrokenWire {
-    fn endpoints(&self) -> usize {
-        self.wire.endpoints()
+    forward! {
+        wire;
+        fn endpoints(&self) -> usize;
+        fn lease_grant(&self, endpoint: usize, lease: Option<LeaseId>, ttl: Duration)
+            -> Call<'_, Granted>;
+        fn lease_keep_alive(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Duration>;
+        fn lease_revoke(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Revision>;
+        fn lease_time_to_live(&self, endpoint: usize, lease: LeaseId) -> Call<'_, LeaseInfo>;
+        fn lease_leases(&self, endpoint: usize) -> Call<'_, Vec<LeaseId>>;
+        fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()>;
     }
 
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
@@ -76,31 +85,6 @@ impl Wire for BrokenWire {
         })
     }
 
-    fn lease_grant(
-        &self,
-        endpoint: usize,
-        lease: Option<LeaseId>,
-        ttl: Duration,
-    ) -> Call<'_, Granted> {
-        self.wire.lease_grant(endpoint, lease, ttl)
-    }
-
-    fn lease_keep_alive(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Duration> {
-        self.wire.lease_keep_alive(endpoint, lease)
-    }
-
-    fn lease_revoke(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Revision> {
-        self.wire.lease_revoke(endpoint, lease)
-    }
-
-    fn lease_time_to_live(&self, endpoint: usize, lease: LeaseId) -> Call<'_, LeaseInfo> {
-        self.wire.lease_time_to_live(endpoint, lease)
-    }
-
-    fn lease_leases(&self, endpoint: usize) -> Call<'_, Vec<LeaseId>> {
-        self.wire.lease_leases(endpoint)
-    }
-
     fn watch(
         &self,
         endpoint: usize,
@@ -115,10 +99,6 @@ impl Wire for BrokenWire {
             let from = present.revision.next();
             self.wire.watch(endpoint, range, from).await
         })
-    }
-
-    fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()> {
-        self.wire.compact(endpoint, revision)
     }
 }
 

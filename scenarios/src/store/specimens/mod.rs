@@ -3,7 +3,7 @@
 
 mod broken_wire;
 
-use crate::common::specimen;
+use crate::common::{specimen, violation};
 use crate::store::scenarios::members::{self, Newcomer};
 use crate::store::scenarios::registers::{Way, build};
 use crate::store::scenarios::rolling_restart::{self, Operator};
@@ -18,12 +18,8 @@ pub(crate) fn all() -> Vec<Specimen> {
 
 fn broken_clients() -> Vec<Specimen> {
     let client = |name, story, behavior| {
-        let checker = HISTORY;
-        let invariant = "linearizable";
-        specimen(
-            build(name, story, behavior, Way::Embedded),
-            CaughtBy::Invariant { checker, invariant },
-        )
+        let scenario = build(name, story, behavior, Way::Embedded);
+        specimen(scenario, violation(HISTORY, "linearizable"))
     };
     vec![
         client(
@@ -71,10 +67,7 @@ fn operator_errors() -> Vec<Specimen> {
                 "a joining node is misconfigured as the only voter and bootstraps a second cluster",
                 Newcomer::Begins,
             ),
-            CaughtBy::Invariant {
-                checker: "raft_logs",
-                invariant: "logs_match",
-            },
+            violation("raft_logs", "logs_match"),
         ),
         specimen(
             rolling_restart::build(
@@ -83,10 +76,7 @@ fn operator_errors() -> Vec<Specimen> {
                  the quorum",
                 Operator::Hasty,
             ),
-            CaughtBy::Invariant {
-                checker: "service",
-                invariant: "writes_go_on",
-            },
+            violation("service", "writes_go_on"),
         ),
     ]
 }
@@ -100,7 +90,7 @@ fn broken_etcd_clients() -> Vec<Specimen> {
         };
         specimen(
             build(name, story, ClientBehavior::Correct, way),
-            CaughtBy::Invariant { checker, invariant },
+            violation(checker, invariant),
         )
     };
     vec![

@@ -9,10 +9,9 @@ use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _, timeout};
 use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
 
 use super::execute::{self, ask};
-use crate::common::Draw;
+use crate::common::{Draw, fail};
 use crate::store::reference::{
     Bounds, By, Call, Is, Keys, Note, Property, Row, Search, Step, Test, Told,
 };
@@ -27,6 +26,9 @@ const STARTS: [&str; 7] = ["", "a", "a/", "b/", "d", "x", "\u{ff}"];
 
 /// Number of leases that are requested with an explicit ID.
 const NAMED_LEASES: u64 = 3;
+
+/// The invariant that a kept-alive lease ends in the way that its handle reports.
+const LEASE_END: &str = "a renewed lease ends as it is told";
 
 /// Maximum delay between two calls of a client, in milliseconds.
 const PAUSE_MAX: u64 = 120;
@@ -105,19 +107,21 @@ impl Client<'_> {
         self.runtime.note(note.to_string());
     }
 
-    fn next_call(&mut self) -> String {
+    /// Records a request and returns its unique name.
+    fn invoke(&mut self, what: Call) -> String {
         self.calls += 1;
-        format!("{}/{}", self.name, self.calls)
+        let call = format!("{}/{}", self.name, self.calls);
+        self.note(&Note::Asks {
+            call: call.clone(),
+            what,
+        });
+        call
     }
 
     /// Makes a call and records the request and the response. Some calls are cancelled
     /// while in flight.
     async fn ask(&mut self, what: Call) -> Option<Told> {
-        let call = self.next_call();
-        self.note(&Note::Asks {
-            call: call.clone(),
-            what: what.clone(),
-        });
+        let call = self.invoke(what.clone());
         let dropped = matches!(what, Call::Change { .. } | Call::Read(_)) && self.below(20) == 0;
         let patience = match dropped {
             true => Duration::from_micros(self.below(4_000)),
@@ -126,8 +130,7 @@ impl Client<'_> {
         let answer = timeout(self.runtime, patience, ask(&self.store, &what)).await;
         let Ok(answer) = answer else {
             if !dropped {
-                let detail = format!("{}calls end in time: {call}", Claims::PREFIX);
-                self.runtime.note(detail);
+                fail(self.runtime, "calls end in time", call);
             }
             return None;
         };
@@ -317,21 +320,13 @@ impl Client<'_> {
                 puts.map(|(key, len)| put(key.to_owned(), len)).into()
             }
         };
-        Call::Change {
-            tests: Vec::new(),
-            then,
-            otherwise: Vec::new(),
-        }
+        Call::write(then)
     }
 
     /// Briefly watches a key range, starting at a current or past revision.
     async fn glance(&mut self) {
         let (keys, from) = (self.keys(), self.revision().max(2));
-        let call = self.next_call();
-        self.note(&Note::Asks {
-            call: call.clone(),
-            what: Call::Watch(keys.clone(), from),
-        });
+        let call = self.invoke(Call::Watch(keys.clone(), from));
         let watch = self.store.watch_from(execute::range(&keys), Revision(from));
         let mut watch = match watch.await {
             Ok(watch) => watch,
@@ -361,14 +356,8 @@ impl Client<'_> {
     /// Keeps a lease alive for a while, then closes or orphans it.
     async fn keep(&mut self) {
         let ttl_ms = 300 + self.below(1_000);
-        let (call, ttl) = (self.next_call(), Duration::from_millis(ttl_ms));
-        self.note(&Note::Asks {
-            call: call.clone(),
-            what: Call::Grant {
-                lease: None,
-                ttl_ms,
-            },
-        });
+        let (lease, ttl) = (None, Duration::from_millis(ttl_ms));
+        let call = self.invoke(Call::Grant { lease, ttl_ms });
         let keep = match KeepAlive::grant(&self.store, self.runtime.clone(), ttl).await {
             Ok(keep) => keep,
             Err(error) => {
@@ -392,9 +381,8 @@ impl Client<'_> {
         let ended = timeout(self.runtime, time, self.ask_beside(put, run.as_mut()));
         if let Ok(end) = ended.await {
             if handle.is_valid_at(self.runtime.now()) || handle.ended().await != end {
-                self.wrong(&format!(
-                    "lease {lease} ended with {end:?}, but its handle disagrees"
-                ));
+                let detail = format!("lease {lease} ended with {end:?}, but its handle disagrees");
+                fail(self.runtime, LEASE_END, detail);
             }
             return self.note(&Note::Lapsed(lease));
         }
@@ -409,9 +397,8 @@ impl Client<'_> {
         };
         let end = run.await;
         if end != wanted && end != LeaseEnd::Lapsed && end != LeaseEnd::Gone {
-            self.wrong(&format!(
-                "lease {lease} ended with {end:?}, expected {wanted:?}"
-            ));
+            let detail = format!("lease {lease} ended with {end:?}, expected {wanted:?}");
+            fail(self.runtime, LEASE_END, detail);
         }
     }
 
@@ -421,11 +408,7 @@ impl Client<'_> {
         step: Step,
         mut renewals: std::pin::Pin<&mut impl Future<Output = LeaseEnd>>,
     ) -> LeaseEnd {
-        let step = Call::Change {
-            tests: Vec::new(),
-            then: vec![step],
-            otherwise: Vec::new(),
-        };
+        let step = Call::write(vec![step]);
         let mut asking = std::pin::pin!(self.ask(step));
         let early = std::future::poll_fn(|task| match renewals.as_mut().poll(task) {
             Poll::Ready(end) => Poll::Ready(Some(end)),
@@ -439,29 +422,12 @@ impl Client<'_> {
 
     /// Checks that a key is not attached to a closed lease.
     async fn must_be_gone(&mut self, key: String, lease: u64) {
-        let search = Search {
-            keys: Keys::One(key),
-            at: None,
-            created_until: None,
-            limit: None,
-            by: By::Key,
-            descending: false,
-            local: false,
-        };
-        if let Some(Told::Found(found)) = self.ask(Call::Read(search)).await
+        if let Some(Told::Found(found)) = self.ask(Call::read(key, None)).await
             && let Some(row) = found.rows.iter().find(|row| row.lease == Some(lease))
         {
-            self.wrong(&format!(
-                "lease {lease} was closed, but {row:?} is still attached"
-            ));
+            let detail = format!("lease {lease} was closed, but {row:?} is still attached");
+            fail(self.runtime, LEASE_END, detail);
         }
-    }
-
-    fn wrong(&self, detail: &str) {
-        let prefix = Claims::PREFIX;
-        self.runtime.note(format!(
-            "{prefix}a renewed lease ends as it is told: {detail}"
-        ));
     }
 }
 
@@ -480,14 +446,10 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
         store,
         format!("last/{}/{attempt}", runtime.node()),
     );
-    let change = |then| Call::Change {
-        tests: Vec::new(),
-        then,
-        otherwise: Vec::new(),
-    };
+
     // Delete all keys first, because the store may be full.
     let all = Keys::Prefix(String::new());
-    client.ask(change(vec![Step::Delete(all)])).await;
+    client.ask(Call::write(vec![Step::Delete(all)])).await;
     let (lease, ttl_ms) = (None, 200);
     let Some(Told::Granted { lease, .. }) = client.ask(Call::Grant { lease, ttl_ms }).await else {
         return false;
@@ -497,7 +459,7 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
         value: format!("last/{attempt}"),
         lease: Some(lease),
     };
-    let Some(Told::Changed { revision, .. }) = client.ask(change(vec![put])).await else {
+    let Some(Told::Changed { revision, .. }) = client.ask(Call::write(vec![put])).await else {
         return false;
     };
     let progress = runtime.shared_state::<Progress>();

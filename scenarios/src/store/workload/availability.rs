@@ -7,13 +7,14 @@ use steadfast::coordination::{Coordinator, Mutex, SessionOptions};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Checker, Claims, Findings};
+use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Phase, Record, RunEvent, TraceEvent};
 
+use crate::common::fail;
 use crate::coordination::workload::{FencedResources, millis};
 
 /// The note that a node records when a write is acknowledged.
-pub(super) const WROTE: &str = "wrote";
+const WROTE: &str = "wrote";
 
 /// Checks that writes keep being acknowledged on some node, from the first write to the end
 /// of the safety phase.
@@ -56,23 +57,14 @@ impl Checker for Service {
         // Check at every record, not only at the next write, so that a gap is reported
         // before its consequences.
         self.look(record.time, findings);
-        match &record.event {
-            TraceEvent::Run(RunEvent::Note { text }) if text.as_str() == WROTE => {
-                self.last = Some(record.time);
-            }
-            TraceEvent::Run(RunEvent::PhaseStarted {
-                phase: Phase::Liveness,
-            }) => {
-                self.last = None;
-                self.limit = Duration::MAX;
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => {}
+        let TraceEvent::Run(event) = &record.event else {
+            return;
+        };
+        if matches!(event, RunEvent::Note { text } if text.as_str() == WROTE) {
+            self.last = Some(record.time);
+        } else if matches!(event, RunEvent::PhaseStarted { phase } if *phase == Phase::Liveness) {
+            self.last = None;
+            self.limit = Duration::MAX;
         }
     }
 }
@@ -105,11 +97,10 @@ pub(crate) async fn hold_session(
     while !guards.is_closing() {
         let lost = held.as_ref().is_some_and(|guard| !guard.is_held());
         if lost || !session.is_alive() {
-            let (prefix, id) = (Claims::PREFIX, session.id());
+            let id = session.id();
             let what = if lost { "the lock of" } else { "" };
-            runtime.note(format!(
-                "{prefix}leases outlive restarts: {what} {id} is lost"
-            ));
+            let detail = format!("{what} {id} is lost");
+            fail(runtime, "leases outlive restarts", detail);
             break;
         }
         let write = coordinator.store().put(post.as_str(), "");

@@ -8,7 +8,6 @@ use steadfast::store::{RaftStatus, RaftStore};
 use steadfast_sim::{Operation, SimRuntime, World};
 
 use crate::common::Handles;
-use crate::common::tree::in_time;
 
 /// Timeout of one membership change. A change that times out may still be in progress when
 /// the next one is requested.
@@ -62,7 +61,7 @@ impl<'a> ClusterAdmin<'a> {
             "lead" => {
                 let handed = part.transfer_lead(node, LIMIT);
                 // Any outcome of the transfer is acceptable.
-                drop(in_time(self.world, LIMIT + SLACK, handed).await);
+                drop(self.world.within(LIMIT + SLACK, handed).await);
             }
             action => {
                 match action {
@@ -78,7 +77,9 @@ impl<'a> ClusterAdmin<'a> {
     }
 
     async fn lets_follow(&self, leader: &Part, node: NodeId) -> bool {
-        let added = in_time(self.world, LIMIT + SLACK, leader.add_learner(node, LIMIT));
+        let added = self
+            .world
+            .within(LIMIT + SLACK, leader.add_learner(node, LIMIT));
         added.await.is_some_and(|added| added.is_ok())
     }
 
@@ -86,7 +87,7 @@ impl<'a> ClusterAdmin<'a> {
     /// was confirmed.
     async fn lets_decide(&self, leader: &Part, voters: &BTreeSet<NodeId>) -> bool {
         let change = leader.change_voters(voters.iter().copied(), LIMIT);
-        let changed = in_time(self.world, LIMIT + SLACK, change).await;
+        let changed = self.world.within(LIMIT + SLACK, change).await;
         let done = changed.is_some_and(|changed| changed.is_ok());
         if done {
             let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();

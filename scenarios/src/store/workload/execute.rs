@@ -143,6 +143,14 @@ fn unavailable(error: &Unavailable) -> Told {
     }
 }
 
+const fn too_old(Revision(asked): Revision, Revision(oldest): Revision) -> Told {
+    Told::Refused(Refusal::Compacted { asked, oldest })
+}
+
+const fn too_new(Revision(asked): Revision, Revision(newest): Revision) -> Told {
+    Told::Refused(Refusal::Future { asked, newest })
+}
+
 fn read_error(error: ReadError) -> Told {
     match error {
         ReadError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
@@ -150,14 +158,8 @@ fn read_error(error: ReadError) -> Told {
         ReadError::Compacted {
             requested,
             compacted,
-        } => Told::Refused(Refusal::Compacted {
-            asked: requested.0,
-            oldest: compacted.0,
-        }),
-        ReadError::Future { requested, current } => Told::Refused(Refusal::Future {
-            asked: requested.0,
-            newest: current.0,
-        }),
+        } => too_old(requested, compacted),
+        ReadError::Future { requested, current } => too_new(requested, current),
         other => Told::Unknown(format!("{other:?}")),
     }
 }
@@ -191,14 +193,8 @@ fn compact_error(error: CompactError) -> Told {
         CompactError::Compacted {
             requested,
             compacted,
-        } => Told::Refused(Refusal::Compacted {
-            asked: requested.0,
-            oldest: compacted.0,
-        }),
-        CompactError::Future { requested, current } => Told::Refused(Refusal::Future {
-            asked: requested.0,
-            newest: current.0,
-        }),
+        } => too_old(requested, compacted),
+        CompactError::Future { requested, current } => too_new(requested, current),
         other => Told::Unknown(format!("{other:?}")),
     }
 }
@@ -211,10 +207,7 @@ pub(super) fn watch_error(error: WatchError) -> Told {
         WatchError::Compacted {
             requested,
             compacted,
-        } => Told::Refused(Refusal::Compacted {
-            asked: requested.0,
-            oldest: compacted.0,
-        }),
+        } => too_old(requested, compacted),
         WatchError::TooMany { limit } => Told::Refused(Refusal::TooManyWatches(limit)),
         other => Told::Unknown(format!("{other:?}")),
     }

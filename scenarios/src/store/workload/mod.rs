@@ -19,9 +19,9 @@ pub(crate) use api_client::{Bounded, hear_everything, keeps_its_promises, use_ev
 pub(crate) use availability::{Service, hold_session};
 pub(crate) use cluster_admin::{CHANGES, ClusterAdmin};
 pub(crate) use follower::{Followers, follow};
-pub(crate) use registers::{ClientBehavior, HISTORY, Registers, client};
+pub(crate) use registers::{ClientBehavior, HISTORY, register_client};
 pub(crate) use replicas::{
     CRASH, CUT, Cue, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
-    shuffled_voters,
+    shuffled_voters, with_short_history,
 };
 pub(crate) use writers::{Acknowledged, Load};

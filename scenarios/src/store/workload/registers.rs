@@ -8,6 +8,7 @@ use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{
     Compare, Consistency, KeyRange, Operation, Read, ReadError, Store, TransactError, Transaction,
 };
+use steadfast::supervision::ChildSpec;
 use steadfast_sim::SimRuntime;
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 
@@ -21,7 +22,7 @@ pub(super) const PREFIX: &str = "register/";
 const REGISTERS: u64 = 3;
 
 /// The registers of a store, accessed with a given client behaviour.
-pub(crate) struct Registers {
+struct Registers {
     store: Store,
     behavior: ClientBehavior,
 }
@@ -35,24 +36,25 @@ enum Told {
 }
 
 impl Registers {
-    pub(crate) const fn new(store: Store, behavior: ClientBehavior) -> Self {
-        Self { store, behavior }
-    }
-
     /// Maps a random number to a register name.
-    pub(crate) fn name(number: u64) -> String {
+    fn name(number: u64) -> String {
         format!("{PREFIX}{}", number % REGISTERS)
     }
 
     /// Reads the value of a register, which is null until it is first written.
-    pub(crate) async fn value(&self, register: &str) -> Result<Value, ReadError> {
-        let read = Read::new(KeyRange::key(register)).consistency(self.behavior.consistency());
+    async fn value(&self, register: &str) -> Result<Value, ReadError> {
+        let consistency = if self.behavior == ClientBehavior::ReadsLocally {
+            Consistency::Local
+        } else {
+            Consistency::Linearizable
+        };
+        let read = Read::new(KeyRange::key(register)).consistency(consistency);
         let found = self.store.read(read).await?.into_first();
         Ok(found.map_or(Value::Null, |entry| number_of(&entry.value.to_string())))
     }
 
     /// Reads a register, records the result and returns the value.
-    pub(super) async fn read(&self, register: &str, call: RecordedCall) -> Option<Value> {
+    async fn read(&self, register: &str, call: RecordedCall) -> Option<Value> {
         match self.value(register).await {
             Ok(value) => {
                 call.ok(value.clone());
@@ -67,13 +69,13 @@ impl Registers {
     }
 
     /// Writes a register and records the result.
-    pub(super) async fn write(&self, register: &str, value: u64, call: RecordedCall) {
+    async fn write(&self, register: &str, value: u64, call: RecordedCall) {
         let change = Transaction::of([Operation::put(register, value.to_string())]);
         self.change(change, call).await;
     }
 
     /// Writes a register if its value is still `old`, and records the result.
-    pub(super) async fn swap(&self, register: &str, old: &Value, new: u64, call: RecordedCall) {
+    async fn swap(&self, register: &str, old: &Value, new: u64, call: RecordedCall) {
         if self.behavior == ClientBehavior::ComparesItself {
             match self.value(register).await {
                 Ok(value) if value == *old => self.write(register, new, call).await,
@@ -138,26 +140,25 @@ pub(crate) enum ClientBehavior {
     AsksAgain,
 }
 
-impl ClientBehavior {
-    /// Returns the consistency level of the client's reads.
-    pub(super) const fn consistency(self) -> Consistency {
-        match self {
-            Self::ReadsLocally => Consistency::Local,
-            Self::Correct
-            | Self::ComparesItself
-            | Self::TakesUnknownForDone
-            | Self::TakesUnknownForFailed
-            | Self::AsksAgain => Consistency::Linearizable,
-        }
-    }
-}
-
 /// Maximum delay between two operations of a client, in milliseconds.
 const PAUSE_MAX: u64 = 120;
 
+/// Returns a child that runs a register client.
+pub(crate) fn register_client(
+    name: &'static str,
+    store: &Store,
+    behavior: ClientBehavior,
+) -> ChildSpec<SimRuntime> {
+    let store = store.clone();
+    ChildSpec::worker(name, move |context| {
+        let store = store.clone();
+        client(context, name, Registers { store, behavior })
+    })
+}
+
 /// Performs random register operations forever, and records them in the history under
 /// `name`.
-pub(crate) async fn client(context: Context<SimRuntime>, name: String, registers: Registers) {
+async fn client(context: Context<SimRuntime>, name: &'static str, registers: Registers) {
     let runtime = context.runtime();
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let process = format!("{}/{name}", context.id().node);

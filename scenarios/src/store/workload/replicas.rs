@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::{Clock as _, NodeId};
-use steadfast::store::{Entry, KeyRange, RaftOptions, RaftStatus, RaftStore, Read, Reading};
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::runtime::NodeId;
+use steadfast::store::{
+    Entry, KeyRange, Limits, RaftOptions, RaftStatus, RaftStore, Read, Reading,
+};
+use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 
 use super::cluster_admin::ClusterAdmin;
 use super::writers::{Acknowledged, Load, PREFIX, renew_forever, write_forever};
-use crate::common::{Draw, Handles, panics};
+use crate::common::tree::one_for_one;
+use crate::common::{Draw, Handles, panics, retry_start};
 
 /// The voters.
 pub(crate) const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -53,19 +56,14 @@ pub(crate) async fn boot_replica(
     options: RaftOptions,
     load: Load,
 ) -> Result<(), TestError> {
-    while let Err(error) = start(&node, options.clone(), load).await {
-        node.runtime().note(error.to_string());
-        node.runtime().sleep(REQUEST_MAX).await;
-    }
-    Ok(())
+    retry_start(&node, REQUEST_MAX, || start(&node, options.clone(), load)).await
 }
 
 async fn start(node: &Node<SimRuntime>, options: RaftOptions, load: Load) -> Result<(), TestError> {
     let (child, part) = RaftStore::child_spec(node.runtime(), "store", options);
     let store = part.store().within(REQUEST_MAX);
     let writer = move |context| write_forever(context, store.clone(), load);
-    let mut spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
+    let mut spec = one_for_one(100)
         .child(child)
         .child(ChildSpec::worker("writer", writer));
     if let Some(ttl) = load.lease {
@@ -222,6 +220,12 @@ impl Replicas<'_> {
         })
         .await
     }
+}
+
+/// Shortens the history and the log, so that snapshots are created and sent.
+pub(crate) fn with_short_history(options: RaftOptions) -> RaftOptions {
+    let limits = Limits::default().history_len_max(150);
+    options.limits(limits).snapshot_after(60, 20)
 }
 
 /// Returns options with a short log, so that snapshots are created and sent.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{Key, LeaseError, Revision, Store, Value};
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::Claims;
+
+use crate::common::{Mutex, fail};
 
 /// The prefix of the keys that are written exactly once.
 pub(super) const PREFIX: &str = "once/";
@@ -22,10 +22,6 @@ pub(crate) struct Acknowledged {
 }
 
 impl Acknowledged {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, (Revision, Value)>> {
-        self.writes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes `len` bytes to a new key, and returns whether the write was acknowledged.
     pub(super) async fn write(&self, store: &Store, len: usize) -> bool {
         let number = self.keys.fetch_add(1, Ordering::Relaxed);
@@ -35,17 +31,21 @@ impl Acknowledged {
         let Ok(revision) = store.put(key.clone(), value.clone()).await else {
             return false;
         };
-        self.lock().insert(key, (revision, value));
+        self.writes.lock().insert(key, (revision, value));
         true
     }
 
     pub(super) fn all(&self) -> BTreeMap<Key, (Revision, Value)> {
-        self.lock().clone()
+        self.writes.lock().clone()
     }
 
     /// Returns the revision of the latest acknowledged write.
     pub(crate) fn revision(&self) -> Option<Revision> {
-        self.lock().values().map(|(revision, _)| *revision).max()
+        self.writes
+            .lock()
+            .values()
+            .map(|(revision, _)| *revision)
+            .max()
     }
 }
 
@@ -94,10 +94,9 @@ pub(super) async fn renew_forever(context: Context<SimRuntime>, store: Store, tt
     };
     loop {
         if let Err(LeaseError::NotFound { .. }) = store.keep_alive(lease).await {
-            let (prefix, node) = (Claims::PREFIX, context.id().node);
-            runtime.note(format!(
-                "{prefix}renewed leases stay alive: {lease} of {node} with a TTL of {ttl:?} expired"
-            ));
+            let node = context.id().node;
+            let detail = format!("{lease} of {node} with a TTL of {ttl:?} expired");
+            fail(runtime, "renewed leases stay alive", detail);
         }
         runtime.sleep(ttl / 5).await;
     }

@@ -43,10 +43,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "services with random dependencies start, restart and stop; their status matches a model";
-    builder("boot_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("boot_model", story, WORKLOAD, run).build()
 }
 
 struct Graph {

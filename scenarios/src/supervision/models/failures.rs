@@ -25,12 +25,10 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "processes settle, drop or exit with failures; each outcome emits the matching event";
-    builder("failure_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    // This scenario drops failures deliberately.
-    .checkers(|| standard_except(&[ErrorAccounting::new().name()]))
-    .build()
+    builder("failure_model", story, WORKLOAD, run)
+        // This scenario drops failures deliberately.
+        .checkers(|| standard_except(&[ErrorAccounting::new().name()]))
+        .build()
 }
 
 async fn hold(context: Context, action: String) -> ExitReason {

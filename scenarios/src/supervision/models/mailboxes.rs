@@ -35,11 +35,9 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "a mailbox is filled, drained, lent and closed; it matches a queue model and \
         loses no wake-up";
-    builder("mailbox_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .checker(Discards::default)
-    .build()
+    builder("mailbox_model", story, WORKLOAD, run)
+        .checker(Discards::default)
+        .build()
 }
 
 type Sent = Result<(), DeliveryError<u64>>;

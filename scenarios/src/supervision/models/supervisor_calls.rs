@@ -49,13 +49,7 @@ const WORKLOAD: Workload = Workload {
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "calls to a busy, upgrading or stopping supervisor return the expected result";
-    builder(
-        "supervisor_call_model",
-        story,
-        WORKLOAD,
-        |world, context| Box::pin(run(world, context)),
-    )
-    .build()
+    builder("supervisor_call_model", story, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {

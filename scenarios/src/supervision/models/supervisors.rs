@@ -46,10 +46,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story =
         "supervisors apply backoff and timeouts, enforce limits and report which child failed";
-    builder("supervision_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("supervision_model", story, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {

@@ -26,10 +26,7 @@ const WORKLOAD: Workload = Workload {
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     let story = "task streams and `wait_many` return results in the order and at the times their \
         options specify";
-    builder("task_stream_model", story, WORKLOAD, |world, context| {
-        Box::pin(run(world, context))
-    })
-    .build()
+    builder("task_stream_model", story, WORKLOAD, run).build()
 }
 
 async fn work(context: Context, seconds: u64) -> u64 {

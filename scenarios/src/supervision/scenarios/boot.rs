@@ -1,7 +1,7 @@
 //! Services with dependencies fail to start, crash and fail their health checks.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
@@ -12,12 +12,12 @@ use steadfast::boot::{
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, ExitReason, Node, ProcessId};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
-use steadfast::supervision::{Backoff, ChildSpec, Restart, Strategy, SupervisorSpec};
+use steadfast::supervision::{Backoff, ChildSpec, Restart};
 use steadfast_sim::check::{BootNote, Boots, ChildFailures, ServiceRules};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::start_top;
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::tree::{one_for_one, start_top};
+use crate::common::{Draw, Mutex, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
@@ -67,20 +67,18 @@ struct Settings(Mutex<State>);
 
 impl Settings {
     fn with<T>(&self, action: impl FnOnce(&mut State) -> T) -> T {
-        action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        action(&mut self.0.lock())
     }
 
     /// Consumes one injected start failure. Returns `false` if none is left.
     fn refuses(&self, node: NodeId, service: &Label) -> bool {
-        self.with(
-            |state| match state.refusals.get_mut(&(node, service.clone())) {
-                Some(left) if *left > 0 => {
-                    *left -= 1;
-                    true
-                }
-                _ => false,
-            },
-        )
+        match self.0.lock().refusals.get_mut(&(node, service.clone())) {
+            Some(left) if *left > 0 => {
+                *left -= 1;
+                true
+            }
+            _ => false,
+        }
     }
 }
 
@@ -335,9 +333,7 @@ fn first_boot(seed: u64) -> (bool, Draw) {
 
 async fn start_nested(node: &Node<SimRuntime>) -> Result<BootRef<SimRuntime>, TestError> {
     let (services, boot) = Services::child_spec("services", spec())?;
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(10_000, Duration::from_secs(1))
-        .child(services);
+    let top = one_for_one(10_000).child(services);
     start_top(node, top).await?;
     Ok(boot)
 }

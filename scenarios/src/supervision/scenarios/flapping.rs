@@ -11,11 +11,11 @@ use steadfast::process::{Node, ProcessId};
 use steadfast::supervision::{ChildSpec, Restart, RestartLimit, Strategy, SupervisorSpec};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
-use crate::common::tree::start_top;
+use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Draw, fault_profiles, panics};
-use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+use crate::supervision::workload::{StopBehavior, run_worker, send_commands};
 
 /// Number of agents under one supervisor.
 const AGENTS: u64 = 8;
@@ -47,7 +47,7 @@ pub(crate) fn build(name: &'static str, story: &'static str, limits: Limits) -> 
     panics::builder(name, story)
         .plan(plan)
         .boot(move |node, _plan| boot(node, limits))
-        .drive(drive)
+        .drive(|world| send_commands(world, agent))
         .checker(Bystanders::default)
         .build()
 }
@@ -88,21 +88,8 @@ async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
             Limits::Shared => child,
         });
     }
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
-        .child(ChildSpec::supervisor("agents", agents));
+    let top = one_for_one(100).child(ChildSpec::supervisor("agents", agents));
     start_top(&node, top).await
-}
-
-async fn drive(world: World) -> Result<(), TestError> {
-    let workers = world.shared_state::<Workers>();
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
-        if let Some(command) = Command::parse(&operation.action, 0) {
-            workers.send(operation.node, &agent(operation.value), command);
-        }
-    }
-    Ok(())
 }
 
 /// Checks that a child that never failed is not stopped because a sibling failed.
@@ -118,41 +105,32 @@ impl Checker for Bystanders {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match &record.event {
-            TraceEvent::Node(NodeEvent::Stopping { .. } | NodeEvent::Crashed { .. }) => {
-                self.stopping = true;
-            }
-            TraceEvent::Core(Event::Supervision(SupervisionEvent::ChildExited {
-                supervisor,
-                child,
-                expected: false,
-                ..
-            })) => {
-                self.failed
-                    .entry(*supervisor)
-                    .or_default()
-                    .insert(child.clone());
-            }
-            TraceEvent::Core(Event::Supervision(SupervisionEvent::ChildStopping {
-                supervisor,
-                child,
-                ..
-            })) if !self.stopping => {
-                let failed = self.failed.get(supervisor);
-                if failed.is_some_and(|failed| !failed.is_empty() && !failed.contains(child)) {
-                    findings.violated(
-                        "untouched",
-                        format!("{child} was stopped although it never failed"),
-                    );
-                }
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => {}
+        if let TraceEvent::Node(NodeEvent::Stopping { .. } | NodeEvent::Crashed { .. }) =
+            &record.event
+        {
+            self.stopping = true;
+        }
+        let TraceEvent::Core(Event::Supervision(event)) = &record.event else {
+            return;
+        };
+        if let SupervisionEvent::ChildExited {
+            supervisor,
+            child,
+            expected: false,
+            ..
+        } = event
+        {
+            let failed = self.failed.entry(*supervisor).or_default();
+            failed.insert(child.clone());
+        } else if let SupervisionEvent::ChildStopping {
+            supervisor, child, ..
+        } = event
+            && !self.stopping
+            && let Some(failed) = self.failed.get(supervisor)
+            && !failed.contains(child)
+        {
+            let detail = format!("{child} was stopped although it never failed");
+            findings.violated("untouched", detail);
         }
     }
 }

@@ -20,7 +20,7 @@ use steadfast::supervision::{
 use steadfast_sim::{Scenario, SimRuntime, TestError};
 
 use crate::common::panics::{self, PanicOnDrop};
-use crate::common::tree::{local_top_supervisor, start_top};
+use crate::common::tree::{local_top_supervisor, one_for_one, start_top};
 use crate::common::{fault_profiles, safety_ends};
 
 /// The lifetime of work that nothing stops. Far longer than the grace period of an orphan.
@@ -58,8 +58,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let (store, handle) = LocalStore::child_spec(node.runtime(), "store", LocalOptions::default());
     let coordinator = Coordinator::new(&node, "locks", handle, CoordinatorOptions::default());
     let pool = DynamicSupervisorSpec::new();
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(1_000, Duration::from_secs(1))
+    let top = one_for_one(1_000)
         .child(task_supervisor)
         .child(store)
         .child(coordinator.child_spec())

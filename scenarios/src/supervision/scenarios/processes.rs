@@ -1,20 +1,20 @@
 //! Processes exercise all link, monitor, exit, kill and mailbox operations on each other.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use steadfast::process::{
     Context, ExitReason, FullPolicy, MonitorRef, Next, Node, ProcessId, ProcessSpec, Signal,
 };
 use steadfast::runtime::{Entropy as _, EntropyStream, timeout};
-use steadfast::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, ShutdownPolicy};
 use steadfast_sim::check::{SignalNote, Signals};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{start_top, top_supervisor};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::tree::{one_for_one, start_top, top_supervisor};
+use crate::common::{Draw, Mutex, fault_profiles, panics};
 use crate::supervision::workload::discards::Discards;
 use crate::supervision::workload::{
     CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
@@ -47,13 +47,9 @@ struct Actors {
     letters: AtomicU64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Actors {
     fn get(&self, value: u64) -> Option<Known> {
-        lock(&self.known).get(&(value % ACTORS)).cloned()
+        self.known.lock().get(&(value % ACTORS)).cloned()
     }
 
     fn next_letter(&self) -> u64 {
@@ -108,7 +104,7 @@ async fn act(context: Context<SimRuntime>, index: u64) -> ExitReason {
     note(&context, &SignalNote::Begins { process, traps });
     let actors = runtime.shared_state::<Actors>();
     let (address, mailbox) = {
-        let durable = lock(&actors.durable);
+        let durable = actors.durable.lock();
         let lent = durable.as_ref();
         match lent.filter(|durable| index == 0 && !durable.is_over()) {
             Some(durable) => match durable.lend(&context) {
@@ -121,7 +117,7 @@ async fn act(context: Context<SimRuntime>, index: u64) -> ExitReason {
             }
         }
     };
-    lock(&actors.known).insert(index, (process, address));
+    actors.known.lock().insert(index, (process, address));
     let signals_first = draw.chance(0.3);
     let actor = Actor {
         context,
@@ -424,9 +420,8 @@ async fn boot(node: Node<SimRuntime>, seed: u64) -> Result<(), TestError> {
     let mut draw = Draw::new(seed, "durable");
     let capacity = draw.between(1, 5) as usize;
     let durable = CheckedDurableMailbox::new(runtime, capacity, draw.one_of(&POLICIES));
-    *lock(&runtime.shared_state::<Actors>().durable) = Some(durable);
-    let mut group =
-        SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, Duration::from_secs(1));
+    *runtime.shared_state::<Actors>().durable.lock() = Some(durable);
+    let mut group = one_for_one(1_000);
     for index in 0..ACTORS {
         let name = format!("actor{index}");
         let actor = ChildSpec::worker(name, move |context| act(context, index));
@@ -491,7 +486,7 @@ async fn settle(world: World) -> Result<(), TestError> {
     // Longer than any signal can take to be delivered.
     world.sleep(Duration::from_secs(3)).await;
     // Undelivered messages are passed to the hook of the durable mailbox.
-    drop(lock(&world.shared_state::<Actors>().durable).take());
+    drop(world.shared_state::<Actors>().durable.lock().take());
     for node in world.core() {
         if let Some(top) = top_supervisor(&world, node) {
             // Without this call, the trace has no event after the mailbox was dropped.

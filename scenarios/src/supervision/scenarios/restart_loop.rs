@@ -1,8 +1,8 @@
 //! A child repeatedly fails to start, and its supervisor must stay responsive.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, Node};
@@ -10,8 +10,8 @@ use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorCallError, SupervisorSpec};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{self, start_top};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::tree::{self, one_for_one, start_top};
+use crate::common::{Draw, Mutex, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 /// Number of upcoming starts that fail, per node.
@@ -20,7 +20,7 @@ struct Stubbornness(Mutex<BTreeMap<NodeId, Arc<AtomicU64>>>);
 
 impl Stubbornness {
     fn of(&self, node: NodeId) -> Arc<AtomicU64> {
-        let mut nodes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.0.lock();
         nodes.entry(node).or_default().clone()
     }
 }
@@ -116,9 +116,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         .intensity(draw.between(5, 40) as u32, Duration::from_secs(2))
         .child(bystander)
         .child(stubborn);
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(10_000, Duration::from_secs(1))
-        .child(ChildSpec::supervisor("group", group));
+    let top = one_for_one(10_000).child(ChildSpec::supervisor("group", group));
     start_top(&node, top).await
 }
 

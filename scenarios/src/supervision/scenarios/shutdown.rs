@@ -11,7 +11,7 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{self, start_top, top_supervisor};
+use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
 use crate::common::{Draw, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
@@ -90,8 +90,7 @@ fn plan(plan: &mut Plan) {
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let mut top =
-        SupervisorSpec::new(Strategy::OneForOne).intensity(10_000, Duration::from_secs(1));
+    let mut top = one_for_one(10_000);
     for name in GROUPS {
         top = top.child(ChildSpec::supervisor(name, group(plan.seed, name)));
     }

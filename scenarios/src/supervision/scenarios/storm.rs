@@ -9,7 +9,7 @@ use steadfast::process::Node;
 use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, SupervisorSpec};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{self, start_top};
+use crate::common::tree::{self, one_for_one, start_top};
 use crate::common::{Draw, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
@@ -127,9 +127,7 @@ async fn boot(
         group = group.child(child(plan.seed, index));
     }
     // The group may exceed its restart intensity and be restarted as a whole.
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(10_000, Duration::from_secs(1))
-        .child(ChildSpec::supervisor("group", group));
+    let top = one_for_one(10_000).child(ChildSpec::supervisor("group", group));
     start_top(&node, top).await
 }
 

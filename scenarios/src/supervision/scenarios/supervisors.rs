@@ -20,7 +20,7 @@ use steadfast_sim::check::{
 };
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::tree::{start_top, top_supervisor};
+use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{Draw, fault_profiles, panics};
 use crate::supervision::workload::{
     Command, StopBehavior, SupervisorClient, Workers, ask_supervisor, invalid_specs, limit_rules,
@@ -373,8 +373,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     if let Some(backoff) = pool.backoff {
         spec = spec.backoff(backoff);
     }
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(10_000, Duration::from_secs(1))
+    let top = one_for_one(10_000)
         .child(ChildSpec::supervisor(GROUP, group.spec()))
         .child(ChildSpec::dynamic_supervisor(POOL, spec));
     // If one child fails to start, the whole tree fails to start.

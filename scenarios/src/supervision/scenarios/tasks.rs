@@ -2,8 +2,8 @@
 //! known in advance and compared with the actual result.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use steadfast::failure::Severity;
@@ -18,7 +18,7 @@ use steadfast_sim::check::ChildFailures;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{start_top, top_supervisor};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::{Draw, Mutex, fail, fault_profiles, panics};
 
 /// Maximum number of concurrent tasks.
 const TASKS_MAX: usize = 12;
@@ -40,7 +40,7 @@ impl Place {
     fn take(context: &Context<SimRuntime>, stream: u64, most: usize) -> Self {
         let running = context.runtime().shared_state::<Running>();
         let count = {
-            let mut streams = running.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut streams = running.0.lock();
             let count = streams.entry(stream).or_default();
             *count += 1;
             *count
@@ -53,7 +53,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut streams = self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = self.0.0.lock();
         if let Some(count) = streams.get_mut(&self.1) {
             *count -= 1;
         }
@@ -63,9 +63,7 @@ impl Drop for Place {
 /// Fails the run unless `holds` is true.
 fn claim(context: &Context<SimRuntime>, holds: bool, what: &str, seen: impl FnOnce() -> String) {
     if !holds {
-        context
-            .runtime()
-            .note(format!("failed: {what}: {}", seen()));
+        fail(context.runtime(), what, seen());
     }
 }
 

@@ -9,14 +9,12 @@ use steadfast::Label;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
-use steadfast::supervision::{
-    AutoShutdown, ChildSpec, Restart, ShutdownPolicy, Strategy, SupervisorSpec,
-};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast::supervision::{AutoShutdown, ChildSpec, Restart, ShutdownPolicy, Strategy};
+use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 use crate::common::Draw;
-use crate::common::tree::start_top;
-use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+use crate::common::tree::{one_for_one, start_top};
+use crate::supervision::workload::{StopBehavior, run_worker, send_commands};
 
 /// Number of children.
 const CHILDREN: u64 = 4;
@@ -306,7 +304,7 @@ pub(super) fn scenario(
     ScenarioBuilder::new(name, story)
         .plan(plan)
         .boot(move |node, _plan| boot(node, bug))
-        .drive(drive)
+        .drive(|world| send_commands(world, child_name))
         .build()
 }
 
@@ -332,45 +330,15 @@ async fn boot(node: Node<SimRuntime>, bug: Option<SupervisorBug>) -> Result<(), 
         .restart(Restart::Permanent)
         .shutdown(ShutdownPolicy::Infinite)
         .trap_exit(true);
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, Duration::from_secs(1))
-        .child(boss);
+    let top = one_for_one(100).child(boss);
     start_top(&node, top).await
-}
-
-async fn drive(world: World) -> Result<(), TestError> {
-    let workers = world.shared_state::<Workers>();
-    for operation in &world.plan().operations {
-        world.sleep_until(operation.at).await;
-        if let Some(command) = Command::parse(&operation.action, 0) {
-            workers.send(operation.node, &child_name(operation.value), command);
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use steadfast_sim::trace::Capture;
-    use steadfast_sim::{Outcome, run_plan};
-
-    use super::*;
-
     #[test]
-    fn the_home_made_supervisor_passes_without_a_flaw() {
-        for seed in 0..30 {
-            #[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
-            let run = std::thread::spawn(move || {
-                let scenario = scenario("homemade", "a supervisor that makes no mistake", None);
-                run_plan(&*scenario, &scenario.plan(seed), Capture::Nothing)
-                    .report
-                    .outcome
-            });
-            assert_eq!(
-                run.join().expect("a run does not panic"),
-                Outcome::Passed,
-                "seed {seed}"
-            );
-        }
+    fn passes_without_a_planted_bug() {
+        let scenario = super::scenario("homemade", "a supervisor without a bug", None);
+        crate::common::assert_passes(&*scenario, 0..30);
     }
 }

@@ -7,10 +7,11 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::{
     Clock as _, Entropy as _, Identity as _, Network as _, NodeId, Port, Spawner as _,
 };
-use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use steadfast::supervision::{ChildSpec, Supervisor};
 use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
 
 use crate::common::fault_profiles;
+use crate::common::tree::one_for_one;
 
 const CHATTER: Port = Port(7);
 
@@ -122,9 +123,7 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), 
             ChildSpec::worker("worker", |_| std::future::pending::<()>())
         }
     };
-    let top = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(1_000, Duration::from_secs(1))
-        .child(worker);
+    let top = one_for_one(1_000).child(worker);
     Supervisor::start(&node, "top", top).await?;
     Ok(())
 }

@@ -4,7 +4,7 @@
 mod broken_supervisor;
 mod broken_worker;
 
-use crate::common::specimen;
+use crate::common::{specimen, violation};
 use crate::supervision::scenarios::flapping::{self, Limits};
 use crate::{CaughtBy, Specimen};
 use broken_supervisor::SupervisorBug;
@@ -44,10 +44,7 @@ fn broken_workers() -> Vec<Specimen> {
             "discarded_escalation",
             "a worker escalates a send error but exits normally, so no process receives it",
             WorkerBug::DiscardsEscalation,
-            CaughtBy::Invariant {
-                checker: "books",
-                invariant: "an_escalated_failure_is_received",
-            },
+            violation("books", "an_escalated_failure_is_received"),
         ),
         worker(
             "wait_without_limit",

@@ -1,10 +1,10 @@
 //! Mailboxes paired with a reference model. Each result is compared with the model
 //! immediately.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use steadfast::runtime::Clock as _;
 use steadfast_sim::SimRuntime;
 
 use super::discards;
+use crate::common::Mutex;
 
 /// A message with a unique number.
 pub(crate) struct Letter<T> {
@@ -45,7 +46,7 @@ struct Model {
     /// Messages whose senders are waiting for capacity.
     waiting: VecDeque<u64>,
     discarded: u64,
-    answered: BTreeMap<u64, ()>,
+    answered: BTreeSet<u64>,
     wrong: Vec<String>,
 }
 
@@ -124,13 +125,13 @@ impl Shared {
             queue: VecDeque::new(),
             waiting: VecDeque::new(),
             discarded: 0,
-            answered: BTreeMap::new(),
+            answered: BTreeSet::new(),
             wrong: Vec::new(),
         })))
     }
 
     fn lock(&self) -> MutexGuard<'_, Model> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records all mismatches as failure notes.
@@ -276,7 +277,7 @@ impl<T: Send> CheckedAddress<T> {
         let (result, admitted) = result.await;
         let over = runtime.now().since(begun) >= limit;
         let mut model = self.model.lock();
-        let answered = model.answered.remove(&number).is_some();
+        let answered = model.answered.remove(&number);
         let waits = model.waiting.contains(&number);
         let open = model.open;
         match result {
@@ -397,7 +398,7 @@ impl<T> CheckedMailbox<T> {
         if let Some(reply) = letter.reply.take()
             && reply.try_answer(answer_to(letter.number)).is_ok()
         {
-            self.model.lock().answered.insert(letter.number, ());
+            self.model.lock().answered.insert(letter.number);
         }
     }
 

@@ -33,37 +33,23 @@ impl Checker for Discards {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match &record.event {
-            TraceEvent::Core(Event::Process(ProcessEvent::MessageDiscarded {
-                process,
-                discarded,
-            })) => {
-                let before = self.announced.insert(process.to_string(), *discarded);
-                if before.is_some_and(|before| before >= *discarded) {
-                    let detail = format!("{process}: {discarded} after {before:?}");
-                    findings.violated("discards_are_counted", detail);
-                }
+        if let TraceEvent::Core(Event::Process(event)) = &record.event
+            && let ProcessEvent::MessageDiscarded { process, discarded } = event
+        {
+            let before = self.announced.insert(process.to_string(), *discarded);
+            if before.is_some_and(|before| before >= *discarded) {
+                let detail = format!("{process}: {discarded} after {before:?}");
+                findings.violated("discards_are_counted", detail);
             }
-            TraceEvent::Run(RunEvent::Note { text }) => {
-                let Some((process, discarded)) = text
-                    .strip_prefix(PREFIX)
-                    .and_then(|text| text.split_once(' '))
-                else {
-                    return;
-                };
-                let announced = self.announced.get(process).copied().unwrap_or_default();
-                if announced.to_string() != discarded {
-                    let detail = format!("{process}: {announced}, not {discarded}");
-                    findings.violated("discards_are_announced", detail);
-                }
+        } else if let TraceEvent::Run(RunEvent::Note { text }) = &record.event
+            && let Some(note) = text.strip_prefix(PREFIX)
+            && let Some((process, discarded)) = note.split_once(' ')
+        {
+            let announced = self.announced.get(process).copied().unwrap_or_default();
+            if announced.to_string() != discarded {
+                let detail = format!("{process}: {announced}, not {discarded}");
+                findings.violated("discards_are_announced", detail);
             }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => {}
         }
     }
 }

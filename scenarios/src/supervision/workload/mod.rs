@@ -15,4 +15,6 @@ pub(crate) use checked_mailbox::{
     CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
 };
 pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
-pub(crate) use worker::{Command, StopBehavior, Workers, ask_supervisor, obey, run_worker};
+pub(crate) use worker::{
+    Command, StopBehavior, Workers, ask_supervisor, obey, run_worker, send_commands,
+};

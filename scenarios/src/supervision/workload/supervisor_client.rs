@@ -17,14 +17,7 @@ use steadfast_sim::{SimRuntime, World};
 
 /// The source of call IDs for a run.
 #[derive(Default)]
-pub(crate) struct Calls(AtomicU64);
-
-impl Calls {
-    /// Returns the next call ID.
-    pub(crate) fn next(&self) -> u64 {
-        self.0.fetch_add(1, Ordering::Relaxed)
-    }
-}
+struct Calls(AtomicU64);
 
 /// A client that calls supervisors from outside the nodes.
 #[derive(Clone, Copy)]
@@ -68,7 +61,8 @@ impl<'a> SupervisorClient<'a> {
         asked: Call,
         call: impl Future<Output = Answer> + Send,
     ) -> Answer {
-        let number = self.world.shared_state::<Calls>().next();
+        let calls = self.world.shared_state::<Calls>();
+        let number = calls.0.fetch_add(1, Ordering::Relaxed);
         self.note(SupervisorNote::Called {
             call: number,
             supervisor,

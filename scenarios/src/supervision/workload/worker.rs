@@ -1,7 +1,6 @@
 //! Worker processes that execute a plan's commands, and the shared state that locates them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use steadfast::Label;
@@ -10,8 +9,9 @@ use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::supervision::{
     DeleteChildError, SupervisorCallError, SupervisorRef, TerminateChildError,
 };
-use steadfast_sim::SimRuntime;
+use steadfast_sim::{SimRuntime, TestError, World};
 
+use crate::common::Mutex;
 use crate::common::panics::PanicOnDrop;
 use crate::common::tree::local_top_supervisor;
 
@@ -53,18 +53,14 @@ pub(crate) struct Workers {
     workers: Mutex<BTreeMap<(NodeId, Label), Address<Command>>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Workers {
     fn add(&self, node: NodeId, worker: Label, address: Address<Command>) {
-        lock(&self.workers).insert((node, worker), address);
+        self.workers.lock().insert((node, worker), address);
     }
 
     /// Sends a command to a worker. Returns whether its mailbox accepted the command.
     pub(crate) fn send(&self, node: NodeId, worker: &str, command: Command) -> bool {
-        let address = lock(&self.workers).get(&(node, worker.into())).cloned();
+        let address = self.workers.lock().get(&(node, worker.into())).cloned();
         address.is_some_and(|address| address.try_send(command).is_ok())
     }
 }
@@ -178,4 +174,17 @@ async fn stop_itself(context: &Context<SimRuntime>, own: &Label) {
         let note = format!("failed: who stops itself does not wait: {own} received {answer:?}");
         context.runtime().note(note);
     }
+}
+
+/// Drives a scenario whose operations are commands. `name` maps an operation's value to its
+/// worker.
+pub(crate) async fn send_commands(world: World, name: fn(u64) -> Label) -> Result<(), TestError> {
+    let workers = world.shared_state::<Workers>();
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        if let Some(command) = Command::parse(&operation.action, 0) {
+            workers.send(operation.node, &name(operation.value), command);
+        }
+    }
+    Ok(())
 }
