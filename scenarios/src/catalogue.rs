@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_has_faults_of_disks_has_stalled_and_slow_ones() {
+    fn scenarios_with_disk_faults_also_have_stalled_and_slow_disks() {
         let mut with_disks = 0;
         // The contract scenario has a fixed set of faults: those that the contract permits.
         for scenario in catalogue()
@@ -117,8 +117,8 @@ mod tests {
             let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
             let words = episodes.map(|episode| episode.fault.word_on(&episode.target));
             let words: BTreeSet<_> = words.collect();
-            let of_disks = ["torn_tail", "disk_error", "disk_full"];
-            if of_disks.iter().any(|word| words.contains(word)) {
+            let disk_faults = ["torn_tail", "disk_error", "disk_full"];
+            if disk_faults.iter().any(|word| words.contains(word)) {
                 with_disks += 1;
                 let name = scenario.name();
                 assert!(words.contains("disk_stall"), "{name}: {words:?}");

@@ -16,10 +16,10 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 use crate::Specimen;
-use crate::common::{Draw, safety_ends, specimen, violation};
+use crate::common::{Rng, await_safety_end, specimen, violation};
 
 const PORT: Port = Port(1);
-const PACE: Duration = Duration::from_millis(100);
+const TICK: Duration = Duration::from_millis(100);
 /// The node that sends, calls or first runs the child.
 const FIRST: NodeId = NodeId(1);
 const SECOND: NodeId = NodeId(2);
@@ -54,7 +54,7 @@ async fn send(context: &Context<SimRuntime>, copies: u8) {
                 .send(SECOND, PORT, vec![number])
                 .unwrap_or(());
         }
-        context.sleep(PACE / 5).await;
+        context.sleep(TICK / 5).await;
     }
 }
 
@@ -109,7 +109,7 @@ async fn run(context: Context<SimRuntime>, bug: Bug) -> Result<(), TestError> {
     let hosts = ClusterEvidence::Hosts {
         process: context.id(),
         child_type: "workers".into(),
-        session_ttl: PACE,
+        session_ttl: TICK,
     };
     attest(&context, hosts);
     match (bug, runtime.node() == FIRST) {
@@ -126,7 +126,7 @@ async fn run(context: Context<SimRuntime>, bug: Bug) -> Result<(), TestError> {
             }
         }
         (Bug::HasNoLease, false) => {
-            while timeout(runtime, PACE * 3, inbox.receive()).await.is_ok() {}
+            while timeout(runtime, TICK * 3, inbox.receive()).await.is_ok() {}
             start_child(&context)?;
         }
         (Bug::ForgetsChild, false) => {}
@@ -139,23 +139,23 @@ fn plan(plan: &mut Plan, bug: Bug) {
     plan.limits.safety = Duration::from_secs(25);
     let (fault, target) = match bug {
         Bug::Repeats => return,
-        Bug::Reorders => return plan.topology.delay_max = PACE,
+        Bug::Reorders => return plan.topology.delay_max = TICK,
         Bug::IgnoresIncarnation => (Fault::Crash { wipe_disk: false }, Target::Node(SECOND)),
         Bug::HasNoLease => (Fault::Cut { in_flight: true }, Target::Node(FIRST)),
         Bug::KeepsTask | Bug::ForgetsChild => {
             (Fault::Crash { wipe_disk: false }, Target::Node(FIRST))
         }
     };
-    let at = Draw::new(plan.seed, "fault").time(PACE, PACE * 20);
+    let at = Rng::new(plan.seed, "fault").time(TICK, TICK * 20);
     plan.episodes.push(Episode {
         fault,
         target,
         start: Start::At(at),
-        duration: Some(PACE * 10),
+        duration: Some(TICK * 10),
     });
 }
 
-fn scenario(name: &'static str, story: &'static str, bug: Bug) -> Arc<dyn Scenario> {
+fn scenario(name: &'static str, description: &'static str, bug: Bug) -> Arc<dyn Scenario> {
     let boot = move |node: Node<SimRuntime>, _| async move {
         // The checkers recognize cluster children by the path of their parent.
         let spec = ProcessSpec::new("system/cluster/children");
@@ -163,26 +163,26 @@ fn scenario(name: &'static str, story: &'static str, bug: Bug) -> Arc<dyn Scenar
         let tick = async |context: Context<SimRuntime>| -> Result<(), TestError> {
             // Checkers notice an overdue event at the next record.
             loop {
-                context.sleep(PACE * 10).await;
+                context.sleep(TICK * 10).await;
                 context.runtime().note("tick");
             }
         };
         node.start(ProcessSpec::new("ticker"), tick)?;
         Ok(())
     };
-    ScenarioBuilder::new(name, story)
+    ScenarioBuilder::new(name, description)
         .plan(move |it| plan(it, bug))
         .nodes_min(2)
         .simulated_only("its checkers need evidence")
         .boot(boot)
-        .drive(safety_ends)
+        .drive(await_safety_end)
         .build()
 }
 
 pub(crate) fn all() -> Vec<Specimen> {
-    let broken = |name, story, bug, (checker, invariant)| {
+    let broken = |name, description, bug, (checker, invariant)| {
         let caught_by = violation(checker, invariant);
-        specimen(scenario(name, story, bug), caught_by)
+        specimen(scenario(name, description, bug), caught_by)
     };
     vec![
         broken(

@@ -8,7 +8,7 @@ use std::time::Duration;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target, Trigger};
 
-use super::draw::Draw;
+use super::rng::Rng;
 use super::uniform::is_uniform;
 
 /// Maximum clock drift. It keeps any two clock rates within the 10% that the scenarios'
@@ -18,7 +18,7 @@ const DRIFT_PPM_MAX: i64 = 40_000;
 /// The steps of a write at which a fault can hit the leader, each with the highest
 /// occurrence to trigger on: the node became leader, only the leader stored an entry, a
 /// follower also stored it, and the entry was committed.
-const STEPS: [(Trigger, u64); 4] = [
+const WRITE_STEPS: [(Trigger, u64); 4] = [
     (Trigger::Led, 3),
     (Trigger::LeaderStored, 60),
     (Trigger::FollowerStored, 100),
@@ -26,7 +26,7 @@ const STEPS: [(Trigger, u64); 4] = [
 ];
 
 /// Trigger events for supervised children and their registered names.
-const OF_CHILDREN: [&str; 8] = [
+const CHILD_EVENTS: [&str; 8] = [
     "child.",
     "child.exited",
     "child.restart_scheduled",
@@ -38,11 +38,11 @@ const OF_CHILDREN: [&str; 8] = [
 ];
 
 /// Trigger events for file writes.
-const OF_FILES: [&str; 4] = ["disk.append", "disk.replace", "disk.sync", "disk.remove"];
+const FILE_EVENTS: [&str; 4] = ["disk.append", "disk.replace", "disk.sync", "disk.remove"];
 
 /// Trigger events for a replicated store and its clients. Rare events are listed
 /// individually; domain prefixes cover the rest.
-const OF_REPLICAS: [&str; 13] = [
+const REPLICA_EVENTS: [&str; 13] = [
     "store.voted",
     "store.led",
     "store.truncated",
@@ -59,7 +59,7 @@ const OF_REPLICAS: [&str; 13] = [
 ];
 
 /// Trigger events for communication between cluster members.
-const OF_MEMBERS: [&str; 8] = [
+const MEMBER_EVENTS: [&str; 8] = [
     "member.",
     "member.suspected",
     "member.down",
@@ -72,11 +72,11 @@ const OF_MEMBERS: [&str; 8] = [
 
 /// Generates the episodes for a plan's seed. One in ten is permanent, so that the liveness
 /// phase must make progress with only a quorum.
-pub(crate) fn draw(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
-    draw_exactly(&swarm.clone().unhealed(0.1), plan)
+pub(crate) fn generate(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
+    generate_exactly(&swarm.clone().unhealed(0.1), plan)
 }
 
-fn draw_exactly(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
+fn generate_exactly(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
     if is_uniform() {
         return swarm.clone().uniform().draw(plan.seed, &plan.topology);
     }
@@ -84,25 +84,25 @@ fn draw_exactly(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
 }
 
 /// Clock drift and slow nodes, for scenarios that need every node to stay responsive.
-pub(crate) fn of_clocks(plan: &Plan) -> Vec<Episode> {
-    draw(
+pub(crate) fn clocks(plan: &Plan) -> Vec<Episode> {
+    generate(
         &Swarm::of(&[FaultKind::ClockDrift, FaultKind::Slow]).intensity(3.0),
         plan,
     )
 }
 
 /// Node faults and clock drift.
-pub(crate) fn of_nodes(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn nodes(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::NODES)
         .and(&[FaultKind::ClockDrift])
         .intensity(4.0)
         .triggers([Trigger::Restart, Trigger::AbnormalExit]);
-    draw(&swarm.on_events(1.0, OF_CHILDREN).sequences(0.3), plan)
+    generate(&swarm.on_events(1.0, CHILD_EVENTS).sequences(0.3), plan)
 }
 
 /// Disk errors and loss of unsynced data. Excludes disk wipes, after which no durability
 /// guarantee holds.
-pub(crate) fn of_disks(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn disks(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Crash,
         FaultKind::Pause,
@@ -111,18 +111,18 @@ pub(crate) fn of_disks(plan: &Plan) -> Vec<Episode> {
         FaultKind::DiskFull,
     ];
     let swarm = Swarm::of(&kinds).weight(FaultKind::Crash, 3);
-    let swarm = swarm.slow_disks(1.0).on_events(2.0, OF_FILES);
-    draw(&swarm.sequences(0.3), plan)
+    let swarm = swarm.slow_disks(1.0).on_events(2.0, FILE_EVENTS);
+    generate(&swarm.sequences(0.3), plan)
 }
 
 /// All faults that store replicas must tolerate: synced data survives, and unsynced writes
 /// may be torn.
-pub(crate) fn of_replicas(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn replicas(plan: &Plan) -> Vec<Episode> {
     replicas_with(&[], plan)
 }
 
 /// Replica faults, plus disk errors and full disks.
-pub(crate) fn of_replicas_and_disks(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn replicas_and_disks(plan: &Plan) -> Vec<Episode> {
     replicas_with(&[FaultKind::DiskError, FaultKind::DiskFull], plan)
 }
 
@@ -137,14 +137,14 @@ fn replicas_with(more: &[FaultKind], plan: &Plan) -> Vec<Episode> {
         .and(more)
         .and(FaultKind::CLOCKS)
         .weight(FaultKind::Crash, 3)
-        .on_events(2.0, OF_REPLICAS)
+        .on_events(2.0, REPLICA_EVENTS)
         .sequences(0.3);
-    and_of_leaders(draw(&swarm, plan), plan, true)
+    add_leader_faults(generate(&swarm, plan), plan, true)
 }
 
 /// Typical production outages: crashed or paused nodes, cut or slow links, and failing or
 /// full disks.
-pub(crate) fn of_outages(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn outages(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Crash,
         FaultKind::Pause,
@@ -154,16 +154,16 @@ pub(crate) fn of_outages(plan: &Plan) -> Vec<Episode> {
         FaultKind::DiskFull,
     ];
     let swarm = Swarm::of(&kinds).weight(FaultKind::Crash, 2);
-    and_of_leaders(draw(&swarm.intensity(4.0), plan), plan, true)
+    add_leader_faults(generate(&swarm.intensity(4.0), plan), plan, true)
 }
 
 /// Adds faults that hit the store's leader at a random step of a write.
-fn and_of_leaders(mut episodes: Vec<Episode>, plan: &Plan, pauses: bool) -> Vec<Episode> {
+fn add_leader_faults(mut episodes: Vec<Episode>, plan: &Plan, pauses: bool) -> Vec<Episode> {
     if is_uniform() {
         return episodes;
     }
-    let mut draw = Draw::new(plan.seed, "leaders");
-    let count = draw.between(0, 2);
+    let mut rng = Rng::new(plan.seed, "leaders");
+    let count = rng.between(0, 2);
     let faults = [
         Fault::Crash { wipe_disk: false },
         Fault::Cut { in_flight: true },
@@ -171,33 +171,33 @@ fn and_of_leaders(mut episodes: Vec<Episode>, plan: &Plan, pauses: bool) -> Vec<
     ];
     let faults = &faults[..if pauses { 3 } else { 2 }];
     episodes.extend((0..count).map(|_| {
-        let (event, most) = STEPS[draw.between(0, 3) as usize].clone();
+        let (event, max) = WRITE_STEPS[rng.between(0, 3) as usize].clone();
         Episode {
-            fault: draw.one_of(faults),
+            fault: rng.one_of(faults),
             target: Target::Leader,
             start: Start::On {
                 event,
-                count: draw.between(1, most) as u32,
+                count: rng.between(1, max) as u32,
             },
-            duration: Some(Duration::from_millis(draw.between(50, 3_000))),
+            duration: Some(Duration::from_millis(rng.between(50, 3_000))),
         }
     }));
-    and_slow_disks(episodes, plan)
+    add_slow_disks(episodes, plan)
 }
 
 /// Adds temporarily stalled or slow disks on any node. Half of the plans also stall the
 /// leader's disk at a random step of a write.
-fn and_slow_disks(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
-    episodes.extend(draw(&Swarm::of(&[]).slow_disks(1.0), plan));
-    let mut draw = Draw::new(plan.seed, "disks of leaders");
-    if draw.chance(0.5) {
-        let (event, most) = STEPS[draw.between(0, 3) as usize].clone();
-        let count = draw.between(1, most) as u32;
+fn add_slow_disks(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
+    episodes.extend(generate(&Swarm::of(&[]).slow_disks(1.0), plan));
+    let mut rng = Rng::new(plan.seed, "disks of leaders");
+    if rng.chance(0.5) {
+        let (event, max) = WRITE_STEPS[rng.between(0, 3) as usize].clone();
+        let count = rng.between(1, max) as u32;
         episodes.push(Episode {
             fault: Fault::Hold,
             target: Target::disk(Target::LEADER),
             start: Start::On { event, count },
-            duration: Some(Duration::from_millis(draw.between(50, 4_000))),
+            duration: Some(Duration::from_millis(rng.between(50, 4_000))),
         });
     }
     episodes
@@ -205,19 +205,19 @@ fn and_slow_disks(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
 
 /// Replica faults, except those that could make a stale holder consider its session valid:
 /// no node is paused, and clock drift stays within the sessions' tolerance.
-pub(crate) fn of_punctual_replicas(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn replicas_without_pauses(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(&[FaultKind::Crash, FaultKind::TornTail, FaultKind::ClockDrift])
         .weight(FaultKind::Crash, 3)
-        .on_events(2.0, OF_REPLICAS)
+        .on_events(2.0, REPLICA_EVENTS)
         .sequences(0.3);
-    let mut episodes = and_of_leaders(draw(&swarm, plan), plan, false);
+    let mut episodes = add_leader_faults(generate(&swarm, plan), plan, false);
     limit_drift(&mut episodes);
     episodes
 }
 
 /// Replica faults, except those that expire the sessions of live nodes.
-pub(crate) fn of_connected_replicas(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn replicas_without_expiry(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Drop,
         FaultKind::Delay,
@@ -225,14 +225,14 @@ pub(crate) fn of_connected_replicas(plan: &Plan) -> Vec<Episode> {
         FaultKind::Crash,
         FaultKind::ClockOffset,
     ];
-    draw(&Swarm::of(&kinds).intensity(2.0), plan)
+    generate(&Swarm::of(&kinds).intensity(2.0), plan)
 }
 
 /// Node and message faults that all end within the safety phase. For scenarios in which
 /// every node must eventually reach the store's leader, which healing a majority does not
 /// guarantee for each of its members.
-pub(crate) fn of_passing_replicas(plan: &Plan) -> Vec<Episode> {
-    let mut episodes = draw(&mild_swarm().slow_disks(0.5), plan);
+pub(crate) fn replicas_until_healed(plan: &Plan) -> Vec<Episode> {
+    let mut episodes = generate(&mild_swarm().slow_disks(0.5), plan);
     episodes.retain(|episode| match (&episode.start, episode.duration) {
         (Start::At(at), Some(duration)) => *at + duration < plan.limits.safety,
         _ => false,
@@ -242,29 +242,29 @@ pub(crate) fn of_passing_replicas(plan: &Plan) -> Vec<Episode> {
 
 /// Faults for deliberate restarts. None of them prevents a running node from getting a
 /// response.
-pub(crate) fn of_restarts(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn rolling_restarts(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Duplicate,
         FaultKind::ClockOffset,
         FaultKind::TornTail,
     ];
-    let mut episodes = draw(&Swarm::of(&kinds).intensity(3.0), plan);
+    let mut episodes = generate(&Swarm::of(&kinds).intensity(3.0), plan);
     // Shorter than any timeout.
     let (shortest, longest) = (Duration::from_millis(5), Duration::from_millis(100));
     let disks = Swarm::of(&[]).slow_disks(1.0).lengths(shortest, longest);
-    episodes.extend(draw_exactly(&disks, plan));
+    episodes.extend(generate_exactly(&disks, plan));
     episodes
 }
 
 /// All node and message faults.
-pub(crate) fn of_everything(plan: &Plan) -> Vec<Episode> {
+pub(crate) fn nodes_and_messages(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS)
         .and(&[FaultKind::CrashWiped])
-        .on_events(1.5, OF_MEMBERS)
+        .on_events(1.5, MEMBER_EVENTS)
         .sequences(0.3);
-    draw(&swarm, plan)
+    generate(&swarm, plan)
 }
 
 /// Limits the clock drift of the episodes to what sessions and leases tolerate.

@@ -10,7 +10,7 @@ use steadfast_sim::{SimRuntime, World};
 use super::mutex::Mutex;
 
 /// Polling interval, in simulated time.
-const PACE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The handle of each node's latest incarnation.
 pub(crate) struct Handles<T>(Mutex<BTreeMap<NodeId, (Incarnation, T)>>);
@@ -23,7 +23,7 @@ impl<T> Default for Handles<T> {
 
 impl<T: Clone + Send + 'static> Handles<T> {
     /// Publishes the handle of a node.
-    pub(crate) fn offer(runtime: &SimRuntime, handle: T) {
+    pub(crate) fn publish(runtime: &SimRuntime, handle: T) {
         runtime
             .shared_state::<Self>()
             .0
@@ -32,22 +32,22 @@ impl<T: Clone + Send + 'static> Handles<T> {
     }
 
     /// Returns the handles of the running nodes, in ascending node order.
-    pub(crate) fn present(world: &World) -> Vec<(NodeId, T)> {
+    pub(crate) fn running(world: &World) -> Vec<(NodeId, T)> {
         let handles = world.shared_state::<Self>();
         let known = handles.0.lock().clone();
-        let present = known.into_iter().filter(|(node, (incarnation, _))| {
+        let running = known.into_iter().filter(|(node, (incarnation, _))| {
             world.is_up(*node) && world.incarnation(*node) == Some(*incarnation)
         });
-        present.map(|(node, (_, handle))| (node, handle)).collect()
+        running.map(|(node, (_, handle))| (node, handle)).collect()
     }
 
-    /// Calls `works` on each node of the healed quorum in turn, until it succeeds on one.
+    /// Calls `probe` on each node of the healed quorum in turn, until it succeeds on one.
     ///
     /// Handles of dead incarnations are skipped, because a call on one could block forever.
     ///
     /// One success is enough: a leader outside the quorum may be connected to only one of
     /// its nodes, and the others can then neither reach nor replace that leader.
-    pub(crate) async fn works_somewhere<F>(world: &World, works: impl Fn(NodeId, T) -> F + Send)
+    pub(crate) async fn retry_on_quorum<F>(world: &World, probe: impl Fn(NodeId, T) -> F + Send)
     where
         F: Future<Output = bool> + Send,
     {
@@ -57,12 +57,12 @@ impl<T: Clone + Send + 'static> Handles<T> {
                 let handle = handles.0.lock().get(&node).cloned();
                 if let Some((incarnation, handle)) = handle
                     && world.incarnation(node) == Some(incarnation)
-                    && works(node, handle).await
+                    && probe(node, handle).await
                 {
                     return;
                 }
             }
-            world.sleep(PACE).await;
+            world.sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -74,8 +74,12 @@ impl<T: Clone + Send + 'static> Handles<T> {
 fn lacks_voters(world: &World) -> bool {
     let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
     let stores = stores.0.lock();
-    let core = world.core();
-    let status = || core.iter().filter_map(|node| stores.get(node)?.1.status());
+    let quorum = world.core();
+    let status = || {
+        quorum
+            .iter()
+            .filter_map(|node| stores.get(node)?.1.status())
+    };
     status().any(|status| status.cluster.is_some())
         && status()
             .any(|status| status.cluster.is_none() && status.last_index <= status.snapshot_index)

@@ -1,16 +1,17 @@
 //! Code that several domains share.
 //!
-//! - `draw` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
+//! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
+//! - `mutex` guards shared state.
 //! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
-//! - `panics` has the scenario builder and tells intended panics from others.
+//! - `panics` has the scenario builder, which detects unintended panics.
 //! - `model` is the harness of the model-based scenarios.
 
-mod draw;
 pub(crate) mod fault_profiles;
 mod handles;
 pub(crate) mod model;
 mod mutex;
 pub(crate) mod panics;
+mod rng;
 pub(crate) mod tree;
 mod uniform;
 
@@ -25,9 +26,9 @@ use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::{CaughtBy, Specimen};
 
-pub(crate) use draw::{Draw, network};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
+pub(crate) use rng::{Rng, generate_latency};
 pub(crate) use uniform::Uniform;
 
 /// Pairs a scenario that has a planted bug with the failure that must detect it.
@@ -40,7 +41,7 @@ pub(crate) const fn specimen(scenario: Arc<dyn Scenario>, caught_by: CaughtBy) -
 
 /// Waits until the safety phase ends. Drives scenarios whose workload runs entirely on the
 /// nodes.
-pub(crate) async fn safety_ends(world: World) -> Result<(), TestError> {
+pub(crate) async fn await_safety_end(world: World) -> Result<(), TestError> {
     world.sleep_until(world.plan().limits.safety).await;
     Ok(())
 }
@@ -61,7 +62,10 @@ pub(crate) fn assert_passes(scenario: &dyn Scenario, seeds: impl Iterator<Item =
 
 /// Implements the listed trait methods by calling the same methods on a field.
 macro_rules! forward {
-    ($field:ident; $(fn $name:ident(&self $(, $argument:ident: $type:ty)* $(,)?) $(-> $output:ty)?;)*) => {
+    (
+        $field:ident;
+        $(fn $name:ident(&self $(, $argument:ident: $type:ty)*) $(-> $output:ty)?;)*
+    ) => {
         $(fn $name(&self $(, $argument: $type)*) $(-> $output)? {
             self.$field.$name($($argument),*)
         })*

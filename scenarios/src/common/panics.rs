@@ -10,8 +10,8 @@ use steadfast_sim::trace::{Record, TraceEvent};
 const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
 
 /// Returns a scenario builder with the standard checkers and a check for unintended panics.
-pub(crate) fn builder(name: &'static str, story: &'static str) -> ScenarioBuilder {
-    ScenarioBuilder::new(name, story).checker(|| Panics)
+pub(crate) fn builder(name: &'static str, description: &'static str) -> ScenarioBuilder {
+    ScenarioBuilder::new(name, description).checker(|| UnintendedPanics)
 }
 
 /// A value whose destructor panics while it is armed.
@@ -37,9 +37,9 @@ impl Drop for PanicOnDrop {
     }
 }
 
-struct Panics;
+struct UnintendedPanics;
 
-impl Checker for Panics {
+impl Checker for UnintendedPanics {
     fn name(&self) -> &'static str {
         "panics"
     }

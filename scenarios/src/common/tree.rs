@@ -13,7 +13,7 @@ use steadfast_sim::{SimRuntime, TestError, World};
 use super::mutex::Mutex;
 
 /// Polling interval, in simulated time.
-const PACE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The latest top supervisor of each node.
 #[derive(Default)]
@@ -57,12 +57,12 @@ pub(crate) async fn group(
     node: NodeId,
     group: &str,
 ) -> Option<SupervisorRef<SimRuntime>> {
-    let leader = top_supervisor(world, node)?;
-    leader.child_supervisor(group).await.ok()
+    let top = top_supervisor(world, node)?;
+    top.child_supervisor(group).await.ok()
 }
 
 /// Returns the current process of a group's child.
-pub(crate) async fn member(
+pub(crate) async fn child_process(
     world: &World,
     node: NodeId,
     name: &str,
@@ -74,13 +74,15 @@ pub(crate) async fn member(
 
 /// Kills a group's child, if it is running.
 pub(crate) async fn kill(world: &World, node: NodeId, group: &str, child: &str) {
-    if let (Some(process), Some(node)) = (member(world, node, group, child).await, world.node(node))
-    {
+    if let (Some(process), Some(node)) = (
+        child_process(world, node, group, child).await,
+        world.node(node),
+    ) {
         node.kill(process);
     }
 }
 
-async fn all_run(world: &World, node: NodeId, name: &str) -> bool {
+async fn all_running(world: &World, node: NodeId, name: &str) -> bool {
     let Some(group) = group(world, node, name).await else {
         return false;
     };
@@ -96,14 +98,14 @@ async fn all_run(world: &World, node: NodeId, name: &str) -> bool {
 
 /// Waits until every permanent child of `groups` is running on every node of the healed
 /// quorum.
-pub(crate) async fn every_child_runs(
+pub(crate) async fn await_children(
     world: World,
     groups: &'static [&'static str],
 ) -> Result<(), TestError> {
     for node in world.core() {
         for group in groups {
-            while !all_run(&world, node, group).await {
-                world.sleep(PACE).await;
+            while !all_running(&world, node, group).await {
+                world.sleep(POLL_INTERVAL).await;
             }
         }
     }

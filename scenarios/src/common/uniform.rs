@@ -12,14 +12,14 @@ thread_local! {
     static UNIFORM: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Calls `draw` with the per-seed mix (swarm testing) disabled, as a baseline for
+/// Calls `generate` with the per-seed mix (swarm testing) disabled, as a baseline for
 /// comparison. Each operation and kind of fault has the same probability in every plan, and
 /// episodes are independent.
-pub(crate) fn uniformly<T>(draw: impl FnOnce() -> T) -> T {
+pub(crate) fn uniformly<T>(generate: impl FnOnce() -> T) -> T {
     UNIFORM.set(true);
-    let drawn = draw();
+    let output = generate();
     UNIFORM.set(false);
-    drawn
+    output
 }
 
 /// Returns `true` while plans are generated [uniformly].
@@ -27,7 +27,7 @@ pub(crate) fn is_uniform() -> bool {
     UNIFORM.get()
 }
 
-type Answer = BoxFuture<'static, Result<(), String>>;
+type Step = BoxFuture<'static, Result<(), String>>;
 
 /// A scenario whose plans are generated [uniformly], as a baseline for comparison.
 pub(crate) struct Uniform(pub(crate) Arc<dyn Scenario>);
@@ -45,11 +45,11 @@ impl Scenario for Uniform {
         uniformly(|| self.0.plan(seed))
     }
 
-    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Answer {
+    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Step {
         self.0.boot(node, plan)
     }
 
-    fn drive(&self, world: World) -> Answer {
+    fn drive(&self, world: World) -> Step {
         self.0.drive(world)
     }
 
@@ -57,7 +57,7 @@ impl Scenario for Uniform {
         self.0.drive_must_end()
     }
 
-    fn settle(&self, world: World) -> Answer {
+    fn settle(&self, world: World) -> Step {
         self.0.settle(world)
     }
 

@@ -13,9 +13,9 @@ use steadfast_sim::{Plan, Scenario, SimRuntime};
 
 use crate::common::fault_profiles;
 use crate::coordination::workload::{
-    COUNTERS, ConsensusImpl, CounterImpl, ELECTION, ElectionImpl, LAST, LOCKS, LockClient, Wanted,
-    all_can_be_learned, all_can_be_read, barriers_work, builder, candidate, use_barriers,
-    use_consensus, use_counters,
+    COUNTERS, ConsensusImpl, CounterImpl, ELECTION, ElectionImpl, FINAL_TIMEOUT, LOCKS, LockClient,
+    LockRequest, barriers_available, builder, counters_available, decisions_available,
+    use_barriers, use_consensus, use_counters, use_election,
 };
 
 /// Builds the `locks` scenario.
@@ -24,7 +24,7 @@ pub(crate) fn locks() -> Arc<dyn Scenario> {
         "locks",
         "clients on three nodes contend for mutexes, read-write locks and semaphores; \
          exclusion holds",
-        fault_profiles::of_punctual_replicas,
+        fault_profiles::replicas_without_pauses,
         LockClient::STRICT,
     )
 }
@@ -35,7 +35,7 @@ pub(crate) fn fencing() -> Arc<dyn Scenario> {
         "fencing",
         "lock holders are paused and their clocks drift; the resource rejects stale fencing \
          tokens",
-        fault_profiles::of_replicas,
+        fault_profiles::replicas,
         LockClient::FENCED,
     )
 }
@@ -46,7 +46,7 @@ pub(crate) fn elections() -> Arc<dyn Scenario> {
         "elections",
         "leader election on three nodes; at most one leader at a time, and observers see terms \
          in order",
-        fault_profiles::of_punctual_replicas,
+        fault_profiles::replicas_without_pauses,
         ElectionImpl::Library,
     )
 }
@@ -76,9 +76,9 @@ pub(crate) fn barriers() -> Arc<dyn Scenario> {
         "barriers",
         "participants on three nodes synchronize at barriers and double barriers over many \
          generations",
-        fault_profiles::of_punctual_replicas,
+        fault_profiles::replicas_without_pauses,
         use_barriers,
-        |coordinator| barriers_work(coordinator, LAST),
+        |coordinator| barriers_available(coordinator, FINAL_TIMEOUT),
     )
     .checker(Barriers::new)
     .checker(DoubleBarriers::new)
@@ -88,13 +88,13 @@ pub(crate) fn barriers() -> Arc<dyn Scenario> {
 /// Builds a scenario for the given kind of client.
 pub(super) fn with_locks(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     faults: fn(&Plan) -> Vec<Episode>,
     client: LockClient,
 ) -> Arc<dyn Scenario> {
     let body = move |context, name, coordinator| client.run(context, name, coordinator);
-    let works = move |coordinator| all_can_be_had(coordinator, client);
-    let scenario = builder(name, story, faults, body, works);
+    let probe = move |coordinator| all_locks_available(coordinator, client);
+    let scenario = builder(name, description, faults, body, probe);
     // Unlike its standard version, `LockHolders` keeps checking under small clock drift.
     if client.strict && client.implementation.is_library() {
         let scenario = scenario.checker(LockHolders::new);
@@ -107,29 +107,36 @@ pub(super) fn with_locks(
 }
 
 /// Returns whether every lock can be acquired in turn.
-async fn all_can_be_had(coordinator: Coordinator<SimRuntime>, client: LockClient) -> bool {
-    let Ok(session) = coordinator.session(SessionOptions::ttl(LAST)).await else {
+async fn all_locks_available(coordinator: Coordinator<SimRuntime>, client: LockClient) -> bool {
+    let Ok(session) = coordinator
+        .session(SessionOptions::ttl(FINAL_TIMEOUT))
+        .await
+    else {
         return false;
     };
-    let had = has_all(&session, coordinator.node().runtime(), client).await;
+    let acquired = acquire_all(&session, coordinator.node().runtime(), client).await;
     // The result is ignored because the run is over.
     drop(session.close().await);
-    had
+    acquired
 }
 
-async fn has_all(session: &Session<SimRuntime>, runtime: &SimRuntime, client: LockClient) -> bool {
-    let wanted = [
-        Wanted::Mutex(LOCKS[0]),
-        Wanted::Mutex(LOCKS[1]),
-        Wanted::Both,
-        Wanted::Write,
-        Wanted::Permits(3),
+async fn acquire_all(
+    session: &Session<SimRuntime>,
+    runtime: &SimRuntime,
+    client: LockClient,
+) -> bool {
+    let request = [
+        LockRequest::Mutex(LOCKS[0]),
+        LockRequest::Mutex(LOCKS[1]),
+        LockRequest::Both,
+        LockRequest::Write,
+        LockRequest::Permits(3),
     ];
-    for wanted in wanted {
-        let asked = client
+    for request in request {
+        let acquiring = client
             .implementation
-            .acquire(session, runtime, wanted, LAST);
-        let Some(held) = asked.await else {
+            .acquire(session, runtime, request, FINAL_TIMEOUT);
+        let Some(held) = acquiring.await else {
             return false;
         };
         held.release().await;
@@ -140,13 +147,13 @@ async fn has_all(session: &Session<SimRuntime>, runtime: &SimRuntime, client: Lo
 /// Builds a scenario for the given election implementation.
 pub(super) fn with_election(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     faults: fn(&Plan) -> Vec<Episode>,
     implementation: ElectionImpl,
 ) -> Arc<dyn Scenario> {
     let body =
-        move |context, name, coordinator| candidate(context, name, coordinator, implementation);
-    let scenario = builder(name, story, faults, body, can_be_won)
+        move |context, name, coordinator| use_election(context, name, coordinator, implementation);
+    let scenario = builder(name, description, faults, body, election_available)
         .checker(Leaderships::new)
         .checker(Observers::new);
     match implementation {
@@ -156,15 +163,15 @@ pub(super) fn with_election(
 }
 
 /// Returns whether a new candidate can still be elected.
-async fn can_be_won(coordinator: Coordinator<SimRuntime>) -> bool {
-    let options = SessionOptions::ttl(LAST);
+async fn election_available(coordinator: Coordinator<SimRuntime>) -> bool {
+    let options = SessionOptions::ttl(FINAL_TIMEOUT);
     let Ok(session) = coordinator.session(options).await else {
         return false;
     };
     let election = Election::new(&session, ELECTION);
     // Observers expect the leader's value to contain its session ID.
     let value = format!("{} last", session.id().0);
-    let elected = election.campaign(value, LAST).await.is_ok();
+    let elected = election.campaign(value, FINAL_TIMEOUT).await.is_ok();
     // The result is ignored because the run is over.
     drop(session.close().await);
     elected
@@ -173,13 +180,13 @@ async fn can_be_won(coordinator: Coordinator<SimRuntime>) -> bool {
 /// Builds a scenario for the given counter implementation.
 pub(super) fn with_counters(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     implementation: CounterImpl,
 ) -> Arc<dyn Scenario> {
     let body =
         move |context, name, coordinator| use_counters(context, name, coordinator, implementation);
-    let works = move |coordinator| all_can_be_read(coordinator, implementation, LAST);
-    let scenario = builder(name, story, fault_profiles::of_replicas, body, works)
+    let probe = move |coordinator| counters_available(coordinator, implementation, FINAL_TIMEOUT);
+    let scenario = builder(name, description, fault_profiles::replicas, body, probe)
         .checker(|| CounterBounds::new(COUNTERS));
     match implementation {
         CounterImpl::Library => scenario
@@ -193,13 +200,13 @@ pub(super) fn with_counters(
 /// Builds a scenario for the given consensus implementation.
 pub(super) fn with_consensus(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     implementation: ConsensusImpl,
 ) -> Arc<dyn Scenario> {
     let body =
         move |context, name, coordinator| use_consensus(context, name, coordinator, implementation);
-    let works = move |coordinator| all_can_be_learned(coordinator, implementation, LAST);
-    builder(name, story, fault_profiles::of_replicas, body, works)
+    let probe = move |coordinator| decisions_available(coordinator, implementation, FINAL_TIMEOUT);
+    builder(name, description, fault_profiles::replicas, body, probe)
         .single_threaded()
         .checker(Decisions::new)
         .build()

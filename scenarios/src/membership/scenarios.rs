@@ -16,32 +16,32 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Draw, Mutex, fault_profiles, network, panics};
+use crate::common::{Mutex, Rng, fault_profiles, generate_latency, panics};
 
 const DRIVER: &str = "membership";
 /// Polling interval, in simulated time.
-const PACE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A second membership instance on the same nodes, in which each node has its own cluster
 /// name.
-const STRANGER: &str = "stranger";
+const FOREIGN: &str = "stranger";
 
 #[derive(Clone)]
 struct View {
     membership: Membership<SimRuntime>,
     /// A second instance that rejects all peers. Present in some runs only.
-    stranger: Option<Membership<SimRuntime>>,
+    foreign: Option<Membership<SimRuntime>>,
     supervisor: SupervisorRef<SimRuntime>,
-    followers: Arc<Mutex<[Follower; 2]>>,
+    subscribers: Arc<Mutex<[Subscriber; 2]>>,
 }
 
 /// A view of the peers that is built only from change notifications.
-struct Follower {
+struct Subscriber {
     changes: MembershipSubscription<SimRuntime>,
     peers: BTreeMap<NodeId, Peer>,
 }
 
-impl Follower {
+impl Subscriber {
     const fn new(changes: MembershipSubscription<SimRuntime>) -> Self {
         Self {
             changes,
@@ -50,7 +50,7 @@ impl Follower {
     }
 
     /// Applies all pending changes and returns the resulting peers.
-    fn follow(&mut self) -> Vec<Peer> {
+    fn apply_changes(&mut self) -> Vec<Peer> {
         while let Some(change) = self.changes.try_next() {
             let (member, state) = match change {
                 MemberChange::Snapshot { peers, .. } => {
@@ -78,12 +78,12 @@ impl View {
     /// other.
     fn check(&self) -> Result<(), TestError> {
         let peers = self.membership.peers();
-        let mut followers = self.followers.lock();
-        for follower in &mut *followers {
-            let told = follower.follow();
-            if told != peers {
+        let mut subscribers = self.subscribers.lock();
+        for subscriber in &mut *subscribers {
+            let followed = subscriber.apply_changes();
+            if followed != peers {
                 return Err(
-                    format!("subscription yields peers {told:?}, expected {peers:?}").into(),
+                    format!("subscription yields peers {followed:?}, expected {peers:?}").into(),
                 );
             }
         }
@@ -109,12 +109,12 @@ impl View {
             );
         }
         let counts = self.membership.counts();
-        let strange = counts.garbage + counts.foreign + counts.other_version + counts.unadmitted;
-        if strange > 0 {
+        let rejected = counts.garbage + counts.foreign + counts.other_version + counts.unadmitted;
+        if rejected > 0 {
             return Err(format!("{own} rejected messages from its own cluster: {counts:?}").into());
         }
-        match &self.stranger {
-            Some(stranger) if !stranger.peers().is_empty() => {
+        match &self.foreign {
+            Some(foreign) if !foreign.peers().is_empty() => {
                 Err(format!("{own} admitted members of another cluster").into())
             }
             Some(_) | None => Ok(()),
@@ -148,34 +148,34 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "membership");
-    let nodes = draw.between(3, 7) as u32;
+    let mut rng = Rng::new(plan.seed, "membership");
+    let nodes = rng.between(3, 7) as u32;
     plan.topology.nodes = nodes;
-    network(plan);
-    let count = draw.between(0, 6);
+    generate_latency(plan);
+    let count = rng.between(0, 6);
     let actions = ["leave", "join", "crash_driver", "crash_driver"];
     let until = Duration::from_secs(9);
-    if draw.chance(0.25) {
+    if rng.chance(0.25) {
         // No faults, except that one node may crash and stay down.
-        let node = Target::Node(NodeId(draw.between(1, u64::from(nodes)) as u32));
-        let from = draw.time(Duration::from_secs(1), Duration::from_secs(5));
+        let node = Target::Node(NodeId(rng.between(1, u64::from(nodes)) as u32));
+        let from = rng.time(Duration::from_secs(1), Duration::from_secs(5));
         let crash = Fault::Crash { wipe_disk: false };
         let gone = Episode::during(crash, node, from..Duration::from_secs(15));
-        plan.episodes = draw.chance(0.7).then_some(gone).into_iter().collect();
+        plan.episodes = rng.chance(0.7).then_some(gone).into_iter().collect();
         return;
     }
-    plan.operations = draw.operations(count, until, nodes, &actions, u64::from(nodes));
-    plan.episodes = fault_profiles::of_everything(plan);
+    plan.operations = rng.operations(count, until, nodes, &actions, u64::from(nodes));
+    plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     // All nodes are seeds, because any of them may be the only survivor.
     let config = MembershipConfig::fast("story").seeds(plan.topology.ids());
     let membership = Membership::new(node.runtime(), config)?;
-    let followers = [membership.subscribe(), membership.subscribe_with(2)];
-    let followers = Arc::new(Mutex::new(followers.map(Follower::new)));
+    let subscribers = [membership.subscribe(), membership.subscribe_with(2)];
+    let subscribers = Arc::new(Mutex::new(subscribers.map(Subscriber::new)));
     let mut spec = one_for_one(20).child(membership.child_spec(DRIVER));
-    let mut stranger = None;
+    let mut foreign = None;
     if plan.seed.is_multiple_of(4) {
         // Its leave events would be indistinguishable from those of the main instance.
         let alone = MembershipConfig::fast(format!("alone{}", node.runtime().node()))
@@ -183,15 +183,15 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
             .port(Port(1_234))
             .seeds(plan.topology.ids());
         let other = Membership::new(node.runtime(), alone)?;
-        spec = spec.child(other.child_spec(STRANGER));
-        stranger = Some(other);
+        spec = spec.child(other.child_spec(FOREIGN));
+        foreign = Some(other);
     }
     let supervisor = Supervisor::start(&node, "top", spec).await?;
     let view = View {
         membership,
-        stranger,
+        foreign,
         supervisor,
-        followers,
+        subscribers,
     };
     let views = node.runtime().shared_state::<Views>();
     views.0.lock().insert(node.runtime().node(), view);
@@ -221,31 +221,31 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let core = world.core();
-    for node in &core {
+    let quorum = world.core();
+    for node in &quorum {
         while world.shared_state::<Views>().of(*node).is_none() {
-            world.sleep(PACE).await;
+            world.sleep(POLL_INTERVAL).await;
         }
     }
-    while !core.iter().all(|node| sees(&world, *node, &core)) {
-        for view in core
+    while !quorum.iter().all(|node| sees_all(&world, *node, &quorum)) {
+        for view in quorum
             .iter()
             .filter_map(|node| world.shared_state::<Views>().of(*node))
         {
             view.check()?;
             // Nodes that have left rejoin at the end.
             if view.membership.members().is_empty() {
-                view.membership.join(core[0])?;
+                view.membership.join(quorum[0])?;
             }
         }
-        world.sleep(PACE).await;
+        world.sleep(POLL_INTERVAL).await;
     }
-    let strangers = core
+    let views = quorum
         .iter()
         .filter_map(|node| world.shared_state::<Views>().of(*node));
-    for stranger in strangers.filter_map(|view| view.stranger) {
-        while core.len() > 1 && stranger.counts().foreign == 0 {
-            world.sleep(PACE).await;
+    for foreign in views.filter_map(|view| view.foreign) {
+        while quorum.len() > 1 && foreign.counts().foreign == 0 {
+            world.sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -258,12 +258,12 @@ async fn leave(world: &World, view: &View) -> Result<(), TestError> {
     };
     let limit = Duration::from_secs(3);
     let before = world.within(limit, running()).await.flatten();
-    let Some(answer) = world.within(limit, view.membership.leave(limit)).await else {
+    let Some(result) = world.within(limit, view.membership.leave(limit)).await else {
         // The node is down or paused.
         return Ok(());
     };
     let after = world.within(limit, running()).await.flatten();
-    match answer {
+    match result {
         // The node may already have been requested to rejoin.
         Ok(()) => Ok(()),
         Err(LeaveError::NotRunning) if before.is_some() && before == after => {
@@ -272,7 +272,7 @@ async fn leave(world: &World, view: &View) -> Result<(), TestError> {
         // Faults may drop the leave message or take the node down.
         Err(LeaveError::NotRunning | LeaveError::Unanswered) => Ok(()),
         // A node that receives no acknowledgement leaves anyway.
-        Err(LeaveError::TimedOut { .. }) if keeps_time(world) => {
+        Err(LeaveError::TimedOut { .. }) if has_steady_clocks(world) => {
             Err(format!("graceful leave took longer than {limit:?}").into())
         }
         Err(LeaveError::TimedOut { .. }) => Ok(()),
@@ -281,7 +281,7 @@ async fn leave(world: &World, view: &View) -> Result<(), TestError> {
 }
 
 /// Returns whether the plan has no fault that changes the rate of a node's time.
-fn keeps_time(world: &World) -> bool {
+fn has_steady_clocks(world: &World) -> bool {
     let mut episodes = world.plan().episodes.iter();
     !episodes.any(|episode| {
         matches!(
@@ -300,13 +300,13 @@ async fn crash_driver(world: &World, view: &View) {
     }
 }
 
-/// Returns whether `observer` sees the latest incarnation of every node in `core` as alive.
-fn sees(world: &World, observer: NodeId, core: &[NodeId]) -> bool {
+/// Returns whether `observer` sees the latest incarnation of every node in `quorum` as alive.
+fn sees_all(world: &World, observer: NodeId, quorum: &[NodeId]) -> bool {
     let Some(view) = world.shared_state::<Views>().of(observer) else {
         return false;
     };
     let members = view.membership.members();
-    core.iter().all(|node| {
+    quorum.iter().all(|node| {
         world.incarnation(*node).is_some_and(|incarnation| {
             let member = Member {
                 node: *node,

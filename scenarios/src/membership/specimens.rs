@@ -18,34 +18,34 @@ use steadfast_sim::check::Membership as MembershipChecker;
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
 
 use crate::Specimen;
-use crate::common::{Draw, fault_profiles, specimen, violation};
+use crate::common::{Rng, fault_profiles, specimen, violation};
 
 const PORT: Port = Port(7);
 /// Heartbeat interval.
-const BEAT: Duration = Duration::from_millis(200);
+const INTERVAL: Duration = Duration::from_millis(200);
 /// Time without a heartbeat after which a member is declared down.
-const SILENCE: Duration = Duration::from_secs(1);
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A bug planted in the membership protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MembershipBug {
     /// A member that was declared down stays down until it restarts.
-    NeverForgives,
+    NeverReadmits,
     /// A restarted node reuses its first incarnation number.
     KeepsIncarnation,
 }
 
 /// Returns the membership specimens.
 pub(crate) fn all() -> Vec<Specimen> {
-    let membership = |name, story, bug, invariant| {
+    let membership = |name, description, bug, invariant| {
         let caught_by = violation("membership", invariant);
-        specimen(scenario(name, story, Some(bug)), caught_by)
+        specimen(scenario(name, description, Some(bug)), caught_by)
     };
     vec![
         membership(
             "unforgiving_membership",
             "a live member that was wrongly declared down is never readmitted",
-            MembershipBug::NeverForgives,
+            MembershipBug::NeverReadmits,
             "the_core_agrees",
         ),
         membership(
@@ -60,10 +60,10 @@ pub(crate) fn all() -> Vec<Specimen> {
 /// Builds the scenario.
 fn scenario(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     bug: Option<MembershipBug>,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    ScenarioBuilder::new(name, description)
         .plan(plan)
         .boot(move |node, plan| boot(node, plan, bug))
         .settle(settle)
@@ -72,9 +72,9 @@ fn scenario(
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "heartbeats");
-    plan.topology.nodes = draw.between(3, 5) as u32;
-    plan.episodes = fault_profiles::of_everything(plan);
+    let mut rng = Rng::new(plan.seed, "heartbeats");
+    plan.topology.nodes = rng.between(3, 5) as u32;
+    plan.episodes = fault_profiles::nodes_and_messages(plan);
 }
 
 async fn boot(
@@ -85,7 +85,7 @@ async fn boot(
     let nodes = plan.topology.nodes;
     let top = SupervisorSpec::new(Strategy::OneForOne)
         .child(ChildSpec::worker("heartbeats", move |context| {
-            beat(context, nodes, bug)
+            run_protocol(context, nodes, bug)
         }));
     Supervisor::start(&node, "top", top).await?;
     Ok(())
@@ -93,24 +93,24 @@ async fn boot(
 
 async fn settle(world: World) -> Result<(), TestError> {
     // Long enough for several heartbeats from every healed node, even if they are delayed.
-    world.sleep(SILENCE * 5).await;
+    world.sleep(FAILURE_TIMEOUT * 5).await;
     Ok(())
 }
 
 /// The last known state of a peer.
-struct Known {
+struct Peer {
     incarnation: Incarnation,
-    heard: Timestamp,
+    last_seen: Timestamp,
     up: bool,
 }
 
 struct Table {
     runtime: SimRuntime,
     bug: Option<MembershipBug>,
-    known: BTreeMap<NodeId, Known>,
+    peers: BTreeMap<NodeId, Peer>,
 }
 
-async fn beat(
+async fn run_protocol(
     context: Context<SimRuntime>,
     nodes: u32,
     bug: Option<MembershipBug>,
@@ -121,16 +121,16 @@ async fn beat(
     let mut table = Table {
         runtime: runtime.clone(),
         bug,
-        known: BTreeMap::new(),
+        peers: BTreeMap::new(),
     };
     let mut next = runtime.now();
     loop {
         if runtime.now() >= next {
-            next = runtime.now() + BEAT;
+            next = runtime.now() + INTERVAL;
             for peer in (1..=nodes).map(NodeId).filter(|peer| *peer != own) {
                 let incarnation = match bug {
                     Some(MembershipBug::KeepsIncarnation) => Incarnation(1),
-                    Some(MembershipBug::NeverForgives) | None => runtime.incarnation(),
+                    Some(MembershipBug::NeverReadmits) | None => runtime.incarnation(),
                 };
                 let heartbeat = incarnation.0.to_be_bytes().to_vec();
                 if let Err(failure) = context.send(peer, PORT, heartbeat) {
@@ -140,75 +140,75 @@ async fn beat(
         }
         let rest = next.since(runtime.now());
         match timeout(runtime, rest, inbox.receive()).await {
-            Ok(Some(message)) => table.hear(&message),
+            Ok(Some(message)) => table.on_heartbeat(&message),
             Ok(None) => return Ok(ExitReason::SHUTDOWN),
-            Err(_) => table.miss(),
+            Err(_) => table.expire_peers(),
         }
     }
 }
 
 impl Table {
-    fn announce(&self, event: MembershipEvent) {
+    fn emit(&self, event: MembershipEvent) {
         self.runtime.observe(&Event::Membership(event));
     }
 
-    fn hear(&mut self, message: &Message) {
+    fn on_heartbeat(&mut self, message: &Message) {
         let Some(incarnation) = message.payload.first_chunk() else {
             return;
         };
         let incarnation = Incarnation(u32::from_be_bytes(*incarnation));
         let node = message.from;
         let member = Member { node, incarnation };
-        let heard = self.runtime.now();
-        let known = self.known.get(&node);
+        let last_seen = self.runtime.now();
+        let peer = self.peers.get(&node);
         let (before, was_up) = (
-            known.map(|known| known.incarnation),
-            known.is_some_and(|known| known.up),
+            peer.map(|peer| peer.incarnation),
+            peer.is_some_and(|peer| peer.up),
         );
         let is_old = before.is_some_and(|before| incarnation < before);
         if is_old {
             return;
         }
         let is_dead = before == Some(incarnation) && !was_up;
-        if is_dead && self.bug == Some(MembershipBug::NeverForgives) {
+        if is_dead && self.bug == Some(MembershipBug::NeverReadmits) {
             return;
         }
         if let Some(before) = before.filter(|before| was_up && *before != incarnation) {
             let incarnation = before;
-            self.announce(MembershipEvent::MemberDown {
+            self.emit(MembershipEvent::MemberDown {
                 member: Member { node, incarnation },
             });
         }
         if !was_up || before != Some(incarnation) {
-            self.announce(MembershipEvent::MemberUp { member });
+            self.emit(MembershipEvent::MemberUp { member });
         }
         let up = true;
-        self.known.insert(
+        self.peers.insert(
             node,
-            Known {
+            Peer {
                 incarnation,
-                heard,
+                last_seen,
                 up,
             },
         );
     }
 
     /// Declares down every peer whose heartbeats have timed out.
-    fn miss(&mut self) {
+    fn expire_peers(&mut self) {
         let now = self.runtime.now();
-        let silent = |known: &&mut Known| known.up && now.since(known.heard) > SILENCE;
+        let silent = |peer: &&mut Peer| peer.up && now.since(peer.last_seen) > FAILURE_TIMEOUT;
         let mut dead = Vec::new();
-        for (node, known) in &mut self.known {
-            if silent(&known) {
-                known.up = false;
+        for (node, peer) in &mut self.peers {
+            if silent(&peer) {
+                peer.up = false;
                 dead.push(Member {
                     node: *node,
-                    incarnation: known.incarnation,
+                    incarnation: peer.incarnation,
                 });
             }
         }
         for member in dead {
-            self.announce(MembershipEvent::MemberDown { member });
+            self.emit(MembershipEvent::MemberDown { member });
         }
     }
 }

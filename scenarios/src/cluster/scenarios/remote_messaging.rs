@@ -15,11 +15,11 @@ use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast::{Context, System};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Handles, fail, fault_profiles, network, panics, safety_ends};
+use crate::common::{Handles, await_safety_end, fail, fault_profiles, generate_latency, panics};
 
 const NAMES: &str = "receivers";
 const GROUPS: &str = "groups";
-const LIMIT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A sender and the number of its message.
 type Stamp = (ProcessId, u64);
@@ -38,9 +38,9 @@ impl Message for Request {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct News(Stamp);
+struct Broadcast(Stamp);
 
-impl Message for News {
+impl Message for Broadcast {
     const NAME: &str = "news";
 }
 
@@ -65,16 +65,16 @@ async fn work(context: Context, Work(duration, number): Work) -> Result<u64, Str
 }
 
 /// Fails the run unless the condition holds.
-fn claim(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce() -> String) {
+fn ensure(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce() -> String) {
     if !holds && let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>() {
         fail(runtime, invariant, detail());
     }
 }
 
 /// Checks order and duplicates without evidence, so also on real processes.
-fn received(context: &Context, last: &mut BTreeMap<ProcessId, u64>, (sender, number): Stamp) {
+fn check_order(context: &Context, last: &mut BTreeMap<ProcessId, u64>, (sender, number): Stamp) {
     let last = last.insert(sender, number);
-    claim(context, last < Some(number), "once and in order", || {
+    ensure(context, last < Some(number), "once and in order", || {
         format!("message {number} of {sender} followed {last:?}")
     });
 }
@@ -92,9 +92,9 @@ async fn receive(context: Context, name: &'static str) -> Result<(), TestError> 
     let mut last = BTreeMap::new();
     while let Some(request) = mailbox.receive().await {
         match request {
-            Request::Note(stamp, _) => received(&context, &mut last, stamp),
+            Request::Note(stamp, _) => check_order(&context, &mut last, stamp),
             Request::Echo(stamp, reply) => {
-                received(&context, &mut last, stamp);
+                check_order(&context, &mut last, stamp);
                 reply.answer(stamp);
             }
             Request::Stall(duration) => context.sleep(duration).await,
@@ -108,8 +108,8 @@ async fn subscribe(context: Context) -> Result<(), TestError> {
     let (address, mut mailbox) = context.mailbox(4, FullPolicy::Wait);
     context.serve(GROUPS, "all", &address).await?;
     let mut last = BTreeMap::new();
-    while let Some(News(stamp)) = mailbox.receive().await {
-        received(&context, &mut last, stamp);
+    while let Some(Broadcast(stamp)) = mailbox.receive().await {
+        check_order(&context, &mut last, stamp);
     }
     Ok(())
 }
@@ -117,7 +117,7 @@ async fn subscribe(context: Context) -> Result<(), TestError> {
 struct Client {
     context: Context,
     cluster: Cluster,
-    random: EntropyStream,
+    rng: EntropyStream,
     sent: u64,
 }
 
@@ -128,33 +128,35 @@ impl Client {
     }
 
     fn up_to(&mut self, milliseconds: u64) -> Duration {
-        Duration::from_millis(self.random.below(milliseconds))
+        Duration::from_millis(self.rng.below(milliseconds))
     }
 
     async fn act(&mut self, node: NodeId, to: &ClusterAddress<Request>) -> Result<(), RemoteError> {
-        match self.random.below(20) {
+        match self.rng.below(20) {
             0..4 => {
-                let len = [0, 0, 300, 40_000][self.random.below(4) as usize];
-                for _ in 0..=self.random.below(12) {
+                let len = [0, 0, 300, 40_000][self.rng.below(4) as usize];
+                for _ in 0..=self.rng.below(12) {
                     let note = Request::Note(self.stamp(), " ".repeat(len));
-                    to.cast(LIMIT, note).await?;
+                    to.cast(TIMEOUT, note).await?;
                 }
             }
             4..7 => {
-                to.send(LIMIT, Request::Note(self.stamp(), String::new()))
+                to.send(TIMEOUT, Request::Note(self.stamp(), String::new()))
                     .await?;
             }
             7..13 => {
                 let stamp = self.stamp();
-                let echo = to.call(LIMIT, |reply| Request::Echo(stamp, reply)).await?;
-                claim(&self.context, echo == stamp, "own reply", || {
+                let echo = to
+                    .call(TIMEOUT, |reply| Request::Echo(stamp, reply))
+                    .await?;
+                ensure(&self.context, echo == stamp, "own reply", || {
                     format!("{stamp:?} received {echo:?}")
                 });
             }
-            13 => to.cast(LIMIT, Request::Stall(self.up_to(1_500))).await?,
+            13 => to.cast(TIMEOUT, Request::Stall(self.up_to(1_500))).await?,
             14 => {
                 let group = self.cluster.address(GROUPS, "all");
-                group.dispatch(LIMIT, News(self.stamp())).await?;
+                group.dispatch(TIMEOUT, Broadcast(self.stamp())).await?;
             }
             15 => self.crash(to).await?,
             _ => self.run(node).await?,
@@ -164,12 +166,12 @@ impl Client {
 
     /// Monitors a receiver and makes it panic.
     async fn crash(&self, to: &ClusterAddress<Request>) -> Result<(), RemoteError> {
-        let process = to.process(LIMIT).await?;
+        let process = to.process(TIMEOUT).await?;
         let monitor = self.cluster.monitor(process);
-        to.cast(LIMIT, Request::Panic).await?;
-        if let Ok(Down::Exited(reason)) = timeout(self.context.runtime(), LIMIT, monitor).await {
-            let is_true = reason != ExitReason::Normal;
-            claim(&self.context, is_true, "true exit reason", || {
+        to.cast(TIMEOUT, Request::Panic).await?;
+        if let Ok(Down::Exited(reason)) = timeout(self.context.runtime(), TIMEOUT, monitor).await {
+            let is_abnormal = reason != ExitReason::Normal;
+            ensure(&self.context, is_abnormal, "true exit reason", || {
                 format!("{process} exited with {reason}")
             });
         }
@@ -178,13 +180,13 @@ impl Client {
 
     /// Runs a task. Some never finish, and some of those are abandoned before the timeout.
     async fn run(&mut self, node: NodeId) -> Result<(), RemoteError> {
-        let (number, patience) = (self.random.below(1_000), self.up_to(1_500));
-        let duration = match self.random.chance(0.4) {
+        let (number, cancel_after) = (self.rng.below(1_000), self.up_to(1_500));
+        let duration = match self.rng.chance(0.4) {
             true => Duration::from_secs(3_600),
             false => self.up_to(50),
         };
-        let run = self.cluster.run(node, LIMIT, Work(duration, number));
-        let is_correct = match timeout(self.context.runtime(), patience, run).await {
+        let run = self.cluster.run(node, TIMEOUT, Work(duration, number));
+        let is_correct = match timeout(self.context.runtime(), cancel_after, run).await {
             Ok(Ok(output)) => output == number && number % 2 == 0,
             Ok(Err(RemoteError::Failed(ReceiverError::Exited(reason)))) => {
                 reason == ExitReason::failed(format!("{number} is odd"))
@@ -192,7 +194,7 @@ impl Client {
             Ok(Err(error)) => return Err(error),
             Err(_) => true,
         };
-        claim(&self.context, is_correct, "own task result", || {
+        ensure(&self.context, is_correct, "own task result", || {
             format!("task {number} on {node}")
         });
         Ok(())
@@ -203,13 +205,13 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
     let until = context.runtime().now() + plan.limits.safety;
     let mut client = Client {
         cluster: context.system()?.cluster()?.clone(),
-        random: context.runtime().stream(&context.id().to_string()),
+        rng: context.runtime().stream(&context.id().to_string()),
         context,
         sent: 0,
     };
     while client.context.runtime().now() < until {
-        let node = 1 + client.random.below(plan.topology.nodes.into()) as u32;
-        let name = ["waits", "waits", "rejects", "drops"][client.random.below(4) as usize];
+        let node = 1 + client.rng.below(plan.topology.nodes.into()) as u32;
+        let name = ["waits", "waits", "rejects", "drops"][client.rng.below(4) as usize];
         let to = client.cluster.address(NAMES, format!("{name}-{node}"));
         if let Err(error) = client.act(NodeId(node), &to).await {
             let is_expected = matches!(
@@ -223,7 +225,7 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
                             | Rejection::Unreachable(_)
                     )
             );
-            claim(&client.context, is_expected, "expected error", || {
+            ensure(&client.context, is_expected, "expected error", || {
                 error.to_string()
             });
         }
@@ -234,7 +236,7 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let tolerant = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, LIMIT);
+    let tolerant = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, TIMEOUT);
     let mut builder = System::builder()
         .nodes(1..=plan.topology.nodes)
         .names(NAMES)
@@ -250,21 +252,21 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         builder = builder.worker(name, move |context| client(context, plan.clone()));
     }
     let system = builder.start_on(&node).await?;
-    Handles::offer(node.runtime(), system.cluster()?.clone());
+    Handles::publish(node.runtime(), system.cluster()?.clone());
     Ok(())
 }
 
 /// Waits until the nodes of the healed quorum can call each other, and then long enough
 /// for an abandoned task to be noticed.
 async fn settle(world: World) -> Result<(), TestError> {
-    let core = world.core();
-    Handles::<Cluster>::works_somewhere(&world, |_, cluster| {
-        let core = core.clone();
+    let quorum = world.core();
+    Handles::<Cluster>::retry_on_quorum(&world, |_, cluster| {
+        let quorum = quorum.clone();
         async move {
-            for node in core {
+            for node in quorum {
                 let receiver = cluster.address::<Request>(NAMES, format!("waits-{}", node.0));
-                let task = cluster.run(node, LIMIT, Work(Duration::ZERO, 0));
-                if receiver.process(LIMIT).await.is_err() || task.await.is_err() {
+                let task = cluster.run(node, TIMEOUT, Work(Duration::ZERO, 0));
+                if receiver.process(TIMEOUT).await.is_err() || task.await.is_err() {
                     return false;
                 }
             }
@@ -284,12 +286,12 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
          and no task outlives its caller",
     )
     .plan(|plan| {
-        network(plan);
-        plan.episodes = fault_profiles::of_everything(plan);
+        generate_latency(plan);
+        plan.episodes = fault_profiles::nodes_and_messages(plan);
     })
     .takes_any_nodes()
     .boot(boot)
-    .drive(safety_ends)
+    .drive(await_safety_end)
     .settle(settle)
     .build()
 }

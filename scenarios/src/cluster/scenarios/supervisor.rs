@@ -15,7 +15,7 @@ use steadfast_sim::check::{Checker, Findings, NoteChecker};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Draw, Handles, fault_profiles, network, panics, safety_ends};
+use crate::common::{Handles, Rng, await_safety_end, fault_profiles, generate_latency, panics};
 
 const COUNTERS: &str = "counters";
 const SINGLETON: &str = "only";
@@ -23,9 +23,9 @@ const SINGLETON: &str = "only";
 const POISON: &str = "poison";
 /// The number of counters that are never stopped. As many again come and go.
 const KEPT: u64 = 6;
-const LIMIT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The time between the start of a graceful shutdown and the end of the node.
-const NOTICE: Duration = Duration::from_millis(1_500);
+const GRACE_PERIOD: Duration = Duration::from_millis(1_500);
 
 #[derive(Serialize, Deserialize)]
 enum Request {
@@ -99,30 +99,28 @@ fn starts() -> impl Checker {
 async fn client(context: Context, length: Duration) -> Result<(), TestError> {
     let cluster = context.system()?.cluster()?.clone();
     let (runtime, mut last) = (context.runtime(), BTreeMap::new());
-    let (mut random, until) = (runtime.stream("client"), runtime.now() + length);
+    let (mut rng, until) = (runtime.stream("client"), runtime.now() + length);
     let name = format!("{POISON}-{}", context.id());
     // The client tolerates the errors that faults cause.
-    drop(cluster.start_child(POISON, name, LIMIT, ()).await);
+    drop(cluster.start_child(POISON, name, TIMEOUT, ()).await);
     while runtime.now() < until {
-        context
-            .sleep(Duration::from_millis(random.below(100)))
-            .await;
-        let number = random.below(2 * KEPT + 1);
+        context.sleep(Duration::from_millis(rng.below(100))).await;
+        let number = rng.below(2 * KEPT + 1);
         let name = number.to_string();
         let (address, is_counter) = match number == 2 * KEPT {
             true => (cluster.singleton(SINGLETON), false),
             false => (cluster.address(COUNTERS, &*name), true),
         };
-        let short = LIMIT / 5;
-        match random.below(20) {
+        let short = TIMEOUT / 5;
+        match rng.below(20) {
             0..6 if is_counter => {
-                let started = cluster.start_child(COUNTERS, &*name, LIMIT, 0_u64).await;
+                let started = cluster.start_child(COUNTERS, &*name, TIMEOUT, 0_u64).await;
                 if number < KEPT && started.is_ok() {
                     note(&context, format!("creates {name}"));
                 }
             }
             6 | 7 if is_counter && number >= KEPT => {
-                drop(cluster.stop_child(COUNTERS, name, LIMIT).await);
+                drop(cluster.stop_child(COUNTERS, name, TIMEOUT).await);
             }
             // The singleton has the default restart limit.
             8 if is_counter => drop(address.cast(short, Request::Panic).await),
@@ -150,13 +148,13 @@ async fn client(context: Context, length: Duration) -> Result<(), TestError> {
 /// Starts the node's system, which waits for a quorum of the store.
 async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, SystemError> {
     let mut config = SystemConfig::default();
-    (config.session_ttl, config.stop_limit) = (LIMIT * 2, LIMIT);
+    (config.session_ttl, config.stop_limit) = (TIMEOUT * 2, TIMEOUT);
     config.start_limit = Duration::from_secs(3_600);
     let length = plan.limits.safety;
     System::from_config(config)
         .id(node.runtime().node().0)
         .nodes(1..=plan.topology.nodes)
-        .child_type(ChildType::new(COUNTERS, counter).intensity(1_000, LIMIT))
+        .child_type(ChildType::new(COUNTERS, counter).intensity(1_000, TIMEOUT))
         .child_type(ChildType::new(POISON, poison).intensity(2, Duration::from_secs(3_600)))
         .singleton(SINGLETON, counter)
         .worker("client", move |context| client(context, length))
@@ -168,32 +166,32 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     let own = node.clone();
     node.start(ProcessSpec::new("start"), async move |_| {
         let system = start(&own, &plan).await?;
-        Handles::offer(own.runtime(), system.cluster()?.clone());
+        Handles::publish(own.runtime(), system.cluster()?.clone());
         Ok::<_, SystemError>(())
     })?;
     Ok(())
 }
 
 fn plan(plan: &mut Plan) {
-    network(plan);
-    plan.episodes = fault_profiles::of_replicas(plan);
+    generate_latency(plan);
+    plan.episodes = fault_profiles::replicas(plan);
     // Children may run outside the healed quorum, so faults should end with the safety phase.
     for episode in &mut plan.episodes {
         let longest = if let Start::At(at) = episode.start {
             plan.limits
                 .safety
-                .saturating_sub(at + LIMIT / 100)
-                .max(LIMIT / 1_000)
+                .saturating_sub(at + TIMEOUT / 100)
+                .max(TIMEOUT / 1_000)
         } else {
-            LIMIT * 4
+            TIMEOUT * 4
         };
         episode.duration = Some(episode.duration.map_or(longest, |it| it.min(longest)));
     }
-    let mut draw = Draw::new(plan.seed, "shutdowns");
+    let mut rng = Rng::new(plan.seed, "shutdowns");
     for earliest in [2, 6].map(Duration::from_secs) {
-        if draw.chance(0.6) {
-            let at = draw.time(earliest, earliest + LIMIT * 2);
-            let node = draw.one_of(&Vec::from_iter(plan.topology.ids()));
+        if rng.chance(0.6) {
+            let at = rng.time(earliest, earliest + TIMEOUT * 2);
+            let node = rng.one_of(&Vec::from_iter(plan.topology.ids()));
             plan.operations.push(Operation {
                 at,
                 node,
@@ -203,8 +201,8 @@ fn plan(plan: &mut Plan) {
             plan.episodes.push(Episode {
                 fault: Fault::Crash { wipe_disk: false },
                 target: Target::Node(node),
-                start: Start::At(at + NOTICE),
-                duration: Some(draw.time(LIMIT / 20, LIMIT)),
+                start: Start::At(at + GRACE_PERIOD),
+                duration: Some(rng.time(TIMEOUT / 20, TIMEOUT)),
             });
         }
     }
@@ -214,27 +212,30 @@ async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         if let Some(node) = world.node(operation.node) {
-            world.within(NOTICE, node.stop(LIMIT)).await;
+            world.within(GRACE_PERIOD, node.stop(TIMEOUT)).await;
         }
     }
-    safety_ends(world).await
+    await_safety_end(world).await
 }
 
 /// Waits until a node can call the singleton and every counter that must exist.
 async fn settle(world: World) -> Result<(), TestError> {
-    Handles::<Cluster>::works_somewhere(&world, async |_, cluster: Cluster| {
+    Handles::<Cluster>::retry_on_quorum(&world, async |_, cluster: Cluster| {
         let mut addresses = Vec::new();
         let counters = (0..KEPT).map(|number| (COUNTERS, number.to_string()));
         for (child_type, name) in counters.chain([(SINGLETON, SINGLETON.to_owned())]) {
             // The singleton may have lost too many nodes in a row.
-            match cluster.start_child(child_type, &*name, LIMIT, 0_u64).await {
+            match cluster
+                .start_child(child_type, &*name, TIMEOUT, 0_u64)
+                .await
+            {
                 Ok(()) | Err(ChildError::AlreadyStarted(_)) => {}
                 Err(_) => return false,
             }
             addresses.push(cluster.address(child_type, name));
         }
         for address in addresses {
-            if address.call(LIMIT, Request::Increment).await.is_err() {
+            if address.call(TIMEOUT, Request::Increment).await.is_err() {
                 return false;
             }
         }

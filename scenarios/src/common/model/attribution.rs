@@ -87,7 +87,7 @@ mod tests {
     use steadfast_sim::{Outcome, World, run_plan};
 
     use crate::common::model::{
-        Checked, FaultyStore, LONG, Workload, builder, expect_announced, expect_eq, operations,
+        Checked, FaultyStore, LONG, Workload, builder, expect_emitted, expect_eq, operations,
     };
 
     /// Takes a different lock in each operation, and has a wrong expectation in the second.
@@ -96,11 +96,11 @@ mod tests {
         let session = coordinator.session(SessionOptions::ttl(LONG)).await?;
         for (_, name) in operations(&world).zip(["first", "second"]) {
             let guard = Mutex::new(&session, name).try_lock().await?;
-            expect_announced(&world, 1, "coordination.lock.acquired");
+            expect_emitted(&world, 1, "coordination.lock.acquired");
             guard.release().await?;
             match (name, counts_events) {
                 ("first", _) => {}
-                (_, true) => expect_announced(&world, 2, "coordination.lock.released"),
+                (_, true) => expect_emitted(&world, 2, "coordination.lock.released"),
                 (_, false) => expect_eq!("a guard", guard.is_held(), true)?,
             }
         }

@@ -17,19 +17,19 @@ pub(crate) const OPERATION: &str = "operation ";
 /// Expects that `event` was emitted `count` times since the previous expectation for it.
 /// `event` is the name of an event kind, `reported ERROR`, `dropped ERROR` or
 /// `settled HOW`. `ERROR` is matched as a prefix.
-pub(crate) fn expect_announced(world: &World, count: usize, event: &str) {
+pub(crate) fn expect_emitted(world: &World, count: usize, event: &str) {
     world.note(format!("{PREFIX}{count} {event}"));
 }
 
-/// Like [`expect_announced`], but expects at least one event.
+/// Like [`expect_emitted`], but expects at least one event.
 pub(crate) fn expect_some(world: &World, event: &str) {
     world.note(format!("{PREFIX}{SOME} {event}"));
 }
 
-/// Like [`expect_announced`], but for several event kinds of one domain.
+/// Like [`expect_emitted`], but for several event kinds of one domain.
 pub(crate) fn expect_counts(world: &World, domain: &str, counts: &[(&str, usize)]) {
     for (kind, count) in counts {
-        expect_announced(world, *count, &format!("{domain}.{kind}"));
+        expect_emitted(world, *count, &format!("{domain}.{kind}"));
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct Faults {
     /// Messages to these nodes are dropped.
     pub(crate) cut: BTreeSet<NodeId>,
     /// If set, the error that every send returns.
-    pub(crate) refusal: Option<SendError>,
+    pub(crate) send_error: Option<SendError>,
     pub(crate) payload_len_max: Option<usize>,
     /// Whether this is a second node with the same ID.
     pub(crate) is_duplicate: bool,
@@ -135,8 +135,8 @@ impl Network for FaultyRuntime {
         let (len, len_max) = (payload.len(), self.payload_len_max());
         let mut faults = self.faults();
         *faults.sent.entry(to).or_default() += 1;
-        if let Some(refusal) = faults.refusal {
-            return Err(refusal);
+        if let Some(send_error) = faults.send_error {
+            return Err(send_error);
         }
         if len > len_max {
             return Err(SendError::TooLong { len, len_max });

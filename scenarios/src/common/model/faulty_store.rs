@@ -15,10 +15,10 @@ use steadfast::store::{
 use steadfast_sim::World;
 
 use super::harness::{Checked, expect_matches, ms};
-use crate::common::{Draw, Mutex};
+use crate::common::{Mutex, Rng};
 
 /// Limit on requests during one outage. Reaching it indicates a retry loop without backoff.
-const REFUSED_MAX: u32 = 100;
+const REJECTED_MAX: u32 = 100;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Fault {
@@ -45,7 +45,7 @@ struct State {
     /// Wakers of the tasks that have polled a watch since the last break.
     watchers: Vec<Waker>,
     down_until: Duration,
-    refused: u32,
+    rejected: u32,
     late: Vec<Transaction>,
 }
 
@@ -79,11 +79,11 @@ impl FaultyStore {
     }
 
     /// Schedules a random fault for one of the next requests, with probability 0.7.
-    pub(crate) fn disturb(&self, draw: &mut Draw) {
-        let fault = draw.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
-        self.state.lock().next = draw
+    pub(crate) fn arm_random_fault(&self, rng: &mut Rng) {
+        let fault = rng.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
+        self.state.lock().next = rng
             .chance(0.7)
-            .then_some((fault, draw.one_of(&[0, 0, 1, 2])));
+            .then_some((fault, rng.one_of(&[0, 0, 1, 2])));
     }
 
     pub(crate) fn fail_next(&self, fault: Fault) {
@@ -108,8 +108,8 @@ impl FaultyStore {
         (state.next, state.always, state.down_until) = (None, None, Duration::ZERO);
         expect_matches!(
             "requests during an outage",
-            std::mem::take(&mut state.refused),
-            ..REFUSED_MAX
+            std::mem::take(&mut state.rejected),
+            ..REJECTED_MAX
         )
     }
 
@@ -139,8 +139,8 @@ impl FaultyStore {
                 state.down_until = self.world.time() + ms(60);
             }
         }
-        if self.world.time() < state.down_until && state.refused < REFUSED_MAX {
-            state.refused += 1;
+        if self.world.time() < state.down_until && state.rejected < REJECTED_MAX {
+            state.rejected += 1;
             return Err(Unavailable::NotRunning);
         }
         Ok(fault)

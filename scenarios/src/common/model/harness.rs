@@ -14,7 +14,7 @@ use steadfast_sim::{ScenarioBuilder, TestError, World};
 use super::attribution::Attributed;
 use super::expected_events::{ExpectedEvents, OPERATION};
 use super::host::{Host, HostOrphans};
-use crate::common::{Draw, panics};
+use crate::common::{Rng, panics};
 
 pub(crate) type Checked<T = ()> = Result<T, TestError>;
 
@@ -36,7 +36,7 @@ pub(crate) struct Workload {
 /// Returns a builder for a scenario whose client is a process on the first node.
 pub(crate) fn builder<F>(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     workload: Workload,
     client: fn(World, Context) -> F,
 ) -> ScenarioBuilder
@@ -44,7 +44,7 @@ where
     F: Future<Output = Checked> + Send + 'static,
 {
     let client = move |world, context| Box::pin(client(world, context)) as BoxFuture<'static, _>;
-    boxed_builder(name, story, workload, Arc::new(client))
+    boxed_builder(name, description, workload, Arc::new(client))
 }
 
 type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send + Sync>;
@@ -52,7 +52,7 @@ type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send +
 /// Implements [`builder`] once for all clients, to keep the build short.
 fn boxed_builder(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     Workload {
         nodes,
         operations,
@@ -60,7 +60,7 @@ fn boxed_builder(
     }: Workload,
     client: Client,
 ) -> ScenarioBuilder {
-    panics::builder(name, story)
+    panics::builder(name, description)
         .checkers(|| standard_except(&[]))
         .checker(Attributed::<ExpectedEvents>::default)
         .nodes_min(nodes)
@@ -70,8 +70,8 @@ fn boxed_builder(
         .plan(move |plan| {
             plan.topology.nodes = nodes;
             plan.limits.safety = LONG / 2;
-            let mut draw = Draw::new(plan.seed, name);
-            plan.operations = draw.operations(operations, ms(1_000), nodes, actions, 1 << 20);
+            let mut rng = Rng::new(plan.seed, name);
+            plan.operations = rng.operations(operations, ms(1_000), nodes, actions, 1 << 20);
         })
         .drive(move |world| drive(world, client.clone()))
 }
@@ -81,7 +81,7 @@ async fn drive(world: World, client: Client) -> Checked {
     let outside = world.clone();
     let process = node.start(ProcessSpec::new("client"), |context| async move {
         if let Err(error) = client(world.clone(), context).await {
-            world.note(claim(&error));
+            world.note(failure_note(&error));
         }
     })?;
     let reason = node.exited(process).await;
@@ -100,7 +100,7 @@ struct FailedCheck(String, &'static Location<'static>);
 
 /// Returns the note that fails the run. The text before the error's first colon is the
 /// invariant, by which failures are grouped.
-fn claim(error: &TestError) -> String {
+fn failure_note(error: &TestError) -> String {
     let text = error.to_string();
     if error.is::<FailedCheck>() {
         return format!("{}{text}", Claims::PREFIX);
@@ -111,13 +111,13 @@ fn claim(error: &TestError) -> String {
 
 /// Returns the operations of the plan, each with a random generator for its arguments. Each
 /// operation is recorded in the trace when the iterator yields it.
-pub(crate) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + Send {
+pub(crate) fn operations(world: &World) -> impl Iterator<Item = (&str, Rng)> + Send {
     world.plan().operations.iter().map(|operation| {
         world.note(format!(
             "{OPERATION}{} {}",
             operation.action, operation.value
         ));
-        (&*operation.action, Draw::new(operation.value, "arguments"))
+        (&*operation.action, Rng::new(operation.value, "arguments"))
     })
 }
 

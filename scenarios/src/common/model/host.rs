@@ -23,7 +23,7 @@ const INCARNATION_BASE: u32 = 100;
 /// The hosts of a run.
 #[derive(Default)]
 struct Hosts {
-    made: u32,
+    created: u32,
     running: Vec<Node>,
 }
 
@@ -45,8 +45,8 @@ impl Host {
     pub(crate) fn new(world: &World, id: NodeId) -> Checked<Self> {
         let inner = node(world, id)?.runtime().clone();
         with_hosts(world, |hosts| {
-            hosts.made += 1;
-            let runtime = FaultyRuntime::new(inner, Incarnation(INCARNATION_BASE + hosts.made));
+            hosts.created += 1;
+            let runtime = FaultyRuntime::new(inner, Incarnation(INCARNATION_BASE + hosts.created));
             let node = Node::new(runtime.clone()).erased();
             hosts.running.push(node.clone());
             Ok(Self { id, node, runtime })
@@ -75,7 +75,7 @@ impl Host {
     pub(crate) fn heal(&self) {
         let mut faults = self.faults();
         faults.cut.clear();
-        faults.refusal = None;
+        faults.send_error = None;
     }
 
     /// Closes the inboxes in [`Faults::inboxes`]. Inboxes bound later work normally.

@@ -18,7 +18,7 @@ mod harness;
 mod host;
 mod polled;
 
-pub(crate) use expected_events::{expect_announced, expect_counts, expect_some};
+pub(crate) use expected_events::{expect_counts, expect_emitted, expect_some};
 pub(crate) use faulty_store::{Fault, FaultyStore};
 pub(crate) use harness::{
     Checked, LONG, Workload, builder, compare, expect_eq, expect_matches, idle, kill, mismatch, ms,

@@ -13,7 +13,7 @@ use steadfast::process::Context;
 use steadfast::store::Value;
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_eq,
     expect_matches, ms, operations, unknown,
@@ -39,9 +39,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "barriers and counters take effect exactly once, even with delayed or duplicate requests";
-    builder("barrier_model", story, WORKLOAD, run).build()
+    builder("barrier_model", description, WORKLOAD, run).build()
 }
 
 struct Model {
@@ -71,45 +71,45 @@ impl Model {
 
     /// Starts the calls in sequence. Checks that none completes before the last one starts,
     /// and that all complete afterwards.
-    async fn together<T>(
+    async fn run_together<T>(
         &self,
         calls: Vec<impl Future<Output = Result<T, BarrierError>> + Send>,
-        draw: &mut Draw,
+        rng: &mut Rng,
     ) -> Checked<Vec<T>> {
-        let (mut begun, mut ended) = (Vec::new(), Vec::new());
+        let (mut started, mut ended) = (Vec::new(), Vec::new());
         for call in calls {
             expect_eq!("participants who passed early", ended.len(), 0)?;
-            self.store.disturb(draw);
-            begun.push(Polled::start(call));
+            self.store.arm_random_fault(rng);
+            started.push(Polled::start(call));
             ended = self
-                .settle(&mut begun)
+                .settle(&mut started)
                 .await?
                 .into_iter()
                 .collect::<Result<_, _>>()?;
         }
-        expect_eq!("participants who passed", ended.len(), begun.len())?;
+        expect_eq!("participants who passed", ended.len(), started.len())?;
         Ok(ended)
     }
 
-    async fn barrier(&self, draw: &mut Draw) -> Checked {
+    async fn barrier(&self, rng: &mut Rng) -> Checked {
         let [own, other] = [0, 1].map(|client| Barrier::new(&self.sessions[client], NAME));
         other.wait(SETTLED).await?;
-        self.store.disturb(draw);
+        self.store.arm_random_fault(rng);
         let guard = own.hold().await?;
         expect_matches!(
             "a second holder",
             other.hold().await,
             Err(BarrierError::AlreadyHeld { .. })
         )?;
-        self.store.disturb(draw);
+        self.store.arm_random_fault(rng);
         expect_matches!(
             "a closed barrier",
             other.wait(SETTLED).await,
             Err(BarrierError::TimedOut { .. })
         )?;
         let mut waiting = [Polled::start(other.wait(LONG))];
-        self.store.disturb(draw);
-        if draw.chance(0.5) {
+        self.store.arm_random_fault(rng);
+        if rng.chance(0.5) {
             guard.release().await?;
         }
         drop(guard);
@@ -122,8 +122,8 @@ impl Model {
         Ok(())
     }
 
-    async fn double_barrier(&self, draw: &mut Draw) -> Checked {
-        let count = draw.between(1, 3);
+    async fn double_barrier(&self, rng: &mut Rng) -> Checked {
+        let count = rng.between(1, 3);
         let all = Vec::from_iter(
             self.sessions
                 .iter()
@@ -133,7 +133,7 @@ impl Model {
             .iter()
             .map(|it| it.enter(LONG))
             .collect();
-        let inside = self.together(entering, draw).await?;
+        let inside = self.run_together(entering, rng).await?;
         expect_eq!(
             "all are inside",
             inside.iter().all(DoubleBarrierGuard::is_inside),
@@ -142,7 +142,7 @@ impl Model {
         let extra = all[3].enter(SETTLED).await;
         expect_matches!("one too many", extra, Err(BarrierError::TooMany { .. }))?;
         let leaving = inside.into_iter().map(|it| it.leave(LONG)).collect();
-        let count = self.together(leaving, draw).await?.len();
+        let count = self.run_together(leaving, rng).await?.len();
         self.expect_events(&[
             ("wait", count),
             ("passed", count),
@@ -153,17 +153,17 @@ impl Model {
     }
 
     /// Checks a double barrier that too few participants reach.
-    async fn incomplete(&self, draw: &mut Draw) -> Checked {
+    async fn incomplete(&self, rng: &mut Rng) -> Checked {
         let barrier =
             |client: usize, count| DoubleBarrier::new(&self.sessions[client], NAME, count);
-        let most = barrier(0, 1).expected_max();
-        let impossible = barrier(0, draw.one_of(&[0, most + 1])).enter(SETTLED).await;
+        let max = barrier(0, 1).expected_max();
+        let impossible = barrier(0, rng.one_of(&[0, max + 1])).enter(SETTLED).await;
         expect_matches!(
             "an impossible number",
             impossible,
             Err(BarrierError::Count { .. })
         )?;
-        let count = draw.one_of(&[3, most]);
+        let count = rng.one_of(&[3, max]);
         let first = barrier(0, count);
         let mut waiting = [Polled::start(first.enter(LONG))];
         expect_eq!(
@@ -173,7 +173,7 @@ impl Model {
         )?;
         let other = barrier(1, 2).enter(SETTLED).await;
         expect_matches!("another number", other, Err(BarrierError::Mismatch { .. }))?;
-        self.store.disturb(draw);
+        self.store.arm_random_fault(rng);
         let second = barrier(1, count).enter(SETTLED).await;
         expect_matches!(
             "too few",
@@ -182,7 +182,7 @@ impl Model {
         )?;
         self.store.heal()?;
         self.expect_events(&[("wait", 2), ("withdrawn", 1), ("errors", 2)]);
-        if draw.chance(0.5) {
+        if rng.chance(0.5) {
             expect_matches!("a reset", barrier(2, count).reset().await?, Some(_))?;
             self.expect_events(&[("reset", 1)]);
             let ended = self.settle(&mut waiting).await?.pop();
@@ -195,17 +195,21 @@ impl Model {
         Ok(())
     }
 
-    async fn count(&mut self, draw: &mut Draw) -> Checked {
+    async fn count(&mut self, rng: &mut Rng) -> Checked {
         let counter = Counter::new(&self.coordinator, NAME);
-        let number = draw.one_of(&[-2, 0, 1, 5, i64::MAX, i64::MIN]);
-        match draw.between(0, 3) {
+        let number = rng.one_of(&[-2, 0, 1, 5, i64::MAX, i64::MIN]);
+        match rng.between(0, 3) {
             0 => {
                 counter.store(number, SETTLED).await?;
                 self.count = number;
             }
             1 => {
-                let wrong = counter.compare_and_set(!self.count, number, SETTLED).await;
-                expect_matches!("a wrong guess", wrong, Err(CounterError::Unexpected { .. }))?;
+                let result = counter.compare_and_set(!self.count, number, SETTLED).await;
+                expect_matches!(
+                    "a wrong guess",
+                    result,
+                    Err(CounterError::Unexpected { .. })
+                )?;
                 counter.compare_and_set(self.count, number, SETTLED).await?;
                 self.count = number;
             }
@@ -225,10 +229,10 @@ impl Model {
         expect_eq!("the counter", counter.load(SETTLED).await?, self.count)
     }
 
-    async fn agree(&mut self, draw: &mut Draw) -> Checked {
+    async fn agree(&mut self, rng: &mut Rng) -> Checked {
         let (round, value) = (
-            draw.between(0, 2),
-            Value::from(draw.between(0, 99).to_string()),
+            rng.between(0, 2),
+            Value::from(rng.between(0, 99).to_string()),
         );
         let consensus = Consensus::new(&self.coordinator, round.to_string());
         let known = consensus.learn(SETTLED).await?.map(|it| it.value);
@@ -282,14 +286,14 @@ async fn run(world: World, context: Context) -> Checked {
         count: 0,
         decisions: BTreeMap::new(),
     };
-    for (action, mut draw) in operations(&world) {
-        model.store.disturb(&mut draw);
+    for (action, mut rng) in operations(&world) {
+        model.store.arm_random_fault(&mut rng);
         match action {
-            "barrier" => model.barrier(&mut draw).await?,
-            "double_barrier" => model.double_barrier(&mut draw).await?,
-            "incomplete" => model.incomplete(&mut draw).await?,
-            "count" => model.count(&mut draw).await?,
-            "agree" => model.agree(&mut draw).await?,
+            "barrier" => model.barrier(&mut rng).await?,
+            "double_barrier" => model.double_barrier(&mut rng).await?,
+            "incomplete" => model.incomplete(&mut rng).await?,
+            "count" => model.count(&mut rng).await?,
+            "agree" => model.agree(&mut rng).await?,
             "session" => model.session().await?,
             "deliver_late" => model.store.deliver_late().await,
             other => unknown(other)?,

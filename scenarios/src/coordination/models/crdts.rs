@@ -17,8 +17,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "vector clocks and PN counters count each update once, in any merge order";
-    builder("crdt_model", story, WORKLOAD, |world, _| async move {
+    let description = "vector clocks and PN counters count each update once, in any merge order";
+    builder("crdt_model", description, WORKLOAD, |world, _| async move {
         run(&world)
     })
     .build()
@@ -34,9 +34,9 @@ struct Replica {
 
 fn run(world: &World) -> Checked {
     let mut replicas: [Replica; 3] = Default::default();
-    for (action, mut draw) in operations(world) {
-        let other = replicas[draw.between(0, 2) as usize].clone();
-        let id = draw.between(0, 2) as usize;
+    for (action, mut rng) in operations(world) {
+        let other = replicas[rng.between(0, 2) as usize].clone();
+        let id = rng.between(0, 2) as usize;
         let Replica {
             clock,
             counter,
@@ -44,7 +44,7 @@ fn run(world: &World) -> Checked {
         } = &mut replicas[id];
         match action {
             "change" => {
-                let by = draw.one_of(&[-3, -1, 0, 1, 5]);
+                let by = rng.one_of(&[-3, -1, 0, 1, 5]);
                 counter.add(id, by)?;
                 seen.insert((id, clock.increment(id)?, by));
             }

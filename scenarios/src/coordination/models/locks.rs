@@ -12,7 +12,7 @@ use steadfast::process::Context;
 use steadfast::store::{LeaseId, Operation, Value};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, FaultyStore, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms,
     operations, promptly, unknown,
@@ -46,9 +46,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "locks and elections are granted in FIFO order, even with delayed or duplicate requests";
-    builder("lock_model", story, WORKLOAD, run).build()
+    builder("lock_model", description, WORKLOAD, run).build()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -152,7 +152,7 @@ struct Entry {
     permits: u64,
     /// The value that it proclaims as leader.
     value: Value,
-    is_asked_to_release: bool,
+    is_revocation_requested: bool,
     request: Polled<'static, Checked<Guard>>,
     guard: Option<Guard>,
 }
@@ -170,24 +170,24 @@ struct Model {
 }
 
 impl Model {
-    async fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
-        let client = draw.between(0, CLIENTS as u64 - 1) as usize;
-        let place = self.queue.iter().position(|entry| entry.client == client);
-        match (action, place) {
+    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+        let client = rng.between(0, CLIENTS as u64 - 1) as usize;
+        let index = self.queue.iter().position(|entry| entry.client == client);
+        match (action, index) {
             ("acquire" | "try" | "abandon", _) => {
-                self.request(action, client, place.is_some(), draw).await?;
+                self.request(action, client, index.is_some(), rng).await?;
             }
-            ("release" | "drop", Some(place)) => {
-                self.store.disturb(draw);
-                if let (Some(guard), "release") = (self.queue.remove(place).guard, action) {
+            ("release" | "drop", Some(index)) => {
+                self.store.arm_random_fault(rng);
+                if let (Some(guard), "release") = (self.queue.remove(index).guard, action) {
                     guard.release().await?;
                     guard.expect_ended().await?;
                 }
             }
-            ("end_session", _) => self.end_session(client, place, draw).await?,
-            ("change", _) => self.change(draw).await?,
-            ("resume", None) => self.resume(client, draw).await?,
-            ("inspect", _) => self.inspect(draw).await?,
+            ("end_session", _) => self.end_session(client, index, rng).await?,
+            ("change", _) => self.change(rng).await?,
+            ("resume", None) => self.resume(client, rng).await?,
+            ("inspect", _) => self.inspect(rng).await?,
             ("deliver_late", _) => self.store.deliver_late().await,
             ("release" | "drop" | "resume", _) => {}
             (other, _) => unknown(other)?,
@@ -200,19 +200,19 @@ impl Model {
         action: &str,
         client: usize,
         is_queued: bool,
-        draw: &mut Draw,
+        rng: &mut Rng,
     ) -> Checked {
         let (recipe, session) = (self.recipe, self.sessions[client].clone());
         let permits = match recipe {
             Recipe::Mutex | Recipe::MultiLock | Recipe::Election => CAPACITY,
-            Recipe::ReadWrite => draw.one_of(&[1, CAPACITY]),
-            Recipe::Semaphore => draw.between(1, CAPACITY),
+            Recipe::ReadWrite => rng.one_of(&[1, CAPACITY]),
+            Recipe::Semaphore => rng.between(1, CAPACITY),
         };
         if is_queued {
             // A session may hold several permits, and a leader may campaign again.
             let permits = match recipe {
                 Recipe::Election => return Ok(()),
-                Recipe::Semaphore => draw.one_of(&[0, CAPACITY + 1]),
+                Recipe::Semaphore => rng.one_of(&[0, CAPACITY + 1]),
                 Recipe::Mutex | Recipe::MultiLock | Recipe::ReadWrite => permits,
             };
             let result = Polled::start(recipe.acquire(session, permits, Some(LONG))).output();
@@ -222,10 +222,10 @@ impl Model {
                 Some(Err(_))
             );
         }
-        self.store.disturb(draw);
+        self.store.arm_random_fault(rng);
         if action == "try" {
             let taken: u64 = self.queue.iter().map(|entry| entry.permits).sum();
-            let trying = recipe.acquire(session, permits, draw.chance(0.5).then_some(SETTLED));
+            let trying = recipe.acquire(session, permits, rng.chance(0.5).then_some(SETTLED));
             let result = promptly(&self.world, "a try", SETTLED * 2, trying).await?;
             let is_free = taken + permits <= CAPACITY;
             return expect_matches!(
@@ -241,7 +241,7 @@ impl Model {
                 client,
                 permits,
                 value,
-                is_asked_to_release: false,
+                is_revocation_requested: false,
                 request,
                 guard: None,
             });
@@ -249,18 +249,13 @@ impl Model {
         Ok(())
     }
 
-    async fn end_session(
-        &mut self,
-        client: usize,
-        place: Option<usize>,
-        draw: &mut Draw,
-    ) -> Checked {
+    async fn end_session(&mut self, client: usize, index: Option<usize>, rng: &mut Rng) -> Checked {
         let next = self.coordinator.session(SessionOptions::ttl(TTL)).await?;
         let session = std::mem::replace(&mut self.sessions[client], next);
-        let entry = place.map(|place| self.queue.remove(place));
-        match draw.between(0, 2) {
+        let entry = index.map(|index| self.queue.remove(index));
+        match rng.between(0, 2) {
             0 => {
-                self.store.disturb(draw);
+                self.store.arm_random_fault(rng);
                 promptly(&self.world, "closing a session", SETTLED, session.close()).await??;
             }
             1 => drop(self.store.inner.revoke(session.id()).await?),
@@ -285,19 +280,19 @@ impl Model {
     }
 
     /// Downgrades a writer to a reader, or makes a leader proclaim a value.
-    async fn change(&mut self, draw: &mut Draw) -> Checked {
+    async fn change(&mut self, rng: &mut Rng) -> Checked {
         let Some(first) = self.queue.first_mut() else {
             return Ok(());
         };
-        self.store.disturb(draw);
+        self.store.arm_random_fault(rng);
         first.guard = match first.guard.take() {
             Some(Guard::Write(guard)) => {
                 first.permits = 1;
                 Some(Guard::Lock(guard.downgrade().await?))
             }
             Some(Guard::Leader(leadership)) => {
-                first.value = draw.between(0, 999).to_string().into();
-                match draw.chance(0.5) {
+                first.value = rng.between(0, 999).to_string().into();
+                match rng.chance(0.5) {
                     true => leadership.proclaim(first.value.clone()).await?,
                     false => {
                         let election = Election::new(leadership.session(), NAME);
@@ -312,7 +307,7 @@ impl Model {
     }
 
     /// Resumes the leadership under another session.
-    async fn resume(&mut self, client: usize, draw: &mut Draw) -> Checked {
+    async fn resume(&mut self, client: usize, rng: &mut Rng) -> Checked {
         let Some(first) = self.queue.first_mut() else {
             return Ok(());
         };
@@ -321,8 +316,8 @@ impl Model {
         };
         let record = leadership.record().ok_or("a leader has no record")?;
         let election = Election::new(&self.sessions[client], NAME);
-        self.store.disturb(draw);
-        if draw.chance(0.3) {
+        self.store.arm_random_fault(rng);
+        if rng.chance(0.3) {
             leadership.resign().await?;
             self.queue.remove(0);
             let late = election.resume(&record, "").await.map(drop);
@@ -347,9 +342,9 @@ impl Model {
     }
 
     /// Requests revocation from the holders of a lock, or observes the leader.
-    async fn inspect(&mut self, draw: &mut Draw) -> Checked {
+    async fn inspect(&mut self, rng: &mut Rng) -> Checked {
         let session = &self.sessions[CLIENTS];
-        let asked = match self.recipe {
+        let notified = match self.recipe {
             Recipe::Mutex | Recipe::MultiLock => {
                 Mutex::new(session, NAME).request_revocation().await?
             }
@@ -364,7 +359,7 @@ impl Model {
                     .await?
             }
             Recipe::Election => {
-                self.store.disturb(draw);
+                self.store.arm_random_fault(rng);
                 while let Some(change) = self.world.within(SETTLED, self.observer.next()).await {
                     self.observed
                         .push(change?.leader.map(|it| (it.session, it.value)));
@@ -377,10 +372,14 @@ impl Model {
             }
         };
         for entry in &mut self.queue {
-            entry.is_asked_to_release = entry.guard.is_some();
+            entry.is_revocation_requested = entry.guard.is_some();
         }
         let holders = self.queue.iter().filter(|entry| entry.guard.is_some());
-        expect_eq!("holders that were asked to release", asked, holders.count())
+        expect_eq!(
+            "holders that were asked to release",
+            notified,
+            holders.count()
+        )
     }
 
     fn leader(&self) -> Option<(Option<LeaseId>, Value)> {
@@ -417,10 +416,14 @@ impl Model {
                 None,
             )?;
             if let Ok(guard) = guard.lock() {
-                let is_asked = Polled::start(guard.revocation_requested())
+                let is_requested = Polled::start(guard.revocation_requested())
                     .output()
                     .is_some();
-                expect_eq!("is asked to release", is_asked, entry.is_asked_to_release)?;
+                expect_eq!(
+                    "is asked to release",
+                    is_requested,
+                    entry.is_revocation_requested
+                )?;
             }
         }
         if self.recipe == Recipe::Election {
@@ -455,7 +458,7 @@ async fn run(world: World, context: Context) -> Checked {
     ];
     let mut model = Model {
         world: world.clone(),
-        recipe: Draw::new(world.plan().seed, "recipe").one_of(&recipes),
+        recipe: Rng::new(world.plan().seed, "recipe").one_of(&recipes),
         store,
         coordinator,
         observer: Election::new(&sessions[CLIENTS], NAME).observe(),
@@ -463,8 +466,8 @@ async fn run(world: World, context: Context) -> Checked {
         sessions,
         queue: Vec::new(),
     };
-    for (action, mut draw) in operations(&world) {
-        model.perform(action, &mut draw).await?;
+    for (action, mut rng) in operations(&world) {
+        model.perform(action, &mut rng).await?;
         model.settle_and_compare().await?;
     }
     Ok(())

@@ -13,9 +13,9 @@ use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, Fault, FaultyStore, LONG, Polled, Workload, builder, expect_announced, expect_counts,
+    Checked, Fault, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_emitted,
     expect_eq, expect_matches, ms, operations, promptly, supervise, unknown,
 };
 
@@ -45,9 +45,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "sessions expire on time, and calls return accurate errors when the store is down or full";
-    builder("session_model", story, WORKLOAD, run).build()
+    builder("session_model", description, WORKLOAD, run).build()
 }
 
 struct Model<'a> {
@@ -139,19 +139,19 @@ impl Model<'_> {
                 .as_millis(),
             2_990..=3_000
         )?;
-        expect_announced(self.world, 1, "coordination.lock.lost");
+        expect_emitted(self.world, 1, "coordination.lock.lost");
         expect_eq!("the time of an ended session", self.own.until(), None)
     }
 
     /// Checks that a revoked session terminates immediately, even after an outage, and that
     /// every recipe then fails.
-    async fn revoke(&self, draw: &mut Draw) -> Checked {
+    async fn revoke(&self, rng: &mut Rng) -> Checked {
         let session = &self.own;
         self.store.break_watches();
         self.store.inner.revoke(self.other.id()).await?;
         self.world.sleep(SETTLED).await;
         // The watch missed this revocation; the session's next request detects it.
-        match draw.chance(0.5) {
+        match rng.chance(0.5) {
             true => expect_matches!(
                 "a lock",
                 Mutex::new(&self.other, NAME).lock(LONG).await,
@@ -169,7 +169,7 @@ impl Model<'_> {
             promptly(self.world, "a revoked session", ms(5), session.ended()).await?,
             SessionEnd::Gone,
         )?;
-        expect_announced(self.world, 2, "coordination.session.ended");
+        expect_emitted(self.world, 2, "coordination.session.ended");
         expect_matches!(
             "a request to release",
             Mutex::new(session, NAME).request_revocation().await,
@@ -279,7 +279,7 @@ impl Model<'_> {
 
     /// Checks that a holder whose key is deleted observes the loss before another client on
     /// its node proceeds.
-    async fn delete(&self, draw: &mut Draw) -> Checked {
+    async fn delete(&self, rng: &mut Rng) -> Checked {
         let lock = Mutex::new(&self.own, NAME).try_lock().await?;
         let closed = Barrier::new(&self.own, NAME).hold().await?;
         let inside = DoubleBarrier::new(&self.own, NAME, 1).enter(LONG).await?;
@@ -293,7 +293,7 @@ impl Model<'_> {
         expect_eq!("a barrier is held", closed.is_held(), false)?;
         drop(closed);
         let next = Mutex::new(&self.other, NAME);
-        match draw.between(0, 2) {
+        match rng.between(0, 2) {
             0 => next.try_lock().await?.release().await?,
             1 => next.lock(SETTLED).await?.release().await?,
             _ => expect_eq!(
@@ -314,7 +314,7 @@ impl Model<'_> {
 
     /// Checks that calls time out on schedule, report one incident each, and indicate
     /// whether they may still take effect.
-    async fn no_answer(&self, is_sent: bool) -> Checked {
+    async fn no_response(&self, is_sent: bool) -> Checked {
         let guard = Mutex::new(&self.own, NAME).try_lock().await?;
         let (counter, consensus) = (
             Counter::new(&self.coordinator, NAME),
@@ -348,7 +348,7 @@ impl Model<'_> {
             self.world.time().as_secs(),
             (SETTLED * 2 + Store::LIMIT).as_secs(),
         )?;
-        expect_announced(self.world, 3, "failure.incident");
+        expect_emitted(self.world, 3, "failure.incident");
         self.store.heal()?;
         let _next = Mutex::new(&self.other, NAME).lock(SETTLED).await?;
         self.store.deliver_late().await;
@@ -458,14 +458,14 @@ impl Model<'_> {
 
     /// Checks that a cancelled `resume` neither acquires leadership later nor removes the
     /// leadership that a second `resume` acquired.
-    async fn abandon_resume(&self, draw: &mut Draw) -> Checked {
+    async fn abandon_resume(&self, rng: &mut Rng) -> Checked {
         let [own, other] = [&self.own, &self.other].map(|it| Election::new(it, NAME));
         let mut leadership = own.campaign("", LONG).await?;
         let record = leadership.record().ok_or("a leader has no record")?;
         self.store.fail_next(Fault::LateRequest);
         drop(Polled::start(other.resume(&record, "")));
-        self.store.disturb(draw);
-        if draw.chance(0.5) {
+        self.store.arm_random_fault(rng);
+        if rng.chance(0.5) {
             leadership = other.resume(&record, "").await?;
         }
         self.world.sleep(SETTLED).await;
@@ -524,21 +524,21 @@ async fn run(world: World, context: Context) -> Checked {
         other: coordinator.session(SessionOptions::ttl(TTL)).await?,
         coordinator,
     };
-    expect_announced(&world, 2, "coordination.session.opened");
-    let Some((action, mut draw)) = operations(&world).next() else {
+    expect_emitted(&world, 2, "coordination.session.opened");
+    let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
     };
     match action {
         "limits" => model.limits().await?,
         "lapse" => model.lapse().await?,
-        "revoke" => model.revoke(&mut draw).await?,
-        "stop" => model.stop(draw.chance(0.5)).await?,
-        "full" => model.full(draw.chance(0.5)).await?,
-        "delete" => model.delete(&mut draw).await?,
-        "no_answer" => model.no_answer(draw.chance(0.5)).await?,
+        "revoke" => model.revoke(&mut rng).await?,
+        "stop" => model.stop(rng.chance(0.5)).await?,
+        "full" => model.full(rng.chance(0.5)).await?,
+        "delete" => model.delete(&mut rng).await?,
+        "no_answer" => model.no_response(rng.chance(0.5)).await?,
         "lock_events" => model.lock_events().await?,
         "election_events" => model.election_events().await?,
-        "abandon_resume" => model.abandon_resume(&mut draw).await?,
+        "abandon_resume" => model.abandon_resume(&mut rng).await?,
         "proclaim" => model.proclaim().await?,
         "close" => model.close().await?,
         "corrupt" => model.corrupt().await?,

@@ -20,15 +20,15 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a node's status lists the holders and waiters of each semaphore";
-    builder("status_model", story, WORKLOAD, run).build()
+    let description = "a node's status lists the holders and waiters of each semaphore";
+    builder("status_model", description, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {
     let system = System::builder().store().start_on(context.node()).await?;
     let mut requests = Vec::new();
-    for (name, mut draw) in operations(&world) {
-        let (session, permits) = (system.session().await?, draw.between(1, CAPACITY));
+    for (name, mut rng) in operations(&world) {
+        let (session, permits) = (system.session().await?, rng.between(1, CAPACITY));
         let semaphore = Semaphore::new(&session, name, CAPACITY);
         let request = Polled::start(async move { semaphore.acquire(permits, LONG).await });
         requests.push((name, permits, session.id(), request));

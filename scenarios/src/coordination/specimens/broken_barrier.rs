@@ -17,18 +17,18 @@ const GATE: &str = "gate";
 const KEY: &str = "homemade/gate";
 
 /// Interval at which a waiter polls and the holder rewrites the key.
-const PACE: Duration = Duration::from_millis(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(15);
 
 /// Maximum number of polls per wait.
-const LOOKS_MAX: u32 = 60;
+const POLLS_MAX: u32 = 60;
 
 /// A bug planted in a barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BarrierBug {
     /// Checks that the barrier is free and then takes it, non-atomically.
-    LooksThenHolds,
+    ChecksThenHolds,
     /// A waiter treats any change to the key as a release.
-    TakesNewsForTheEnd,
+    PassesOnAnyChange,
 }
 
 /// Holds or waits at the barrier until the workload is closed.
@@ -38,21 +38,21 @@ pub(super) async fn use_broken_barrier(
     bug: BarrierBug,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream("guarding");
-    let guards = runtime.shared_state::<FencedResources>();
-    while !guards.is_closing() {
-        runtime.sleep(millis(&mut draw, 50)).await;
+    let mut rng = runtime.stream("guarding");
+    let resources = runtime.shared_state::<FencedResources>();
+    while !resources.is_closing() {
+        runtime.sleep(millis(&mut rng, 50)).await;
         if let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await {
-            let use_broken_barrier = BrokenBarrier {
+            let participant = BrokenBarrier {
                 runtime,
                 session: &session,
                 bug,
             };
             // A released waiter tries to hold the barrier next, racing with the others.
-            if draw.below(3) > 0 {
-                use_broken_barrier.waits().await;
+            if rng.below(3) > 0 {
+                participant.wait().await;
             }
-            use_broken_barrier.holds(&mut draw).await;
+            participant.hold(&mut rng).await;
         }
     }
     std::future::pending::<()>().await;
@@ -66,34 +66,34 @@ struct BrokenBarrier<'a> {
 }
 
 impl BrokenBarrier<'_> {
-    fn announce(&self, event: BarrierEvent) {
+    fn emit(&self, event: BarrierEvent) {
         let event = Event::Coordination(CoordinationEvent::Barrier(event));
         self.runtime.observe(&event);
     }
 
     /// Reads the current generation and the revision of its last change.
-    async fn looks(&self) -> Option<Option<(Revision, Revision)>> {
+    async fn read(&self) -> Option<Option<(Revision, Revision)>> {
         let found = self.session.store().get(KEY).await.ok()?;
         Some(found.map(|entry| (entry.create_revision, entry.mod_revision)))
     }
 
-    async fn waits(&self) {
-        let Some(Some((generation, news))) = self.looks().await else {
+    async fn wait(&self) {
+        let Some(Some((generation, modified))) = self.read().await else {
             return;
         };
-        for _ in 0..LOOKS_MAX {
-            self.runtime.sleep(PACE).await;
-            let goes_on = match self.looks().await {
-                Some(Some(now)) if self.bug == BarrierBug::TakesNewsForTheEnd => {
-                    now == (generation, news)
+        for _ in 0..POLLS_MAX {
+            self.runtime.sleep(POLL_INTERVAL).await;
+            let is_held = match self.read().await {
+                Some(Some(now)) if self.bug == BarrierBug::PassesOnAnyChange => {
+                    now == (generation, modified)
                 }
                 Some(Some((now, _))) => now == generation,
                 Some(None) => false,
                 None => true,
             };
-            if !goes_on {
+            if !is_held {
                 let (barrier, session) = (GATE.into(), self.session.id());
-                self.announce(BarrierEvent::Passed {
+                self.emit(BarrierEvent::Passed {
                     barrier,
                     session,
                     generation,
@@ -103,36 +103,34 @@ impl BrokenBarrier<'_> {
         }
     }
 
-    async fn holds(&self, draw: &mut EntropyStream) {
+    async fn hold(&self, rng: &mut EntropyStream) {
         let put = Operation::put_leased(KEY, "", self.session.id());
         let hold = match self.bug {
-            BarrierBug::LooksThenHolds => match self.looks().await {
+            BarrierBug::ChecksThenHolds => match self.read().await {
                 Some(None) => Transaction::of([put]),
                 Some(Some(_)) | None => return,
             },
-            BarrierBug::TakesNewsForTheEnd => {
-                Transaction::when([Compare::missing(KEY)]).then([put])
-            }
+            BarrierBug::PassesOnAnyChange => Transaction::when([Compare::missing(KEY)]).then([put]),
         };
         let held = self.session.store().transact(hold).await;
         let Some(held) = held.ok().filter(|held| held.succeeded) else {
             return;
         };
         let (generation, session) = (held.revision, self.session.id());
-        self.announce(BarrierEvent::Held {
+        self.emit(BarrierEvent::Held {
             barrier: GATE.into(),
             session,
             generation,
         });
         let same = || Compare::create_revision(KEY, generation);
-        for _ in 0..1 + draw.below(8) {
-            self.runtime.sleep(PACE).await;
+        for _ in 0..1 + rng.below(8) {
+            self.runtime.sleep(POLL_INTERVAL).await;
             let again = Operation::put_leased(KEY, "still", session);
             let again = Transaction::when([same()]).then([again]);
             // A failed write is superseded by the next one.
             drop(self.session.store().transact(again).await);
         }
-        self.announce(BarrierEvent::Lifted {
+        self.emit(BarrierEvent::Lifted {
             barrier: GATE.into(),
             generation,
         });

@@ -15,18 +15,18 @@ use steadfast_sim::SimRuntime;
 use crate::coordination::workload::BrokenConsensus;
 
 /// Time that the clock-based implementation waits for other proposals.
-const OTHERS: Duration = Duration::from_millis(60);
+const COLLECTION_TIME: Duration = Duration::from_millis(60);
 
 /// A bug planted in a consensus implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ConsensusBug {
     /// Checks only the local replica for a decision, and decides unilaterally if there is
     /// none.
-    TrustsItsView,
+    ReadsLocally,
     /// Decides for the earliest proposal according to the proposers' clocks.
     TrustsClocks,
     /// Treats an indeterminate proposal as aborted.
-    TakesUnknownForNothing,
+    AssumesAborted,
 }
 
 impl BrokenConsensus for ConsensusBug {
@@ -42,7 +42,7 @@ impl BrokenConsensus for ConsensusBug {
             runtime,
             instance,
             value,
-            began: runtime.now(),
+            started_at: runtime.now(),
         };
         Box::pin(async move { proposal.decide(*self).await })
     }
@@ -54,27 +54,27 @@ struct Proposal<'a> {
     runtime: &'a SimRuntime,
     instance: &'a str,
     value: &'a str,
-    began: Timestamp,
+    started_at: Timestamp,
 }
 
 impl Proposal<'_> {
-    fn announce(&self, event: ConsensusEvent) {
+    fn emit(&self, event: ConsensusEvent) {
         let event = Event::Coordination(CoordinationEvent::Consensus(event));
         self.runtime.observe(&event);
     }
 
     fn committed(&self, value: &str, index: Revision) -> bool {
-        self.announce(ConsensusEvent::Committed {
+        self.emit(ConsensusEvent::Committed {
             instance: self.instance.into(),
             value: value.into(),
             index,
-            took: self.runtime.now().since(self.began),
+            took: self.runtime.now().since(self.started_at),
         });
         true
     }
 
     fn aborted(&self, why: &str) -> bool {
-        self.announce(ConsensusEvent::Aborted {
+        self.emit(ConsensusEvent::Aborted {
             instance: self.instance.into(),
             value: self.value.into(),
             why: why.into(),
@@ -87,28 +87,28 @@ impl Proposal<'_> {
         if !matches!(error, TransactError::Unknown(_)) {
             return self.aborted("refused");
         }
-        self.announce(ConsensusEvent::TimedOut {
+        self.emit(ConsensusEvent::TimedOut {
             instance: self.instance.into(),
             value: self.value.into(),
-            waited: self.runtime.now().since(self.began),
+            waited: self.runtime.now().since(self.started_at),
             pending: true,
         });
         false
     }
 
     async fn decide(&self, bug: ConsensusBug) -> bool {
-        self.announce(ConsensusEvent::Proposed {
+        self.emit(ConsensusEvent::Proposed {
             instance: self.instance.into(),
             value: Label::from(self.value),
         });
         match bug {
-            ConsensusBug::TrustsItsView => self.by_view().await,
-            ConsensusBug::TrustsClocks => self.by_clocks().await,
-            ConsensusBug::TakesUnknownForNothing => self.hastily().await,
+            ConsensusBug::ReadsLocally => self.decide_locally().await,
+            ConsensusBug::TrustsClocks => self.decide_by_clock().await,
+            ConsensusBug::AssumesAborted => self.decide_once().await,
         }
     }
 
-    async fn by_view(&self) -> bool {
+    async fn decide_locally(&self) -> bool {
         let key = format!("homemade/{}", self.instance);
         let read = Read::new(KeyRange::key(key.as_str())).consistency(Consistency::Local);
         let known = self.store.read(read).await.map(Reading::into_first);
@@ -121,20 +121,20 @@ impl Proposal<'_> {
         }
     }
 
-    async fn by_clocks(&self) -> bool {
+    async fn decide_by_clock(&self) -> bool {
         let all = format!("homemade/{}/", self.instance);
-        let said = format!("{} {}", self.runtime.unix_time().as_micros(), self.value);
+        let proposal = format!("{} {}", self.runtime.unix_time().as_micros(), self.value);
         let own = format!("{all}{}", self.value);
-        if let Err(error) = self.store.put(own, said).await {
+        if let Err(error) = self.store.put(own, proposal).await {
             return self.failed(&error);
         }
-        self.runtime.sleep(OTHERS).await;
+        self.runtime.sleep(COLLECTION_TIME).await;
         let Ok(found) = self.store.read(Read::new(KeyRange::prefix(all))).await else {
             return false;
         };
         let first = found.entries.iter().filter_map(|entry| {
-            let said = entry.value.to_string();
-            let (time, value) = said.split_once(' ')?;
+            let proposal = entry.value.to_string();
+            let (time, value) = proposal.split_once(' ')?;
             let time: u128 = time.parse().ok()?;
             Some((time, value.to_owned(), entry.create_revision))
         });
@@ -142,7 +142,7 @@ impl Proposal<'_> {
         first.is_some_and(|(_, value, index)| self.committed(&value, index))
     }
 
-    async fn hastily(&self) -> bool {
+    async fn decide_once(&self) -> bool {
         let key = format!("homemade/{}", self.instance);
         let change = Transaction::when([Compare::missing(key.as_str())])
             .then([Operation::put(key.as_str(), self.value)])

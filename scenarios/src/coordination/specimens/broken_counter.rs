@@ -7,37 +7,37 @@ use steadfast::runtime::{BoxFuture, Clock as _};
 use steadfast::store::{Compare, Entry, Operation, TransactError, Transaction};
 use steadfast_sim::SimRuntime;
 
-use crate::coordination::workload::{Ask, BrokenCounter, Told};
+use crate::coordination::workload::{BrokenCounter, Outcome, Request};
 
 /// Retry interval of a broken counter.
-const PACE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Request timeout of the `AddsAgain` counter. It is close to the typical latency.
-const HASTE: Duration = Duration::from_millis(3);
+/// Request timeout of the `Retries` counter. It is close to the typical latency.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(3);
 
 /// A bug planted in a counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CounterBug {
     /// Uses a non-atomic read-modify-write.
-    WritesWhatItRead,
+    NonAtomic,
     /// Retries an indeterminate increment.
-    AddsAgain,
+    Retries,
 }
 
 impl BrokenCounter for CounterBug {
-    fn ask<'a>(
+    fn perform<'a>(
         &self,
         coordinator: &'a Coordinator<SimRuntime>,
         name: &str,
-        ask: Ask,
+        request: Request,
         within: Duration,
-    ) -> BoxFuture<'a, Told> {
+    ) -> BoxFuture<'a, Outcome> {
         let counter = Counter {
             coordinator,
             key: format!("homemade/{name}"),
             bug: *self,
         };
-        Box::pin(async move { counter.ask(ask, within).await })
+        Box::pin(async move { counter.perform(request, within).await })
     }
 }
 
@@ -49,53 +49,53 @@ struct Counter<'a> {
 }
 
 impl Counter<'_> {
-    async fn ask(&self, ask: Ask, within: Duration) -> Told {
-        match ask {
-            Ask::Add(by) => self.add(by, within).await,
-            Ask::Load | Ask::Store(_) | Ask::Swap(..) => match self.found().await {
-                Some((value, _)) => Told::Done(value.into()),
-                None => Told::Failed,
+    async fn perform(&self, request: Request, within: Duration) -> Outcome {
+        match request {
+            Request::Add(by) => self.add(by, within).await,
+            Request::Load | Request::Store(_) | Request::Swap(..) => match self.read().await {
+                Some((value, _)) => Outcome::Done(value.into()),
+                None => Outcome::Failed,
             },
         }
     }
 
     /// Reads the value and its store entry. Returns `None` if the read fails.
-    async fn found(&self) -> Option<(i64, Option<Entry>)> {
+    async fn read(&self) -> Option<(i64, Option<Entry>)> {
         let entry = self.coordinator.store().get(self.key.as_str()).await.ok()?;
         let value = entry.as_ref().map(|entry| entry.value.to_string());
         let value = value.and_then(|text| text.parse().ok()).unwrap_or(0);
         Some((value, entry))
     }
 
-    async fn add(&self, by: i64, within: Duration) -> Told {
+    async fn add(&self, by: i64, within: Duration) -> Outcome {
         let runtime = self.coordinator.node().runtime();
         let deadline = runtime.now() + within * 3;
         let store = match self.bug {
-            CounterBug::WritesWhatItRead => self.coordinator.store().clone(),
-            CounterBug::AddsAgain => self.coordinator.store().within(HASTE),
+            CounterBug::NonAtomic => self.coordinator.store().clone(),
+            CounterBug::Retries => self.coordinator.store().within(SHORT_TIMEOUT),
         };
-        let mut outcome = Told::Failed;
+        let mut outcome = Outcome::Failed;
         while runtime.now() < deadline {
-            let Some((value, entry)) = self.found().await else {
-                runtime.sleep(PACE).await;
+            let Some((value, entry)) = self.read().await else {
+                runtime.sleep(RETRY_DELAY).await;
                 continue;
             };
             let sum = value + by;
             let same = match (self.bug, entry) {
-                (CounterBug::WritesWhatItRead, _) => None,
-                (CounterBug::AddsAgain, Some(entry)) => {
+                (CounterBug::NonAtomic, _) => None,
+                (CounterBug::Retries, Some(entry)) => {
                     Some(Compare::mod_revision(&entry.key, entry.mod_revision))
                 }
-                (CounterBug::AddsAgain, None) => Some(Compare::missing(self.key.as_str())),
+                (CounterBug::Retries, None) => Some(Compare::missing(self.key.as_str())),
             };
             let put = Operation::put(self.key.as_str(), sum.to_string());
             let change = Transaction::when(same).then([put]);
             match store.transact(change).await {
-                Ok(done) if done.succeeded => return Told::Done(sum.into()),
+                Ok(done) if done.succeeded => return Outcome::Done(sum.into()),
                 Ok(_) => {}
                 Err(TransactError::Unknown(_)) => {
-                    outcome = Told::Unknown;
-                    if self.bug == CounterBug::WritesWhatItRead {
+                    outcome = Outcome::Unknown;
+                    if self.bug == CounterBug::NonAtomic {
                         break;
                     }
                 }

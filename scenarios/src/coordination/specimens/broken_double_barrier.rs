@@ -22,18 +22,18 @@ const EXPECTED: u64 = 3;
 
 /// The key of the current generation, and the prefix of its participant keys.
 const GENERATION: &str = "homemade/generation";
-const PLACES: &str = "homemade/place";
+const PARTICIPANTS: &str = "homemade/place";
 
 /// Polling interval of a waiter.
-const PACE: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A bug planted in a double barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DoubleBarrierBug {
     /// A participant that times out leaves its key behind.
-    CountsGhosts,
+    CountsTimedOut,
     /// A reset does not notify the waiters.
-    ForgetsWhoWaits,
+    DropsWaiters,
 }
 
 /// Uses the barrier, with a new session each time, until the workload is closed.
@@ -43,17 +43,17 @@ pub(super) async fn use_broken_double_barrier(
     bug: DoubleBarrierBug,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream("mustering");
-    let guards = runtime.shared_state::<FencedResources>();
-    while !guards.is_closing() {
-        runtime.sleep(millis(&mut draw, 150)).await;
+    let mut rng = runtime.stream("mustering");
+    let resources = runtime.shared_state::<FencedResources>();
+    while !resources.is_closing() {
+        runtime.sleep(millis(&mut rng, 150)).await;
         if let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await {
-            let use_broken_double_barrier = BrokenDoubleBarrier {
+            let participant = BrokenDoubleBarrier {
                 runtime,
                 session: &session,
                 bug,
             };
-            use_broken_double_barrier.play(&mut draw).await;
+            participant.run(&mut rng).await;
         }
     }
     std::future::pending::<()>().await;
@@ -66,36 +66,36 @@ struct BrokenDoubleBarrier<'a> {
     bug: DoubleBarrierBug,
 }
 
-fn places(generation: Revision) -> String {
-    format!("{PLACES}/{}/", generation.0)
+fn participants_prefix(generation: Revision) -> String {
+    format!("{PARTICIPANTS}/{}/", generation.0)
 }
 
 impl BrokenDoubleBarrier<'_> {
-    fn announce(&self, event: BarrierEvent) {
+    fn emit(&self, event: BarrierEvent) {
         let event = Event::Coordination(CoordinationEvent::Barrier(event));
         self.runtime.observe(&event);
     }
 
     /// Enters and leaves the barrier once, or resets it.
-    async fn play(&self, draw: &mut EntropyStream) {
-        if self.bug == DoubleBarrierBug::ForgetsWhoWaits && draw.below(6) == 0 {
+    async fn run(&self, rng: &mut EntropyStream) {
+        if self.bug == DoubleBarrierBug::DropsWaiters && rng.below(6) == 0 {
             self.reset().await;
             return;
         }
         let within = match self.bug {
-            DoubleBarrierBug::CountsGhosts => millis(draw, 400),
+            DoubleBarrierBug::CountsTimedOut => millis(rng, 400),
             // In effect, wait until notified.
-            DoubleBarrierBug::ForgetsWhoWaits => Duration::from_secs(60),
+            DoubleBarrierBug::DropsWaiters => Duration::from_secs(60),
         };
         if let Some(generation) = self.enter(within).await {
-            self.runtime.sleep(millis(draw, 100)).await;
+            self.runtime.sleep(millis(rng, 100)).await;
             self.leave(generation).await;
         }
     }
 
     /// Returns the number of participant keys in a generation.
     async fn count(&self, generation: Revision) -> u64 {
-        let read = Read::new(KeyRange::prefix(places(generation)));
+        let read = Read::new(KeyRange::prefix(participants_prefix(generation)));
         let found = self.session.store().read(read).await;
         found.map_or(0, |found| found.entries.len() as u64)
     }
@@ -113,14 +113,14 @@ impl BrokenDoubleBarrier<'_> {
         let deadline = self.runtime.now() + within;
         let generation = self.current().await?;
         let (barrier, session) = (Label::from(ROUND), self.session.id());
-        let place = format!("{}{}", places(generation), session.0);
+        let key = format!("{}{}", participants_prefix(generation), session.0);
         let same = Compare::create_revision(GENERATION, generation);
-        let come = Transaction::when([same]).then([Operation::put_leased(place, "", session)]);
-        let came = self.session.store().transact(come).await.ok()?;
-        if !came.succeeded {
+        let arrive = Transaction::when([same]).then([Operation::put_leased(key, "", session)]);
+        let arrived = self.session.store().transact(arrive).await.ok()?;
+        if !arrived.succeeded {
             return None;
         }
-        self.announce(BarrierEvent::Arrived {
+        self.emit(BarrierEvent::Arrived {
             barrier: barrier.clone(),
             session,
             generation,
@@ -129,21 +129,21 @@ impl BrokenDoubleBarrier<'_> {
         });
         while self.runtime.now() < deadline {
             if self.count(generation).await >= EXPECTED {
-                self.announce(BarrierEvent::Passed {
+                self.emit(BarrierEvent::Passed {
                     barrier,
                     session,
                     generation,
                 });
                 return Some(generation);
             }
-            self.runtime.sleep(PACE).await;
+            self.runtime.sleep(POLL_INTERVAL).await;
         }
-        self.announce(BarrierEvent::Withdrawn {
+        self.emit(BarrierEvent::Withdrawn {
             barrier: barrier.clone(),
             session,
             generation: Some(generation),
         });
-        self.announce(BarrierEvent::Refused {
+        self.emit(BarrierEvent::Refused {
             barrier,
             session,
             why: "too late".into(),
@@ -157,18 +157,18 @@ impl BrokenDoubleBarrier<'_> {
         let (barrier, session) = (ROUND, self.session.id());
         self.runtime.note(Leaving { barrier, session }.to_string());
         // If the delete fails, the key is removed with the session.
-        let place = format!("{}{}", places(generation), session.0);
-        drop(self.session.store().delete(KeyRange::key(place)).await);
+        let key = format!("{}{}", participants_prefix(generation), session.0);
+        drop(self.session.store().delete(KeyRange::key(key)).await);
         for _ in 0..40 {
             if self.count(generation).await == 0 {
-                self.announce(BarrierEvent::Left {
+                self.emit(BarrierEvent::Left {
                     barrier: barrier.into(),
                     session,
                     generation,
                 });
                 break;
             }
-            self.runtime.sleep(PACE).await;
+            self.runtime.sleep(POLL_INTERVAL).await;
         }
         self.end(generation).await;
     }
@@ -189,7 +189,7 @@ impl BrokenDoubleBarrier<'_> {
         };
         let generation = found.create_revision;
         if self.end(generation).await {
-            self.announce(BarrierEvent::Reset {
+            self.emit(BarrierEvent::Reset {
                 barrier: ROUND.into(),
                 generation,
             });

@@ -17,20 +17,20 @@ const NAME: &str = "homemade";
 const KEY: &str = "homemade/leader";
 
 /// Polling interval.
-const PACE: Duration = Duration::from_millis(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
 /// Timeout of an observer's read.
-const PATIENCE: Duration = Duration::from_millis(40);
+const READ_TIMEOUT: Duration = Duration::from_millis(40);
 
 /// A bug planted in an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ElectionBug {
     /// Checks that there is no leader and then becomes leader, non-atomically.
-    LeadsWhatSeemsFree,
+    ChecksThenLeads,
     /// Derives terms from the clock of the leader's node.
     CountsByClock,
     /// An observer whose read fails reports the first state that it saw.
-    ShowsThePast,
+    ReportsStaleLeader,
 }
 
 impl BrokenElection for ElectionBug {
@@ -38,7 +38,7 @@ impl BrokenElection for ElectionBug {
         &self,
         runtime: &'a SimRuntime,
         session: &'a Session<SimRuntime>,
-        draw: &'a mut EntropyStream,
+        rng: &'a mut EntropyStream,
     ) -> BoxFuture<'a, ()> {
         let participant = Participant {
             runtime,
@@ -47,9 +47,9 @@ impl BrokenElection for ElectionBug {
         };
         Box::pin(async move {
             // Observer IDs must be unique on this node.
-            let observer = draw.next_u64();
-            participant.watch(observer, draw).await;
-            participant.stand(draw).await;
+            let observer = rng.next_u64();
+            participant.watch(observer, rng).await;
+            participant.campaign(rng).await;
         })
     }
 }
@@ -61,25 +61,25 @@ pub(crate) struct Participant<'a> {
     bug: ElectionBug,
 }
 
-fn announce(runtime: &SimRuntime, event: ElectionEvent) {
+fn emit(runtime: &SimRuntime, event: ElectionEvent) {
     let event = Event::Coordination(CoordinationEvent::Election(event));
     runtime.observe(&event);
 }
 
 impl Participant<'_> {
     /// Observes the election for a while, using `observer` as the observer ID.
-    async fn watch(&self, observer: u64, draw: &mut EntropyStream) {
-        let (mut first, mut shown) = (None, None);
-        for _ in 0..draw.below(16) {
-            let looked = timeout(self.runtime, PATIENCE, self.look()).await;
-            let past = first.filter(|_| self.bug == ElectionBug::ShowsThePast);
-            let seen = looked.ok().flatten().or(past);
+    async fn watch(&self, observer: u64, rng: &mut EntropyStream) {
+        let (mut first, mut reported) = (None, None);
+        for _ in 0..rng.below(16) {
+            let result = timeout(self.runtime, READ_TIMEOUT, self.read()).await;
+            let past = first.filter(|_| self.bug == ElectionBug::ReportsStaleLeader);
+            let seen = result.ok().flatten().or(past);
             first = first.or(seen);
             if let Some((term, revision)) = seen
-                && shown != Some(term)
+                && reported != Some(term)
             {
                 let election = Label::from(NAME);
-                announce(
+                emit(
                     self.runtime,
                     ElectionEvent::Observed {
                         election,
@@ -88,14 +88,14 @@ impl Participant<'_> {
                         revision,
                     },
                 );
-                shown = Some(term);
+                reported = Some(term);
             }
-            self.runtime.sleep(millis(draw, 60)).await;
+            self.runtime.sleep(millis(rng, 60)).await;
         }
     }
 
     /// Reads the current term and the store revision.
-    async fn look(&self) -> Option<(Option<FencingToken>, Revision)> {
+    async fn read(&self) -> Option<(Option<FencingToken>, Revision)> {
         let read = Read::new(KeyRange::key(KEY));
         let found = self.session.store().read(read).await.ok()?;
         let revision = found.revision;
@@ -105,25 +105,25 @@ impl Participant<'_> {
     }
 
     /// Campaigns for a limited time and, if elected, leads for a while.
-    async fn stand(&self, draw: &mut EntropyStream) {
-        let (began, within) = (self.runtime.now(), millis(draw, 2_000));
+    async fn campaign(&self, rng: &mut EntropyStream) {
+        let (started_at, within) = (self.runtime.now(), millis(rng, 2_000));
         let created = loop {
-            if self.runtime.now().since(began) > within || !self.session.is_alive() {
+            if self.runtime.now().since(started_at) > within || !self.session.is_alive() {
                 return;
             }
             match self.take().await {
                 Some(created) => break created,
-                None => self.runtime.sleep(PACE).await,
+                None => self.runtime.sleep(POLL_INTERVAL).await,
             }
         };
         let term = match self.bug {
             ElectionBug::CountsByClock => self.runtime.unix_time().as_micros() as u64,
-            ElectionBug::LeadsWhatSeemsFree | ElectionBug::ShowsThePast => created.0,
+            ElectionBug::ChecksThenLeads | ElectionBug::ReportsStaleLeader => created.0,
         };
         let term = FencingToken(Revision(term));
-        let waited = self.runtime.now().since(began);
+        let waited = self.runtime.now().since(started_at);
         let (election, session) = (Label::from(NAME), self.session.id());
-        announce(
+        emit(
             self.runtime,
             ElectionEvent::Elected {
                 election,
@@ -132,13 +132,13 @@ impl Participant<'_> {
                 waited,
             },
         );
-        let reign = Reign {
+        let leadership = Term {
             election: self,
             term,
             since: self.runtime.now(),
         };
-        self.runtime.sleep(millis(draw, 200)).await;
-        drop(reign);
+        self.runtime.sleep(millis(rng, 200)).await;
+        drop(leadership);
         let same = Compare::create_revision(KEY, created);
         let gone = Transaction::when([same]).then([Operation::delete(KEY)]);
         // If the delete fails, the key is removed with the session.
@@ -150,7 +150,7 @@ impl Participant<'_> {
         let store = self.session.store();
         let put = Operation::put_leased(KEY, "here", self.session.id());
         let mut change = Transaction::default();
-        if self.bug == ElectionBug::LeadsWhatSeemsFree {
+        if self.bug == ElectionBug::ChecksThenLeads {
             let free = store.get(KEY).await.ok()?.is_none();
             if !free {
                 return None;
@@ -164,13 +164,13 @@ impl Participant<'_> {
 }
 
 /// A guard that emits the resignation event on drop, including when the process is killed.
-struct Reign<'a> {
+struct Term<'a> {
     election: &'a Participant<'a>,
     term: FencingToken,
     since: Timestamp,
 }
 
-impl Drop for Reign<'_> {
+impl Drop for Term<'_> {
     fn drop(&mut self) {
         let Participant {
             runtime, session, ..
@@ -181,6 +181,6 @@ impl Drop for Reign<'_> {
             term: self.term,
             led: runtime.now().since(self.since),
         };
-        announce(runtime, resigned);
+        emit(runtime, resigned);
     }
 }

@@ -15,7 +15,7 @@ use steadfast_sim::SimRuntime;
 use crate::coordination::workload::{BrokenGuard, BrokenLock, LOCKS};
 
 /// Polling interval of a request.
-const PACE: Duration = Duration::from_millis(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
 /// A bug planted in a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,11 +23,11 @@ pub(super) enum LockBug {
     /// Checks that the lock is free and then takes it, non-atomically.
     ChecksThenTakes,
     /// A release deletes the key regardless of its owner, and is repeated after a delay.
-    ReleasesAnyone,
+    ReleasesAnyHolder,
     /// Excludes requests for different locks instead of requests for the same lock.
     Inverted,
     /// A timed-out request stays in the queue.
-    LeavesItsPlace,
+    StaysQueued,
     /// Starts its watch after reading the queue, and misses changes in between.
     MissesWakeUps,
     /// Derives fencing tokens from the node's clock.
@@ -40,11 +40,11 @@ impl LockBug {
     /// Returns whether requests queue, as opposed to retrying.
     const fn queues(self) -> bool {
         match self {
-            Self::LeavesItsPlace
+            Self::StaysQueued
             | Self::MissesWakeUps
             | Self::CountsByClock
             | Self::OutlivesItsSession => true,
-            Self::ChecksThenTakes | Self::ReleasesAnyone | Self::Inverted => false,
+            Self::ChecksThenTakes | Self::ReleasesAnyHolder | Self::Inverted => false,
         }
     }
 }
@@ -70,7 +70,7 @@ impl BrokenLock for LockBug {
             runtime: runtime.clone(),
             bug: *self,
             name,
-            key: format!("{}{suffix}", line(name)),
+            key: format!("{}{suffix}", key_prefix(name)),
         };
         Box::pin(request.acquire(within))
     }
@@ -86,7 +86,7 @@ struct Request {
     key: String,
 }
 
-fn line(name: &str) -> String {
+fn key_prefix(name: &str) -> String {
     format!("homemade/{name}/")
 }
 
@@ -99,29 +99,29 @@ impl Request {
         Operation::put_leased(self.key.as_str(), "here", self.session.id())
     }
 
-    fn announce(&self, event: LockEvent) {
+    fn emit(&self, event: LockEvent) {
         self.runtime
             .observe(&Event::Coordination(CoordinationEvent::Lock(event)));
     }
 
     /// Acquires the lock, waiting at most `within`.
     async fn acquire(self, within: Duration) -> Option<Box<dyn BrokenGuard>> {
-        let began = self.runtime.now();
-        let deadline = began + within;
+        let started_at = self.runtime.now();
+        let deadline = started_at + within;
         let (lock, kind, session) = (Label::from(self.name), KIND, self.session.id());
-        self.announce(LockEvent::Requested {
+        self.emit(LockEvent::Requested {
             lock: lock.clone(),
             kind,
             session,
         });
         let created = if self.bug.queues() {
-            self.stand_in_line(deadline).await
+            self.wait_in_queue(deadline).await
         } else {
             self.take(deadline).await
         };
         let Some(created) = created else {
             let why = "it has given up".into();
-            self.announce(LockEvent::Refused {
+            self.emit(LockEvent::Refused {
                 lock,
                 kind,
                 session,
@@ -134,15 +134,15 @@ impl Request {
         } else {
             created.0
         };
-        let place = Guard {
+        let guard = Guard {
             lock: self,
             token: FencingToken(Revision(token)),
             created,
-            since: began,
+            since: started_at,
             released: false,
         };
-        place.announce_grant(place.lock.runtime.now().since(began));
-        Some(Box::new(place))
+        guard.emit_grant(guard.lock.runtime.now().since(started_at));
+        Some(Box::new(guard))
     }
 
     /// Polls until the lock's single key is free, and creates it.
@@ -152,7 +152,7 @@ impl Request {
                 LockBug::Inverted => {
                     let others = LOCKS.into_iter().filter(|other| *other != self.name);
                     others
-                        .map(|other| Compare::empty(KeyRange::prefix(line(other))))
+                        .map(|other| Compare::empty(KeyRange::prefix(key_prefix(other))))
                         .collect()
                 }
                 LockBug::ChecksThenTakes => {
@@ -160,12 +160,12 @@ impl Request {
                     if free.is_ok_and(|found| found.is_none()) {
                         Vec::new()
                     } else {
-                        self.runtime.sleep(PACE).await;
+                        self.runtime.sleep(POLL_INTERVAL).await;
                         continue;
                     }
                 }
-                LockBug::ReleasesAnyone
-                | LockBug::LeavesItsPlace
+                LockBug::ReleasesAnyHolder
+                | LockBug::StaysQueued
                 | LockBug::MissesWakeUps
                 | LockBug::CountsByClock
                 | LockBug::OutlivesItsSession => vec![Compare::missing(self.key.as_str())],
@@ -178,20 +178,20 @@ impl Request {
                     self.session.orphan();
                     return None;
                 }
-                Ok(_) | Err(_) => self.runtime.sleep(PACE).await,
+                Ok(_) | Err(_) => self.runtime.sleep(POLL_INTERVAL).await,
             }
         }
         None
     }
 
-    async fn stand_in_line(&self, deadline: Timestamp) -> Option<Revision> {
+    async fn wait_in_queue(&self, deadline: Timestamp) -> Option<Revision> {
         let entered = self.store().transact(Transaction::of([self.put()])).await;
         if entered.is_err() {
             self.session.orphan();
             return None;
         }
         loop {
-            let range = KeyRange::prefix(line(self.name));
+            let range = KeyRange::prefix(key_prefix(self.name));
             let read = Read::new(range.clone()).order(Order::CreateRevision);
             let mut first = None;
             if let Ok(reading) = self.store().read(read).await {
@@ -204,19 +204,19 @@ impl Request {
             }
             let rest = deadline.since(self.runtime.now());
             if rest.is_zero() || !self.session.is_alive() {
-                self.announce(LockEvent::Withdrawn {
+                self.emit(LockEvent::Withdrawn {
                     lock: self.name.into(),
                     kind: KIND,
                     session: self.session.id(),
                     token: None,
                 });
-                if self.bug != LockBug::LeavesItsPlace {
+                if self.bug != LockBug::StaysQueued {
                     self.leave(None).await;
                 }
                 return None;
             }
             if self.bug != LockBug::MissesWakeUps {
-                self.runtime.sleep(PACE.min(rest)).await;
+                self.runtime.sleep(POLL_INTERVAL.min(rest)).await;
             } else if let Ok(mut watch) = self.store().watch(range).await {
                 // The predecessor may already have released the lock.
                 timeout(&self.runtime, rest * 100, watch.next()).await.ok();
@@ -229,9 +229,9 @@ impl Request {
         let condition = created.map(|at| Compare::create_revision(self.key.as_str(), at));
         let change = Transaction::when(condition).then([gone]);
         while let Err(TransactError::Unknown(_)) = self.store().transact(change.clone()).await {
-            self.runtime.sleep(PACE * 10).await;
+            self.runtime.sleep(POLL_INTERVAL * 10).await;
         }
-        self.announce(LockEvent::Removed {
+        self.emit(LockEvent::Removed {
             lock: self.name.into(),
             session: self.session.id(),
             token: None,
@@ -251,13 +251,13 @@ struct Guard {
 impl Drop for Guard {
     /// Emits the release event even if the holder is killed.
     fn drop(&mut self) {
-        self.let_go();
+        self.emit_release();
     }
 }
 
 impl Guard {
-    fn announce_grant(&self, waited: Duration) {
-        self.lock.announce(LockEvent::Granted {
+    fn emit_grant(&self, waited: Duration) {
+        self.lock.emit(LockEvent::Granted {
             lock: Label::from(self.lock.name),
             kind: KIND,
             session: self.lock.session.id(),
@@ -267,11 +267,11 @@ impl Guard {
         });
     }
 
-    fn let_go(&mut self) {
+    fn emit_release(&mut self) {
         if std::mem::replace(&mut self.released, true) {
             return;
         }
-        self.lock.announce(LockEvent::Released {
+        self.lock.emit(LockEvent::Released {
             lock: Label::from(self.lock.name),
             kind: KIND,
             session: self.lock.session.id(),
@@ -284,12 +284,12 @@ impl Guard {
 impl BrokenGuard for Guard {
     fn release(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.let_go();
-            let releases_anyone = self.lock.bug == LockBug::ReleasesAnyone;
-            let created = (!releases_anyone).then_some(self.created);
+            self.emit_release();
+            let releases_any_holder = self.lock.bug == LockBug::ReleasesAnyHolder;
+            let created = (!releases_any_holder).then_some(self.created);
             self.lock.leave(created).await;
-            if releases_anyone {
-                self.lock.runtime.sleep(PACE * 10).await;
+            if releases_any_holder {
+                self.lock.runtime.sleep(POLL_INTERVAL * 10).await;
                 self.lock.leave(created).await;
             }
         })

@@ -15,7 +15,7 @@ use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::{Barriers, DoubleBarriers};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
-use crate::common::{fault_profiles, safety_ends, specimen, violation};
+use crate::common::{await_safety_end, fault_profiles, specimen, violation};
 use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
 use crate::coordination::workload::{
     ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl,
@@ -51,24 +51,36 @@ const SHORT: Duration = Duration::from_millis(600);
 /// sessions, long hold times and partitions; the other bugs need sessions that stay alive.
 fn lock_scenario(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     bug: &'static LockBug,
 ) -> Arc<dyn Scenario> {
     let mut client = LockClient {
         implementation: LockImpl::Broken(bug),
         ttl: LONG,
-        looks: false,
+        checks_tokens: false,
         ..LockClient::STRICT
     };
     if *bug == LockBug::OutlivesItsSession {
         (client.ttl, client.hold_max) = (SHORT, 1_500);
-        return with_locks(name, story, fault_profiles::of_punctual_replicas, client);
+        return with_locks(
+            name,
+            description,
+            fault_profiles::replicas_without_pauses,
+            client,
+        );
     }
-    with_locks(name, story, fault_profiles::of_connected_replicas, client)
+    with_locks(
+        name,
+        description,
+        fault_profiles::replicas_without_expiry,
+        client,
+    )
 }
 
 fn broken_locks() -> Vec<Specimen> {
-    let lock = |name, story, bug, caught_by| specimen(lock_scenario(name, story, bug), caught_by);
+    let lock = |name, description, bug, caught_by| {
+        specimen(lock_scenario(name, description, bug), caught_by)
+    };
     let holders = |invariant| violation("lock_holders", invariant);
     vec![
         lock(
@@ -80,7 +92,7 @@ fn broken_locks() -> Vec<Specimen> {
         lock(
             "late_unlock",
             "a retried release removes the lock of the next holder",
-            &LockBug::ReleasesAnyone,
+            &LockBug::ReleasesAnyHolder,
             holders("holders_fit"),
         ),
         lock(
@@ -93,7 +105,7 @@ fn broken_locks() -> Vec<Specimen> {
         lock(
             "zombie_request",
             "a timed-out lock request stays in the queue and blocks later requests",
-            &LockBug::LeavesItsPlace,
+            &LockBug::StaysQueued,
             CaughtBy::Stalled,
         ),
         lock(
@@ -120,14 +132,14 @@ fn broken_locks() -> Vec<Specimen> {
 /// Returns a specimen with correct locks and a resource that ignores fencing tokens.
 fn unfenced() -> Specimen {
     let client = LockClient {
-        looks: false,
+        checks_tokens: false,
         ..LockClient::FENCED
     };
     specimen(
         with_locks(
             "unfenced",
             "the resource accepts stale fencing tokens from paused lock holders",
-            fault_profiles::of_replicas,
+            fault_profiles::replicas,
             client,
         ),
         CaughtBy::Checker("fencing"),
@@ -135,12 +147,12 @@ fn unfenced() -> Specimen {
 }
 
 fn broken_elections() -> Vec<Specimen> {
-    let election = |name, story, bug, checker, invariant| {
+    let election = |name, description, bug, checker, invariant| {
         let caught_by = violation(checker, invariant);
         let implementation = ElectionImpl::Broken(bug);
-        let faults = fault_profiles::of_connected_replicas;
+        let faults = fault_profiles::replicas_without_expiry;
         specimen(
-            with_election(name, story, faults, implementation),
+            with_election(name, description, faults, implementation),
             caught_by,
         )
     };
@@ -148,7 +160,7 @@ fn broken_elections() -> Vec<Specimen> {
         election(
             "two_leaders",
             "check-then-act race: two candidates see no leader and both become leader",
-            &ElectionBug::LeadsWhatSeemsFree,
+            &ElectionBug::ChecksThenLeads,
             "leaderships",
             "one_leads",
         ),
@@ -162,7 +174,7 @@ fn broken_elections() -> Vec<Specimen> {
         election(
             "backward_observer",
             "an observer whose read fails falls back to the first leader that it saw",
-            &ElectionBug::ShowsThePast,
+            &ElectionBug::ReportsStaleLeader,
             "observers",
             "an_observer_never_goes_back",
         ),
@@ -170,11 +182,11 @@ fn broken_elections() -> Vec<Specimen> {
 }
 
 fn broken_counters() -> Vec<Specimen> {
-    let counter = |name, story, bug| {
+    let counter = |name, description, bug| {
         let implementation = CounterImpl::Broken(bug);
         // Which bound is violated depends on the sign of the increment.
         specimen(
-            with_counters(name, story, implementation),
+            with_counters(name, description, implementation),
             CaughtBy::Checker("counter_bounds"),
         )
     };
@@ -182,27 +194,27 @@ fn broken_counters() -> Vec<Specimen> {
         counter(
             "lost_increment",
             "a counter uses a non-atomic read-modify-write, so concurrent increments are lost",
-            &CounterBug::WritesWhatItRead,
+            &CounterBug::NonAtomic,
         ),
         counter(
             "increment_counted_twice",
             "an indeterminate increment is retried and may be applied twice",
-            &CounterBug::AddsAgain,
+            &CounterBug::Retries,
         ),
     ]
 }
 
 fn broken_consensus() -> Vec<Specimen> {
-    let consensus = |name, story, bug, invariant| {
+    let consensus = |name, description, bug, invariant| {
         let implementation = ConsensusImpl::Broken(bug);
         let caught_by = violation("decisions", invariant);
-        specimen(with_consensus(name, story, implementation), caught_by)
+        specimen(with_consensus(name, description, implementation), caught_by)
     };
     vec![
         consensus(
             "lonely_decision",
             "a proposer that sees no decision treats its own proposal as decided",
-            &ConsensusBug::TrustsItsView,
+            &ConsensusBug::ReadsLocally,
             "one_value_is_decided",
         ),
         consensus(
@@ -214,7 +226,7 @@ fn broken_consensus() -> Vec<Specimen> {
         consensus(
             "aborted_and_decided",
             "an indeterminate proposal is reported as aborted although it may have been decided",
-            &ConsensusBug::TakesUnknownForNothing,
+            &ConsensusBug::AssumesAborted,
             "what_came_to_nothing_is_not_decided",
         ),
     ]
@@ -230,12 +242,16 @@ enum Broken {
 }
 
 /// Builds a scenario in which one client on each of three nodes uses a broken barrier.
-fn barrier_scenario(name: &'static str, story: &'static str, broken: Broken) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
-        .plan(|plan| plan.episodes = fault_profiles::of_clocks(plan))
+fn barrier_scenario(
+    name: &'static str,
+    description: &'static str,
+    broken: Broken,
+) -> Arc<dyn Scenario> {
+    ScenarioBuilder::new(name, description)
+        .plan(|plan| plan.episodes = fault_profiles::clocks(plan))
         .boot(move |node, plan| async move { boot(node, &plan, broken).await })
-        .drive(safety_ends)
-        .settle(|world| async move { Fixture::settles(&world, |_| async { true }).await })
+        .drive(await_safety_end)
+        .settle(|world| async move { Fixture::settle(&world, |_| async { true }).await })
         .checker(Barriers::new)
         .checker(DoubleBarriers::new)
         .build()
@@ -244,7 +260,7 @@ fn barrier_scenario(name: &'static str, story: &'static str, broken: Broken) -> 
 async fn boot(node: Node<SimRuntime>, plan: &Plan, broken: Broken) -> Result<(), TestError> {
     let fixture = Fixture::new(node, plan);
     let coordinator = fixture.coordinator.clone();
-    let guest = ChildSpec::worker("guest", move |context| {
+    let participant = ChildSpec::worker("guest", move |context| {
         let coordinator = coordinator.clone();
         async move {
             match broken {
@@ -253,42 +269,42 @@ async fn boot(node: Node<SimRuntime>, plan: &Plan, broken: Broken) -> Result<(),
             }
         }
     });
-    fixture.run(vec![guest]).await
+    fixture.run(vec![participant]).await
 }
 
 fn broken_barriers() -> Vec<Specimen> {
-    let barrier = |name, story, broken, invariant| {
+    let barrier = |name, description, broken, invariant| {
         let checker = match broken {
             Broken::Double(_) => "assemblies",
             Broken::Single(_) => "gates",
         };
         let caught_by = violation(checker, invariant);
-        specimen(barrier_scenario(name, story, broken), caught_by)
+        specimen(barrier_scenario(name, description, broken), caught_by)
     };
     vec![
         barrier(
             "barrier_ghosts",
             "a participant that timed out is still counted, so the others pass the barrier \
              without it",
-            Broken::Double(DoubleBarrierBug::CountsGhosts),
+            Broken::Double(DoubleBarrierBug::CountsTimedOut),
             "nobody_passes_before_all_are_there",
         ),
         barrier(
             "reset_drops_waiters",
             "resetting a barrier does not notify its waiters",
-            Broken::Double(DoubleBarrierBug::ForgetsWhoWaits),
+            Broken::Double(DoubleBarrierBug::DropsWaiters),
             "a_reset_answers_all_who_wait",
         ),
         barrier(
             "barrier_held_twice",
             "check-then-act race: two clients find a barrier free and both hold it",
-            Broken::Single(BarrierBug::LooksThenHolds),
+            Broken::Single(BarrierBug::ChecksThenHolds),
             "one_holds_a_barrier",
         ),
         barrier(
             "barrier_passed_early",
             "a waiter treats any change to a barrier as its release",
-            Broken::Single(BarrierBug::TakesNewsForTheEnd),
+            Broken::Single(BarrierBug::PassesOnAnyChange),
             "nobody_passes_a_held_barrier",
         ),
     ]

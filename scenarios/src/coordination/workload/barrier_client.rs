@@ -22,7 +22,7 @@ const EXPECTED: u64 = 3;
 const GATE: &str = "gate";
 
 /// Name of the single-participant barrier of the final check.
-const LAST: &str = "last";
+const FINAL_BARRIER: &str = "last";
 
 /// Time by which a call may overrun its timeout: one store operation plus a margin.
 const SLACK: Duration = Duration::from_secs(3);
@@ -31,7 +31,7 @@ const SLACK: Duration = Duration::from_secs(3);
 struct Participant<'a> {
     runtime: &'a SimRuntime,
     session: &'a Session<SimRuntime>,
-    draw: &'a mut EntropyStream,
+    rng: &'a mut EntropyStream,
 }
 
 /// Uses the barriers until the workload is closed.
@@ -41,51 +41,51 @@ pub(crate) async fn use_barriers(
     coordinator: Coordinator<SimRuntime>,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream(name);
-    let guards = runtime.shared_state::<FencedResources>();
-    while !guards.is_closing() {
-        runtime.sleep(millis(&mut draw, 150)).await;
+    let mut rng = runtime.stream(name);
+    let resources = runtime.shared_state::<FencedResources>();
+    while !resources.is_closing() {
+        runtime.sleep(millis(&mut rng, 150)).await;
         let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await else {
             continue;
         };
-        let mut guest = Participant {
+        let mut participant = Participant {
             runtime,
             session: &session,
-            draw: &mut draw,
+            rng: &mut rng,
         };
         // A participant whose call failed may still be counted, so it continues with a new
         // session.
-        while !guards.is_closing() && guest.turn().await {}
-        end_session(session, &mut draw).await;
+        while !resources.is_closing() && participant.step().await {}
+        end_session(session, &mut rng).await;
     }
     std::future::pending::<()>().await;
 }
 
 impl Participant<'_> {
     /// Performs one random operation. Returns whether the session can be reused.
-    async fn turn(&mut self) -> bool {
-        self.runtime.sleep(millis(self.draw, 80)).await;
-        match self.draw.below(12) {
+    async fn step(&mut self) -> bool {
+        self.runtime.sleep(millis(self.rng, 80)).await;
+        match self.rng.below(12) {
             0 => {
                 let round = DoubleBarrier::new(self.session, ROUND, EXPECTED);
                 let reset = round.reset();
-                self.in_time(Duration::ZERO, reset).await.is_some()
+                self.call(Duration::ZERO, reset).await.is_some()
             }
             // Use a participant count that differs from the other clients'.
-            1 => self.meets(EXPECTED - 1).await,
-            2 => self.holds().await,
+            1 => self.enter_and_leave(EXPECTED - 1).await,
+            2 => self.hold().await,
             3 | 4 => {
-                let within = millis(self.draw, 1_000);
+                let within = millis(self.rng, 1_000);
                 let gate = Barrier::new(self.session, GATE);
-                self.in_time(within, gate.wait(within)).await.is_some()
+                self.call(within, gate.wait(within)).await.is_some()
             }
-            _ => self.meets(EXPECTED).await,
+            _ => self.enter_and_leave(EXPECTED).await,
         }
     }
 
     /// Returns the result of a call, or `None` on error. Fails the run if the call overruns
     /// its timeout.
-    async fn in_time<T, E>(
+    async fn call<T, E>(
         &self,
         within: Duration,
         call: impl Future<Output = Result<T, E>>,
@@ -99,39 +99,39 @@ impl Participant<'_> {
         ended.ok()?.ok()
     }
 
-    async fn holds(&mut self) -> bool {
+    async fn hold(&mut self) -> bool {
         let gate = Barrier::new(self.session, GATE);
-        let Some(held) = self.in_time(Duration::ZERO, gate.hold()).await else {
+        let Some(held) = self.call(Duration::ZERO, gate.hold()).await else {
             return false;
         };
-        self.runtime.sleep(millis(self.draw, 200)).await;
-        if self.draw.below(3) > 0 {
+        self.runtime.sleep(millis(self.rng, 200)).await;
+        if self.rng.below(3) > 0 {
             // If the release fails, the key is removed with the session.
             drop(held.release().await);
         }
         true
     }
 
-    async fn meets(&mut self, expected: u64) -> bool {
+    async fn enter_and_leave(&mut self, expected: u64) -> bool {
         let round = DoubleBarrier::new(self.session, ROUND, expected);
-        let within = millis(self.draw, 1_500);
-        if self.draw.below(10) == 0 {
+        let within = millis(self.rng, 1_500);
+        if self.rng.below(10) == 0 {
             // Cancel the call while it is in flight.
-            let soon = millis(self.draw, 60);
+            let soon = millis(self.rng, 60);
             drop(timeout(self.runtime, soon, round.enter(within)).await);
             return false;
         }
-        let Some(inside) = self.in_time(within, round.enter(within)).await else {
+        let Some(inside) = self.call(within, round.enter(within)).await else {
             return false;
         };
-        self.runtime.sleep(millis(self.draw, 100)).await;
-        if self.draw.below(8) == 0 {
+        self.runtime.sleep(millis(self.rng, 100)).await;
+        if self.rng.below(8) == 0 {
             // Leave without waiting for the others.
             return false;
         }
         let (barrier, session) = (ROUND, self.session.id());
         self.runtime.note(Leaving { barrier, session }.to_string());
-        self.in_time(within, inside.leave(within)).await.is_some()
+        self.call(within, inside.leave(within)).await.is_some()
     }
 }
 
@@ -141,7 +141,10 @@ impl Participant<'_> {
 /// The check goes no further because a leader outside the healed quorum that loses every
 /// other message can make a barrier with several participants take longer than their
 /// session TTL.
-pub(crate) async fn barriers_work(coordinator: Coordinator<SimRuntime>, within: Duration) -> bool {
+pub(crate) async fn barriers_available(
+    coordinator: Coordinator<SimRuntime>,
+    within: Duration,
+) -> bool {
     let Ok(session) = coordinator.session(SessionOptions::ttl(within)).await else {
         return false;
     };
@@ -149,7 +152,10 @@ pub(crate) async fn barriers_work(coordinator: Coordinator<SimRuntime>, within: 
     if round.reset().await.is_err() {
         return false;
     }
-    match DoubleBarrier::new(&session, LAST, 1).enter(within).await {
+    match DoubleBarrier::new(&session, FINAL_BARRIER, 1)
+        .enter(within)
+        .await
+    {
         Ok(inside) => inside.leave(within).await.is_ok(),
         Err(_) => false,
     }

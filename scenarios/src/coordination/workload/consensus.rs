@@ -42,28 +42,28 @@ struct Decided(Mutex<BTreeMap<String, Decision>>);
 impl Decided {
     /// Returns the decision that is known before a call starts.
     fn of(coordinator: &Coordinator<SimRuntime>, instance: &str) -> Option<Decision> {
-        let board = coordinator.node().runtime().shared_state::<Self>();
-        let known = board.0.lock();
+        let decided = coordinator.node().runtime().shared_state::<Self>();
+        let known = decided.0.lock();
         known.get(instance).cloned()
     }
 
     /// Records a result, and fails the run if it contradicts a decision that was known
     /// before the call.
-    fn tell(
+    fn record(
         coordinator: &Coordinator<SimRuntime>,
         instance: &str,
         before: Option<&Decision>,
-        told: Option<&Decision>,
+        result: Option<&Decision>,
     ) {
         let runtime = coordinator.node().runtime();
-        if before.is_some() && told != before {
-            let detail = format!("{instance} returned {told:?} after {before:?} was decided");
+        if before.is_some() && result != before {
+            let detail = format!("{instance} returned {result:?} after {before:?} was decided");
             fail(runtime, "a decision is final", detail);
         }
-        if let Some(told) = told {
-            let board = runtime.shared_state::<Self>();
-            let mut known = board.0.lock();
-            known.insert(instance.to_owned(), told.clone());
+        if let Some(result) = result {
+            let decided = runtime.shared_state::<Self>();
+            let mut known = decided.0.lock();
+            known.insert(instance.to_owned(), result.clone());
         }
     }
 }
@@ -85,11 +85,11 @@ impl ConsensusImpl {
             Self::Library => {
                 let consensus = Consensus::new(coordinator, instance);
                 let before = Decided::of(coordinator, instance);
-                let told = consensus.propose(value, within).await;
-                if let Ok(decision) = &told {
-                    Decided::tell(coordinator, instance, before.as_ref(), Some(decision));
+                let result = consensus.propose(value, within).await;
+                if let Ok(decision) = &result {
+                    Decided::record(coordinator, instance, before.as_ref(), Some(decision));
                 }
-                told.is_ok()
+                result.is_ok()
             }
             Self::Broken(consensus) => consensus.propose(coordinator, instance, value).await,
         }
@@ -106,11 +106,11 @@ impl ConsensusImpl {
             Self::Library => {
                 let consensus = Consensus::new(coordinator, instance);
                 let before = Decided::of(coordinator, instance);
-                let told = consensus.learn(within).await;
-                if let Ok(decision) = &told {
-                    Decided::tell(coordinator, instance, before.as_ref(), decision.as_ref());
+                let result = consensus.learn(within).await;
+                if let Ok(decision) = &result {
+                    Decided::record(coordinator, instance, before.as_ref(), decision.as_ref());
                 }
-                told.is_ok()
+                result.is_ok()
             }
             // Broken implementations learn a decision only by proposing.
             Self::Broken(_) => true,
@@ -150,23 +150,23 @@ pub(crate) async fn use_consensus(
     implementation: ConsensusImpl,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream(name);
-    let guards = runtime.shared_state::<FencedResources>();
+    let mut rng = runtime.stream(name);
+    let resources = runtime.shared_state::<FencedResources>();
     let calls = runtime.shared_state::<Calls>();
     let node = context.id().node;
-    while !guards.is_closing() {
-        runtime.sleep(millis(&mut draw, 150)).await;
-        let instance = round(calls.next().saturating_sub(draw.below(LATE_MAX)));
-        let value = format!("{node}/{name}/{}", draw.below(1_000_000));
-        let within = millis(&mut draw, 1_500);
-        let (learns, dropped) = (draw.below(4) == 0, draw.below(10) == 0);
+    while !resources.is_closing() {
+        runtime.sleep(millis(&mut rng, 150)).await;
+        let instance = round(calls.next().saturating_sub(rng.below(LATE_MAX)));
+        let value = format!("{node}/{name}/{}", rng.below(1_000_000));
+        let within = millis(&mut rng, 1_500);
+        let (learns, is_cancelled) = (rng.below(4) == 0, rng.below(10) == 0);
         // Either cancel the call while it is in flight, or require it to complete in time.
-        let patience = if dropped {
-            millis(&mut draw, 40)
+        let cancel_after = if is_cancelled {
+            millis(&mut rng, 40)
         } else {
             within + SLACK
         };
-        let asking = async {
+        let pending = async {
             if learns {
                 implementation.learn(&coordinator, &instance, within).await
             } else {
@@ -175,13 +175,13 @@ pub(crate) async fn use_consensus(
                     .await
             }
         };
-        let told = timeout(runtime, patience, asking).await;
-        let ended = told.is_ok();
-        if !learns && implementation.is_library() && patience > Duration::ZERO {
-            let (instance, decided) = (instance.as_str(), told == Ok(true));
+        let result = timeout(runtime, cancel_after, pending).await;
+        let ended = result.is_ok();
+        if !learns && implementation.is_library() && cancel_after > Duration::ZERO {
+            let (instance, decided) = (instance.as_str(), result == Ok(true));
             runtime.note(ProposalAnswer { instance, decided }.to_string());
         }
-        if !ended && !dropped && implementation.is_library() {
+        if !ended && !is_cancelled && implementation.is_library() {
             let detail = format!("{value} in {instance}");
             fail(runtime, "calls end in time", detail);
         }
@@ -191,7 +191,7 @@ pub(crate) async fn use_consensus(
 
 /// Returns whether the decision of every round can be queried and a new value can be
 /// decided.
-pub(crate) async fn all_can_be_learned(
+pub(crate) async fn decisions_available(
     coordinator: Coordinator<SimRuntime>,
     implementation: ConsensusImpl,
     within: Duration,

@@ -10,20 +10,20 @@ use steadfast::runtime::{
 use steadfast_sim::SimRuntime;
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 
-use super::crdt_replicas::Copies;
+use super::crdt_replicas::CrdtReplicas;
 use super::fenced_resources::FencedResources;
 use super::fixture::millis;
 
 /// A counter with a planted bug.
 pub(crate) trait BrokenCounter: Sync {
     /// Performs an operation on the named counter, waiting at most `within`.
-    fn ask<'a>(
+    fn perform<'a>(
         &self,
         coordinator: &'a Coordinator<SimRuntime>,
         name: &str,
-        ask: Ask,
+        request: Request,
         within: Duration,
-    ) -> BoxFuture<'a, Told>;
+    ) -> BoxFuture<'a, Outcome>;
 }
 
 /// The counter implementation under test.
@@ -36,15 +36,15 @@ pub(crate) enum CounterImpl {
 }
 
 /// The result of a counter operation.
-pub(crate) enum Told {
+pub(crate) enum Outcome {
     Done(Value),
     Failed,
     Unknown,
 }
 
-impl Told {
+impl Outcome {
     /// Records the result in the history. Returns the value if it is an integer.
-    fn end(self, call: RecordedCall) -> Option<i64> {
+    fn record(self, call: RecordedCall) -> Option<i64> {
         match self {
             Self::Done(Value::Int(value)) => {
                 call.ok(value);
@@ -60,16 +60,16 @@ impl Told {
 
 /// A counter operation.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Ask {
+pub(crate) enum Request {
     Load,
     Add(i64),
     Store(i64),
     Swap(i64, i64),
 }
 
-impl Ask {
+impl Request {
     /// Returns the operation name and argument to record in a history.
-    fn written(self) -> (&'static str, Value) {
+    fn to_history(self) -> (&'static str, Value) {
         match self {
             Self::Load => ("read", Value::Null),
             Self::Add(by) => ("add", by.into()),
@@ -79,12 +79,12 @@ impl Ask {
     }
 }
 
-fn told<T>(answer: Result<T, CounterError>, says: impl Fn(T) -> Value) -> Told {
-    match answer {
-        Ok(value) => Told::Done(says(value)),
-        Err(CounterError::Unexpected { .. }) => Told::Done(false.into()),
-        Err(CounterError::Unknown { .. }) => Told::Unknown,
-        Err(_) => Told::Failed,
+fn outcome<T>(result: Result<T, CounterError>, to_value: impl Fn(T) -> Value) -> Outcome {
+    match result {
+        Ok(value) => Outcome::Done(to_value(value)),
+        Err(CounterError::Unexpected { .. }) => Outcome::Done(false.into()),
+        Err(CounterError::Unknown { .. }) => Outcome::Unknown,
+        Err(_) => Outcome::Failed,
     }
 }
 
@@ -94,24 +94,24 @@ impl CounterImpl {
     }
 
     /// Performs an operation on the named counter, waiting at most `within`.
-    async fn ask(
+    async fn perform(
         self,
         coordinator: &Coordinator<SimRuntime>,
         name: &str,
-        ask: Ask,
+        request: Request,
         within: Duration,
-    ) -> Told {
+    ) -> Outcome {
         if let Self::Broken(counter) = self {
-            return counter.ask(coordinator, name, ask, within).await;
+            return counter.perform(coordinator, name, request, within).await;
         }
         let counter = Counter::new(coordinator, name);
-        match ask {
-            Ask::Load => told(counter.load(within).await, Value::from),
-            Ask::Add(by) => told(counter.add(by, within).await, Value::from),
-            Ask::Store(value) => told(counter.store(value, within).await, |_| Value::Null),
-            Ask::Swap(old, new) => {
+        match request {
+            Request::Load => outcome(counter.load(within).await, Value::from),
+            Request::Add(by) => outcome(counter.add(by, within).await, Value::from),
+            Request::Store(value) => outcome(counter.store(value, within).await, |_| Value::Null),
+            Request::Swap(old, new) => {
                 let swapped = counter.compare_and_set(old, new, within).await;
-                told(swapped, Value::from)
+                outcome(swapped, Value::from)
             }
         }
     }
@@ -135,26 +135,31 @@ struct Client<'a> {
 }
 
 impl Client<'_> {
-    async fn asks(&self, counter: &str, ask: Ask, within: Duration) -> Option<i64> {
-        let (op, argument) = ask.written();
+    async fn perform_recorded(
+        &self,
+        counter: &str,
+        request: Request,
+        within: Duration,
+    ) -> Option<i64> {
+        let (op, argument) = request.to_history();
         let process = self.process.as_str();
         let call = self.recorder.invoke(process, op, Some(counter), argument);
-        let told = self
+        let pending = self
             .implementation
-            .ask(self.coordinator, counter, ask, within);
-        told.await.end(call)
+            .perform(self.coordinator, counter, request, within);
+        pending.await.record(call)
     }
 }
 
 /// Generates the next operation. `seen` is the last score that this client observed.
-fn drawn(draw: &mut EntropyStream, seen: i64) -> (&'static str, Ask) {
-    match draw.below(10) {
-        0..4 => (VISITS, Ask::Add(1 + draw.below(3) as i64)),
-        4 | 5 => (VISITS, Ask::Load),
-        6 => (SCORE, Ask::Add(draw.below(9) as i64 - 4)),
-        7 => (SCORE, Ask::Load),
-        8 => (SCORE, Ask::Swap(seen, draw.below(1_000) as i64)),
-        _ => (SCORE, Ask::Store(draw.below(1_000) as i64)),
+fn generate(rng: &mut EntropyStream, seen: i64) -> (&'static str, Request) {
+    match rng.below(10) {
+        0..4 => (VISITS, Request::Add(1 + rng.below(3) as i64)),
+        4 | 5 => (VISITS, Request::Load),
+        6 => (SCORE, Request::Add(rng.below(9) as i64 - 4)),
+        7 => (SCORE, Request::Load),
+        8 => (SCORE, Request::Swap(seen, rng.below(1_000) as i64)),
+        _ => (SCORE, Request::Store(rng.below(1_000) as i64)),
     }
 }
 
@@ -166,32 +171,34 @@ pub(crate) async fn use_counters(
     implementation: CounterImpl,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream(name);
+    let mut rng = runtime.stream(name);
     let client = Client {
         implementation,
         coordinator: &coordinator,
         recorder: HistoryRecorder::of_node(runtime, COUNTERS),
         process: format!("{}/{name}", context.id().node),
     };
-    let guards = runtime.shared_state::<FencedResources>();
+    let resources = runtime.shared_state::<FencedResources>();
     let mut seen = 0;
-    while !guards.is_closing() {
-        runtime.sleep(millis(&mut draw, 120)).await;
+    while !resources.is_closing() {
+        runtime.sleep(millis(&mut rng, 120)).await;
         if implementation.is_library() {
-            runtime.shared_state::<Copies>().turn(runtime, &mut draw);
+            runtime
+                .shared_state::<CrdtReplicas>()
+                .step(runtime, &mut rng);
         }
-        let (counter, ask) = drawn(&mut draw, seen);
-        let within = millis(&mut draw, 1_500);
-        let dropped = draw.below(10) == 0 && implementation.is_library();
-        let patience = if dropped {
+        let (counter, request) = generate(&mut rng, seen);
+        let within = millis(&mut rng, 1_500);
+        let is_cancelled = rng.below(10) == 0 && implementation.is_library();
+        let cancel_after = if is_cancelled {
             // Cancel the call while it is in flight. Calls to broken counters are never
             // cancelled, because their outcome must be known.
-            millis(&mut draw, 40)
+            millis(&mut rng, 40)
         } else {
             within * 4
         };
-        let asking = client.asks(counter, ask, within);
-        if let Ok(Some(value)) = timeout(runtime, patience, asking).await
+        let pending = client.perform_recorded(counter, request, within);
+        if let Ok(Some(value)) = timeout(runtime, cancel_after, pending).await
             && counter == SCORE
         {
             seen = value;
@@ -202,7 +209,7 @@ pub(crate) async fn use_counters(
 
 /// Returns whether both counters can be read at the end of the run. The reads are recorded
 /// too.
-pub(crate) async fn all_can_be_read(
+pub(crate) async fn counters_available(
     coordinator: Coordinator<SimRuntime>,
     implementation: CounterImpl,
     within: Duration,
@@ -215,7 +222,11 @@ pub(crate) async fn all_can_be_read(
         process: format!("{}/last", runtime.node()),
     };
     for counter in [VISITS, SCORE] {
-        if client.asks(counter, Ask::Load, within).await.is_none() {
+        if client
+            .perform_recorded(counter, Request::Load, within)
+            .await
+            .is_none()
+        {
             return false;
         }
     }

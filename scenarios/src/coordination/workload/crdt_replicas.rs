@@ -11,7 +11,7 @@ use crate::common::{Mutex, fail};
 /// The state of one node, both in the library's types and as a reference set of updates
 /// (origin, sequence number, amount).
 #[derive(Debug, Clone, Default)]
-struct Copy {
+struct Replica {
     counter: PnCounter<NodeId>,
     clock: VectorClock<NodeId>,
     seen: BTreeSet<(NodeId, u64, i64)>,
@@ -19,30 +19,30 @@ struct Copy {
 
 /// The replicas of all nodes. They survive node crashes.
 #[derive(Default)]
-pub(super) struct Copies(Mutex<BTreeMap<NodeId, Copy>>);
+pub(super) struct CrdtReplicas(Mutex<BTreeMap<NodeId, Replica>>);
 
-impl Copies {
+impl CrdtReplicas {
     /// Updates the node's replica or merges another one into it, then checks the counter
     /// and the clock against the reference set.
-    pub(super) fn turn(&self, runtime: &SimRuntime, draw: &mut EntropyStream) {
+    pub(super) fn step(&self, runtime: &SimRuntime, rng: &mut EntropyStream) {
         let me = runtime.node();
-        let mut copies = self.0.lock();
-        let others: Vec<Copy> = copies.values().cloned().collect();
-        let own = copies.entry(me).or_default();
-        let wrong = match draw.below(2) {
-            0 => own.change(me, draw.below(9) as i64 - 4),
+        let mut replicas = self.0.lock();
+        let others: Vec<Replica> = replicas.values().cloned().collect();
+        let own = replicas.entry(me).or_default();
+        let result = match rng.below(2) {
+            0 => own.change(me, rng.below(9) as i64 - 4),
             _ => {
-                let other = &others[draw.below(others.len().max(1) as u64) as usize..];
+                let other = &others[rng.below(others.len().max(1) as u64) as usize..];
                 other.first().map_or(Ok(()), |other| own.merge(other))
             }
         };
-        if let Err(detail) = wrong.and_then(|()| own.agrees()) {
+        if let Err(detail) = result.and_then(|()| own.check()) {
             fail(runtime, "merged copies say what they have seen", detail);
         }
     }
 }
 
-impl Copy {
+impl Replica {
     fn count(&self, node: NodeId) -> u64 {
         self.seen.iter().filter(|(by, ..)| *by == node).count() as u64
     }
@@ -85,7 +85,7 @@ impl Copy {
         Ok(())
     }
 
-    fn agrees(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), String> {
         let sum = |node: Option<NodeId>| -> i128 {
             let seen = self.seen.iter();
             let seen = seen.filter(|(by, ..)| node.is_none_or(|node| node == *by));
@@ -93,12 +93,12 @@ impl Copy {
         };
         let nodes: BTreeSet<NodeId> = self.seen.iter().map(|(by, ..)| *by).collect();
         let counts = nodes.iter().map(|node| (node, self.count(*node)));
-        let fits = self.counter.value() == sum(None)
+        let is_valid = self.counter.value() == sum(None)
             && nodes
                 .iter()
                 .all(|node| self.counter.value_of(node) == sum(Some(*node)))
             && self.clock.iter().eq(counts);
-        if fits {
+        if is_valid {
             Ok(())
         } else {
             Err(format!("{self:?}"))

@@ -10,7 +10,7 @@ use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, EntropyStream, tim
 use steadfast::store::{Done, Operation};
 use steadfast_sim::SimRuntime;
 
-use super::election_edge_cases::RareElections;
+use super::election_edge_cases::ElectionEdgeCases;
 use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, end_session, millis};
 use crate::common::ensure;
@@ -19,7 +19,7 @@ use crate::common::ensure;
 pub(crate) const ELECTION: &str = "captain";
 
 /// Session TTL for broken elections. In most runs only a crash makes such a session expire.
-const LONG: Duration = Duration::from_secs(4);
+const BROKEN_TTL: Duration = Duration::from_secs(4);
 
 /// An election with a planted bug.
 pub(crate) trait BrokenElection: Sync {
@@ -28,7 +28,7 @@ pub(crate) trait BrokenElection: Sync {
         &self,
         runtime: &'a SimRuntime,
         session: &'a Session<SimRuntime>,
-        draw: &'a mut EntropyStream,
+        rng: &'a mut EntropyStream,
     ) -> BoxFuture<'a, ()>;
 }
 
@@ -43,108 +43,109 @@ pub(crate) enum ElectionImpl {
 
 /// Alternately observes the election and campaigns, leading when elected, until the
 /// workload is closed.
-pub(crate) async fn candidate(
+pub(crate) async fn use_election(
     context: Context<SimRuntime>,
     name: &'static str,
     coordinator: Coordinator<SimRuntime>,
     implementation: ElectionImpl,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream(name);
-    let mut rare = runtime.stream(&format!("{name}, seldom"));
-    let guards = runtime.shared_state::<FencedResources>();
+    let mut rng = runtime.stream(name);
+    let mut edge_rng = runtime.stream(&format!("{name}, seldom"));
+    let resources = runtime.shared_state::<FencedResources>();
     let ttl = match implementation {
         ElectionImpl::Library => TTL,
-        ElectionImpl::Broken(_) => LONG,
+        ElectionImpl::Broken(_) => BROKEN_TTL,
     };
-    while !guards.is_closing() {
-        runtime.sleep(millis(&mut draw, 200)).await;
+    while !resources.is_closing() {
+        runtime.sleep(millis(&mut rng, 200)).await;
         let Ok(session) = coordinator.session(SessionOptions::ttl(ttl)).await else {
             continue;
         };
         if let ElectionImpl::Broken(election) = implementation {
-            for _ in 0..1 + draw.below(4) {
-                if guards.is_closing() {
+            for _ in 0..1 + rng.below(4) {
+                if resources.is_closing() {
                     break;
                 }
-                election.run_round(runtime, &session, &mut draw).await;
+                election.run_round(runtime, &session, &mut rng).await;
             }
             continue;
         }
         let election = Election::new(&session, ELECTION);
-        for _ in 0..1 + draw.below(4) {
-            if !session.is_alive() || guards.is_closing() {
+        for _ in 0..1 + rng.below(4) {
+            if !session.is_alive() || resources.is_closing() {
                 break;
             }
-            watch(runtime, &election, &mut draw).await;
-            stand(runtime, &coordinator, &session, &election, &mut draw).await;
+            watch(runtime, &election, &mut rng).await;
+            campaign(runtime, &coordinator, &session, &election, &mut rng).await;
         }
-        if rare.below(4) == 0 && !guards.is_closing() {
-            let rare = RareElections {
+        if edge_rng.below(4) == 0 && !resources.is_closing() {
+            let edge_cases = ElectionEdgeCases {
                 runtime,
                 session: &session,
-                number: rare.next_u64(),
+                number: edge_rng.next_u64(),
             };
-            rare.make().await;
+            edge_cases.run().await;
         }
-        end_session(session, &mut draw).await;
+        end_session(session, &mut rng).await;
     }
     std::future::pending::<()>().await;
 }
 
 /// Observes the election for a while.
-async fn watch(runtime: &SimRuntime, election: &Election<SimRuntime>, draw: &mut EntropyStream) {
+async fn watch(runtime: &SimRuntime, election: &Election<SimRuntime>, rng: &mut EntropyStream) {
     let mut observer = election.observe();
-    for _ in 0..draw.below(4) {
-        let seen = timeout(runtime, millis(draw, 400), observer.next()).await;
+    for _ in 0..rng.below(4) {
+        let seen = timeout(runtime, millis(rng, 400), observer.next()).await;
         let Ok(Ok(change)) = seen else {
             return;
         };
         if let Some(leader) = &change.leader {
-            says_what_it_said(runtime, leader);
+            check_leader_value(runtime, leader);
         }
     }
 }
 
 /// Returns the value that a leader proclaims: its session ID and a word.
-fn says(session: &Session<SimRuntime>, word: &str) -> String {
+fn leader_value(session: &Session<SimRuntime>, word: &str) -> String {
     format!("{} {word}", session.id().0)
 }
 
 /// Checks that an observed leader's value matches its session and term.
-fn says_what_it_said(runtime: &SimRuntime, leader: &Leader) {
+fn check_leader_value(runtime: &SimRuntime, leader: &Leader) {
     let value = leader.value.to_string();
     let session = value.split_once(' ').and_then(|(id, _)| id.parse().ok());
-    let fits = session == leader.session.map(|session| session.0) && leader.said >= leader.term.0;
-    ensure(runtime, fits, "a leader is seen as it says", leader);
+    let is_valid =
+        session == leader.session.map(|session| session.0) && leader.said >= leader.term.0;
+    ensure(runtime, is_valid, "a leader is seen as it says", leader);
 }
 
-async fn stand(
+async fn campaign(
     runtime: &SimRuntime,
     coordinator: &Coordinator<SimRuntime>,
     session: &Session<SimRuntime>,
     election: &Election<SimRuntime>,
-    draw: &mut EntropyStream,
+    rng: &mut EntropyStream,
 ) {
-    let within = millis(draw, 2_500);
-    let patience = if draw.below(6) == 0 {
+    let within = millis(rng, 2_500);
+    let cancel_after = if rng.below(6) == 0 {
         // Cancel the campaign while it is in flight.
-        millis(draw, 60)
+        millis(rng, 60)
     } else {
         within * 4
     };
-    let value = says(session, "first");
+    let value = leader_value(session, "first");
     let campaign = election.campaign(value, within);
-    let Ok(Ok(leadership)) = timeout(runtime, patience, campaign).await else {
+    let Ok(Ok(leadership)) = timeout(runtime, cancel_after, campaign).await else {
         return;
     };
-    knows_that_it_leads(runtime, election, &leadership).await;
-    lead(runtime, coordinator, leadership, draw).await;
+    check_leadership(runtime, election, &leadership).await;
+    lead(runtime, coordinator, leadership, rng).await;
 }
 
 /// Checks that queries report the current leader, and that its guarded transactions are
 /// ordered by term.
-async fn knows_that_it_leads(
+async fn check_leadership(
     runtime: &SimRuntime,
     election: &Election<SimRuntime>,
     leadership: &Leadership<SimRuntime>,
@@ -159,13 +160,13 @@ async fn knows_that_it_leads(
         own,
     );
     let leader = election.leader().await;
-    let unanswered = matches!(leader, Err(ElectionError::Unreadable { .. }));
+    let is_unreadable = matches!(leader, Err(ElectionError::Unreadable { .. }));
     let seen = leader.as_ref().map(|leader| leader.term);
-    let fits = unanswered || !leadership.is_leading() || seen == Ok(term);
-    ensure(runtime, fits, "the leader is who leads", &leader);
+    let is_valid = is_unreadable || !leadership.is_leading() || seen == Ok(term);
+    ensure(runtime, is_valid, "the leader is who leads", &leader);
     leader
         .iter()
-        .for_each(|leader| says_what_it_said(runtime, leader));
+        .for_each(|leader| check_leader_value(runtime, leader));
     // The terms written to this key must never decrease.
     let mark = Operation::put("led", term.0.0.to_string());
     if let Ok(done) = leadership.transact([mark]).await
@@ -174,8 +175,13 @@ async fn knows_that_it_leads(
         }) = done.done.first()
     {
         let before = before.value.to_string();
-        let fits = before.parse().is_ok_and(|before: u64| before <= term.0.0);
-        ensure(runtime, fits, "only a leader does what leaders do", before);
+        let is_valid = before.parse().is_ok_and(|before: u64| before <= term.0.0);
+        ensure(
+            runtime,
+            is_valid,
+            "only a leader does what leaders do",
+            before,
+        );
     }
 }
 
@@ -183,18 +189,18 @@ async fn lead(
     runtime: &SimRuntime,
     coordinator: &Coordinator<SimRuntime>,
     leadership: Leadership<SimRuntime>,
-    draw: &mut EntropyStream,
+    rng: &mut EntropyStream,
 ) {
-    for _ in 0..draw.below(4) {
-        runtime.sleep(millis(draw, 150)).await;
+    for _ in 0..rng.below(4) {
+        runtime.sleep(millis(rng, 150)).await;
         // A deposed leader gets an error, and may campaign again.
-        let value = says(leadership.session(), "again");
+        let value = leader_value(leadership.session(), "again");
         if leadership.proclaim(value).await.is_err() {
             break;
         }
     }
-    match draw.below(4) {
-        0 => pass_on(runtime, coordinator, leadership, draw).await,
+    match rng.below(4) {
+        0 => resume_in_new_session(runtime, coordinator, leadership, rng).await,
         1 => drop(leadership),
         // If the resignation fails, the key is removed with the session.
         _ => drop(leadership.resign().await),
@@ -202,11 +208,11 @@ async fn lead(
 }
 
 /// Resumes the leadership under a new session, as after a restart.
-async fn pass_on(
+async fn resume_in_new_session(
     runtime: &SimRuntime,
     coordinator: &Coordinator<SimRuntime>,
     leadership: Leadership<SimRuntime>,
-    draw: &mut EntropyStream,
+    rng: &mut EntropyStream,
 ) {
     let Some(record) = leadership.record() else {
         return;
@@ -216,8 +222,11 @@ async fn pass_on(
         return;
     };
     let election = Election::new(&session, ELECTION);
-    if let Ok(resumed) = election.resume(&record, says(&session, "resumed")).await {
-        runtime.sleep(millis(draw, 200)).await;
+    if let Ok(resumed) = election
+        .resume(&record, leader_value(&session, "resumed"))
+        .await
+    {
+        runtime.sleep(millis(rng, 200)).await;
         // If the resignation fails, the key is removed with the session.
         drop(resumed.resign().await);
     }

@@ -14,7 +14,7 @@ use crate::common::fail;
 const WITHIN: Duration = Duration::from_millis(900);
 
 /// A client that runs the edge cases in a private election.
-pub(super) struct RareElections<'a> {
+pub(super) struct ElectionEdgeCases<'a> {
     pub(super) runtime: &'a SimRuntime,
     pub(super) session: &'a Session<SimRuntime>,
     pub(super) number: u64,
@@ -31,64 +31,64 @@ const fn is_outage(error: &ElectionError) -> bool {
     )
 }
 
-impl RareElections<'_> {
+impl ElectionEdgeCases<'_> {
     /// Fails the run unless the result is the expected one or an outage.
-    fn must<T: std::fmt::Debug>(
+    fn ensure<T: std::fmt::Debug>(
         &self,
         invariant: &str,
-        answer: &Result<T, ElectionError>,
-        fits: impl Fn(&Result<T, ElectionError>) -> bool,
+        result: &Result<T, ElectionError>,
+        is_valid: impl Fn(&Result<T, ElectionError>) -> bool,
     ) {
-        let fits = fits(answer) || answer.as_ref().is_err_and(is_outage);
-        if !fits && self.session.is_alive() {
-            fail(self.runtime, invariant, format!("{answer:?}"));
+        let is_valid = is_valid(result) || result.as_ref().is_err_and(is_outage);
+        if !is_valid && self.session.is_alive() {
+            fail(self.runtime, invariant, format!("{result:?}"));
         }
     }
 
     /// Runs all edge cases.
-    pub(super) async fn make(&self) {
+    pub(super) async fn run(&self) {
         let of = |kind: &str| -> Label {
             format!("{kind}/{}/{}", self.session.id().0, self.number).into()
         };
         let election = Election::new(self.session, of("own"));
-        let Ok(leads) = election.campaign("one", WITHIN).await else {
+        let Ok(leadership) = election.campaign("one", WITHIN).await else {
             return;
         };
-        let term = leads.term();
+        let term = leadership.term();
         let again = election.campaign("two", WITHIN).await;
         let again = again.map(|again| again.term());
-        self.must("whoever leads goes on", &again, |again| *again == Ok(term));
+        self.ensure("whoever leads goes on", &again, |again| *again == Ok(term));
         if again.is_err() {
             // The indeterminate value may still be applied and observed.
             return;
         }
-        if let Some(record) = leads.record() {
+        if let Some(record) = leadership.record() {
             let other = Election::new(self.session, of("other"));
             let resumed = other.resume(&record, "three").await;
             let resumed = resumed.map(|resumed| resumed.term());
-            self.must("a record is of one election", &resumed, |resumed| {
+            self.ensure("a record is of one election", &resumed, |resumed| {
                 matches!(resumed, Err(ElectionError::NotLeader { .. }))
             });
         }
         let mut observer = election.observe();
         if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
             let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
-            self.must("a leader is seen", &seen, |seen| *seen == Ok(Some(term)));
+            self.ensure("a leader is seen", &seen, |seen| *seen == Ok(Some(term)));
         }
-        if leads.resign().await.is_err() {
+        if leadership.resign().await.is_err() {
             return;
         }
-        let told = leads.proclaim("four").await;
-        self.must("whoever resigned leads no more", &told, |told| {
-            matches!(told, Err(ElectionError::NotLeader { cause: None, .. }))
+        let result = leadership.proclaim("four").await;
+        self.ensure("whoever resigned leads no more", &result, |result| {
+            matches!(result, Err(ElectionError::NotLeader { cause: None, .. }))
         });
         let leader = election.leader().await;
-        self.must("whoever resigned leads no more", &leader, |leader| {
+        self.ensure("whoever resigned leads no more", &leader, |leader| {
             matches!(leader, Err(ElectionError::NoLeader { .. }))
         });
         if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
             let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
-            self.must("a resignation is seen", &seen, |seen| *seen == Ok(None));
+            self.ensure("a resignation is seen", &seen, |seen| *seen == Ok(None));
         }
     }
 }

@@ -21,21 +21,27 @@ pub(crate) struct FencedResources {
 }
 
 impl FencedResources {
-    /// Accesses a resource and returns whether the access was accepted. If `looks` is
+    /// Accesses a resource and returns whether the access was accepted. If `checks_tokens` is
     /// false, every token is accepted.
-    pub(crate) fn used(&self, by: &SimRuntime, name: &str, token: u64, looks: bool) -> bool {
-        if let Some(folder) = by.shared_folder() {
+    pub(crate) fn access(
+        &self,
+        runtime: &SimRuntime,
+        name: &str,
+        token: u64,
+        checks_tokens: bool,
+    ) -> bool {
+        if let Some(folder) = runtime.shared_folder() {
             // If the file is unavailable or locked by another process, the access is
             // skipped.
-            return used_in(folder, by, name, token, looks).unwrap_or(true);
+            return access_file(folder, runtime, name, token, checks_tokens).unwrap_or(true);
         }
         let mut highest = self.highest.lock();
         let highest = highest.entry(name.to_owned()).or_default();
-        if token < *highest && looks {
+        if token < *highest && checks_tokens {
             return false;
         }
         *highest = token.max(*highest);
-        by.note(Use { name, token }.to_string());
+        runtime.note(Use { name, token }.to_string());
         true
     }
 
@@ -52,12 +58,12 @@ impl FencedResources {
 
 /// Accesses a resource when nodes are OS processes that share only a directory. Each
 /// resource is a file that holds the highest token.
-fn used_in(
+fn access_file(
     folder: &Path,
-    by: &SimRuntime,
+    runtime: &SimRuntime,
     name: &str,
     token: u64,
-    looks: bool,
+    checks_tokens: bool,
 ) -> io::Result<bool> {
     let path = folder.join(name);
     let mut options = OpenOptions::new();
@@ -67,11 +73,11 @@ fn used_in(
     let mut highest = String::new();
     file.read_to_string(&mut highest)?;
     let highest = highest.trim().parse().unwrap_or(0);
-    if token < highest && looks {
+    if token < highest && checks_tokens {
         return Ok(false);
     }
     // Use a single fixed-length write, because the process may be killed at any time.
     file.write_all_at(format!("{:020}", token.max(highest)).as_bytes(), 0)?;
-    by.note(Use { name, token }.to_string());
+    runtime.note(Use { name, token }.to_string());
     Ok(true)
 }

@@ -13,16 +13,16 @@ use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 
 use super::fenced_resources::FencedResources;
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, network, panics, safety_ends};
+use crate::common::{Handles, await_safety_end, generate_latency, panics};
 
 /// Number of voters, unless the plan has more nodes.
 pub(crate) const NODES: u32 = 3;
 
 /// Timeout of the final calls of a run.
-pub(crate) const LAST: Duration = Duration::from_secs(8);
+pub(crate) const FINAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Timeout of one store operation.
-const LIMIT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The store and coordinator of one node.
 pub(crate) struct Fixture {
@@ -42,7 +42,7 @@ impl Fixture {
             .limits(Limits::default().history_len_max(400))
             .snapshot_after(150, 50);
         let (store, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-        let handle = raft.store().within(LIMIT);
+        let handle = raft.store().within(TIMEOUT);
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::new(&node, "coordination", handle, options);
         Self {
@@ -62,46 +62,46 @@ impl Fixture {
             spec = spec.child(client);
         }
         Supervisor::start(&self.node, "top", spec).await?;
-        Handles::offer(self.node.runtime(), self.raft);
-        Handles::offer(self.node.runtime(), self.coordinator);
+        Handles::publish(self.node.runtime(), self.raft);
+        Handles::publish(self.node.runtime(), self.coordinator);
         Ok(())
     }
 
-    /// Closes the workload, and retries `works` until it succeeds on one node of the healed
+    /// Closes the workload, and retries `probe` until it succeeds on one node of the healed
     /// quorum.
-    pub(crate) async fn settles<F>(
+    pub(crate) async fn settle<F>(
         world: &World,
-        works: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
+        probe: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
     ) -> Result<(), TestError>
     where
         F: Future<Output = bool> + Send,
     {
         world.shared_state::<FencedResources>().close();
-        Handles::works_somewhere(world, |_, coordinator| works(coordinator)).await;
+        Handles::retry_on_quorum(world, |_, coordinator| probe(coordinator)).await;
         Ok(())
     }
 }
 
 /// Returns a builder for a scenario in which two clients on each of three nodes run `body`
-/// under faults. The run ends when `works` succeeds on one node of the healed quorum.
+/// under faults. The run ends when `probe` succeeds on one node of the healed quorum.
 pub(crate) fn builder<B, W>(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     faults: fn(&Plan) -> Vec<Episode>,
     body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> B
     + Copy
     + Send
     + Sync
     + 'static,
-    works: impl Fn(Coordinator<SimRuntime>) -> W + Copy + Send + Sync + 'static,
+    probe: impl Fn(Coordinator<SimRuntime>) -> W + Copy + Send + Sync + 'static,
 ) -> ScenarioBuilder
 where
     B: Future<Output = ()> + Send + 'static,
     W: Future<Output = bool> + Send + 'static,
 {
-    panics::builder(name, story)
+    panics::builder(name, description)
         .plan(move |plan| {
-            network(plan);
+            generate_latency(plan);
             plan.episodes = faults(plan);
         })
         .takes_any_nodes()
@@ -115,13 +115,13 @@ where
             });
             fixture.run(clients.into())
         })
-        .drive(safety_ends)
-        .settle(move |world| async move { Fixture::settles(&world, works).await })
+        .drive(await_safety_end)
+        .settle(move |world| async move { Fixture::settle(&world, probe).await })
 }
 
 /// Closes, orphans or drops a session.
-pub(super) async fn end_session(session: Session<SimRuntime>, draw: &mut EntropyStream) {
-    match draw.below(3) {
+pub(super) async fn end_session(session: Session<SimRuntime>, rng: &mut EntropyStream) {
+    match rng.below(3) {
         // If the close fails, the session expires.
         0 => drop(session.close().await),
         1 => session.orphan(),
@@ -133,6 +133,6 @@ pub(super) async fn end_session(session: Session<SimRuntime>, draw: &mut Entropy
 pub(crate) const TTL: Duration = Duration::from_millis(1_500);
 
 /// Returns a random duration from 1 to `below` milliseconds.
-pub(crate) fn millis(draw: &mut EntropyStream, below: u64) -> Duration {
-    Duration::from_millis(1 + draw.below(below))
+pub(crate) fn millis(rng: &mut EntropyStream, below: u64) -> Duration {
+    Duration::from_millis(1 + rng.below(below))
 }

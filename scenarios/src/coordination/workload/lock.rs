@@ -15,7 +15,7 @@ use crate::common::fail;
 pub(crate) const LOCKS: [&str; 2] = ["left", "right"];
 
 /// Name of the read-write lock.
-const BOOK: &str = "book";
+const READ_WRITE_LOCK: &str = "book";
 
 /// Name of the semaphore.
 const PERMITS_NAME: &str = "permits";
@@ -25,7 +25,7 @@ const PERMITS: u64 = 3;
 
 /// A lock request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum LockRequest {
     /// A mutex.
     Mutex(&'static str),
     /// Both mutexes at once.
@@ -40,9 +40,9 @@ pub(crate) enum Wanted {
     Permits(u64),
 }
 
-impl Wanted {
+impl LockRequest {
     /// Maps a random number to a request.
-    pub(crate) fn drawn(number: u64) -> Self {
+    pub(crate) fn from_random(number: u64) -> Self {
         match number % 9 {
             0 | 1 => Self::Mutex(LOCKS[0]),
             2 => Self::Mutex(LOCKS[1]),
@@ -60,17 +60,17 @@ impl Wanted {
         match self {
             Self::Mutex(name) => name,
             Self::Both => LOCKS[0],
-            Self::Read | Self::Write | Self::WriteThenRead => BOOK,
+            Self::Read | Self::Write | Self::WriteThenRead => READ_WRITE_LOCK,
             Self::Permits(_) => PERMITS_NAME,
         }
     }
 
     /// Returns the resources to which the request grants exclusive access.
-    pub(crate) fn guarded(self) -> Vec<&'static str> {
+    pub(crate) fn resources(self) -> Vec<&'static str> {
         match self {
             Self::Mutex(name) => vec![name],
             Self::Both => LOCKS.into(),
-            Self::Write => vec![BOOK],
+            Self::Write => vec![READ_WRITE_LOCK],
             Self::Read | Self::WriteThenRead | Self::Permits(_) => Vec::new(),
         }
     }
@@ -143,11 +143,11 @@ impl LockImpl {
         self,
         session: &Session<SimRuntime>,
         runtime: &SimRuntime,
-        wanted: Wanted,
+        request: LockRequest,
         within: Duration,
     ) -> Option<Held> {
         if let Self::Broken(lock) = self {
-            let name = if let Wanted::Mutex(name) = wanted {
+            let name = if let LockRequest::Mutex(name) = request {
                 name
             } else {
                 LOCKS[0]
@@ -155,37 +155,43 @@ impl LockImpl {
             let guard = lock.acquire(session, runtime, name, within).await;
             return guard.map(Held::Broken);
         }
-        wait(session, runtime, wanted, within).await
+        wait(session, runtime, request, within).await
     }
 
     /// Acquires a lock if it is free. Broken locks do not support this.
     pub(super) async fn try_acquire(
         session: &Session<SimRuntime>,
         runtime: &SimRuntime,
-        wanted: Wanted,
+        request: LockRequest,
     ) -> Option<Held> {
-        let permits_of = Semaphore::new(session, PERMITS_NAME, PERMITS);
-        let held = match wanted {
-            Wanted::Mutex(name) => Mutex::new(session, name).try_lock().await,
-            Wanted::Both => MultiLock::new(session, LOCKS).try_lock().await,
-            Wanted::Read => ReadWriteLock::new(session, BOOK).try_read().await,
-            Wanted::Permits(permits) => permits_of.try_acquire(permits).await,
-            Wanted::Write | Wanted::WriteThenRead => {
-                let write = ReadWriteLock::new(session, BOOK).try_write().await;
-                tell(session, runtime, wanted, &write);
+        let semaphore = Semaphore::new(session, PERMITS_NAME, PERMITS);
+        let held = match request {
+            LockRequest::Mutex(name) => Mutex::new(session, name).try_lock().await,
+            LockRequest::Both => MultiLock::new(session, LOCKS).try_lock().await,
+            LockRequest::Read => {
+                ReadWriteLock::new(session, READ_WRITE_LOCK)
+                    .try_read()
+                    .await
+            }
+            LockRequest::Permits(permits) => semaphore.try_acquire(permits).await,
+            LockRequest::Write | LockRequest::WriteThenRead => {
+                let write = ReadWriteLock::new(session, READ_WRITE_LOCK)
+                    .try_write()
+                    .await;
+                record_result(session, runtime, request, &write);
                 return write.ok().map(Held::Write);
             }
         };
-        tell(session, runtime, wanted, &held);
+        record_result(session, runtime, request, &held);
         held.ok().map(Held::Guard)
     }
 }
 
 /// Records the result of a lock request as a trace note.
-fn tell<T>(
+fn record_result<T>(
     session: &Session<SimRuntime>,
     runtime: &SimRuntime,
-    wanted: Wanted,
+    request: LockRequest,
     held: &Result<T, LockError>,
 ) {
     let word = match held {
@@ -194,42 +200,48 @@ fn tell<T>(
         // Some other errors occur before a request is made.
         Err(_) => return,
     };
-    let (name, session) = (wanted.name(), session.id());
-    let answer = RequestAnswer {
+    let (name, session) = (request.name(), session.id());
+    let note = RequestAnswer {
         name,
         session,
         word,
     };
-    runtime.note(answer.to_string());
+    runtime.note(note.to_string());
 }
 
 async fn wait(
     session: &Session<SimRuntime>,
     runtime: &SimRuntime,
-    wanted: Wanted,
+    request: LockRequest,
     within: Duration,
 ) -> Option<Held> {
-    let began = runtime.now();
-    let guard = match wanted {
-        Wanted::Mutex(name) => Mutex::new(session, name).lock(within).await,
-        Wanted::Both => MultiLock::new(session, LOCKS).lock(within).await,
-        Wanted::Read => ReadWriteLock::new(session, BOOK).read(within).await,
-        Wanted::Permits(permits) => {
-            let permits_of = Semaphore::new(session, PERMITS_NAME, PERMITS);
-            permits_of.acquire(permits, within).await
+    let started_at = runtime.now();
+    let guard = match request {
+        LockRequest::Mutex(name) => Mutex::new(session, name).lock(within).await,
+        LockRequest::Both => MultiLock::new(session, LOCKS).lock(within).await,
+        LockRequest::Read => {
+            ReadWriteLock::new(session, READ_WRITE_LOCK)
+                .read(within)
+                .await
         }
-        Wanted::Write | Wanted::WriteThenRead => {
-            let write = ReadWriteLock::new(session, BOOK).write(within).await;
-            tell(session, runtime, wanted, &write);
+        LockRequest::Permits(permits) => {
+            let semaphore = Semaphore::new(session, PERMITS_NAME, PERMITS);
+            semaphore.acquire(permits, within).await
+        }
+        LockRequest::Write | LockRequest::WriteThenRead => {
+            let write = ReadWriteLock::new(session, READ_WRITE_LOCK)
+                .write(within)
+                .await;
+            record_result(session, runtime, request, &write);
             let write = write.ok()?;
-            if wanted == Wanted::Write {
+            if request == LockRequest::Write {
                 return Some(Held::Write(write));
             }
             return write.downgrade().await.ok().map(Held::Guard);
         }
     };
-    tell(session, runtime, wanted, &guard);
-    let passed = runtime.now().since(began);
+    record_result(session, runtime, request, &guard);
+    let passed = runtime.now().since(started_at);
     if matches!(guard, Err(LockError::TimedOut { .. })) && passed < within {
         let detail = format!("{passed:?} of {within:?}");
         fail(runtime, "requests wait as long as they may", detail);

@@ -10,8 +10,8 @@ use steadfast_sim::check::RequestAnswer;
 
 use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, millis};
-use super::lock::{Held, LockImpl, Wanted};
-use super::lock_edge_cases::RareRequests;
+use super::lock::{Held, LockImpl, LockRequest};
+use super::lock_edge_cases::LockEdgeCases;
 use crate::common::fail;
 
 /// The configuration of a lock client.
@@ -24,17 +24,22 @@ pub(crate) struct LockClient {
     /// Maximum time for which a lock is held, in milliseconds.
     pub(crate) hold_max: u64,
     /// Whether the protected resources check fencing tokens.
-    pub(crate) looks: bool,
+    pub(crate) checks_tokens: bool,
     /// Whether the resource must accept every access by a lock holder. This holds only if
     /// no node is paused and clock drift is small.
     pub(crate) strict: bool,
 }
 
 /// Fails the run unless a newly opened session is valid for the requested TTL.
-fn lasts(runtime: &SimRuntime, session: &Session<SimRuntime>, began: Timestamp, ttl: Duration) {
+fn check_ttl(
+    runtime: &SimRuntime,
+    session: &Session<SimRuntime>,
+    started_at: Timestamp,
+    ttl: Duration,
+) {
     let until = session.until();
     let latest = runtime.now() + ttl;
-    if until.is_some_and(|until| until < began + ttl || until > latest) {
+    if until.is_some_and(|until| until < started_at + ttl || until > latest) {
         let id = session.id();
         let detail = format!("{id} until {until:?}, {ttl:?}");
         fail(
@@ -51,7 +56,7 @@ impl LockClient {
         implementation: LockImpl::Library,
         ttl: TTL,
         hold_max: 250,
-        looks: true,
+        checks_tokens: true,
         strict: true,
     };
 
@@ -70,40 +75,40 @@ impl LockClient {
         coordinator: Coordinator<SimRuntime>,
     ) {
         let runtime = context.runtime();
-        let mut draw = runtime.stream(name);
-        let guards = runtime.shared_state::<FencedResources>();
-        while !guards.is_closing() {
-            runtime.sleep(millis(&mut draw, 200)).await;
+        let mut rng = runtime.stream(name);
+        let resources = runtime.shared_state::<FencedResources>();
+        while !resources.is_closing() {
+            runtime.sleep(millis(&mut rng, 200)).await;
             let options = SessionOptions::ttl(self.ttl);
-            let began = runtime.now();
+            let started_at = runtime.now();
             let Ok(session) = coordinator.session(options).await else {
                 continue;
             };
-            lasts(runtime, &session, began, self.ttl);
-            for _ in 0..1 + draw.below(8) {
+            check_ttl(runtime, &session, started_at, self.ttl);
+            for _ in 0..1 + rng.below(8) {
                 if !session.is_alive() {
                     break;
                 }
-                if guards.is_closing() {
+                if resources.is_closing() {
                     // Keep the session alive, so that any leaked queue entry stays in the
                     // queue.
                     std::future::pending::<()>().await;
                 }
-                let seldom = self.implementation.is_library() && self.strict;
-                if seldom && draw.below(10) == 0 {
-                    let rare = RareRequests {
+                let has_edge_cases = self.implementation.is_library() && self.strict;
+                if has_edge_cases && rng.below(10) == 0 {
+                    let edge_cases = LockEdgeCases {
                         runtime,
                         coordinator: &coordinator,
                         session: &session,
-                        number: draw.next_u64(),
+                        number: rng.next_u64(),
                     };
-                    rare.make().await;
+                    edge_cases.run().await;
                     continue;
                 }
-                self.turn(runtime, &session, &mut draw).await;
-                runtime.sleep(millis(&mut draw, 80)).await;
+                self.step(runtime, &session, &mut rng).await;
+                runtime.sleep(millis(&mut rng, 80)).await;
             }
-            match draw.below(4) {
+            match rng.below(4) {
                 // If the close fails, the session expires.
                 0 | 1 => drop(session.close().await),
                 2 => session.orphan(),
@@ -113,65 +118,65 @@ impl LockClient {
         std::future::pending::<()>().await;
     }
 
-    async fn turn(
+    async fn step(
         &self,
         runtime: &SimRuntime,
         session: &Session<SimRuntime>,
-        draw: &mut EntropyStream,
+        rng: &mut EntropyStream,
     ) {
-        let wanted = Wanted::drawn(draw.next_u64());
-        let within = millis(draw, 2_000);
-        let dropped = millis(draw, 60);
-        let patience = match self.implementation {
+        let request = LockRequest::from_random(rng.next_u64());
+        let within = millis(rng, 2_000);
+        let soon = millis(rng, 60);
+        let cancel_after = match self.implementation {
             // Cancel some requests while they are in flight.
-            LockImpl::Library if draw.below(6) == 0 => dropped,
+            LockImpl::Library if rng.below(6) == 0 => soon,
             // A cancelled request for a broken lock would stay queued forever, which is not
             // the planted bug.
             LockImpl::Library | LockImpl::Broken(_) => Duration::from_secs(60),
         };
-        let hold = millis(draw, self.hold_max);
-        let let_go = draw.below(4) > 0;
-        let tries = self.implementation.is_library() && draw.below(4) == 0;
-        let asked = async {
+        let hold = millis(rng, self.hold_max);
+        let releases = rng.below(4) > 0;
+        let tries = self.implementation.is_library() && rng.below(4) == 0;
+        let acquiring = async {
             if tries {
-                return LockImpl::try_acquire(session, runtime, wanted).await;
+                return LockImpl::try_acquire(session, runtime, request).await;
             }
-            let asked = self
+            let acquiring = self
                 .implementation
-                .acquire(session, runtime, wanted, within);
-            asked.await
+                .acquire(session, runtime, request, within);
+            acquiring.await
         };
-        let Ok(Some(held)) = timeout(runtime, patience, asked).await else {
+        let Ok(Some(held)) = timeout(runtime, cancel_after, acquiring).await else {
             return;
         };
-        self.used(runtime, wanted, &held);
+        self.access(runtime, request, &held);
         runtime.sleep(hold).await;
-        self.used(runtime, wanted, &held);
+        self.access(runtime, request, &held);
         if matches!(held, Held::Broken(_)) {
             held.release().await;
-        } else if let_go && held.release().await {
-            let answer = RequestAnswer {
-                name: wanted.name(),
+        } else if releases && held.release().await {
+            let note = RequestAnswer {
+                name: request.name(),
                 session: session.id(),
                 word: "removed",
             };
-            runtime.note(answer.to_string());
+            runtime.note(note.to_string());
         }
     }
 
     /// Accesses the resources that a lock protects. Broken locks protect none, because
     /// their events suffice to detect the bug.
-    fn used(&self, runtime: &SimRuntime, wanted: Wanted, held: &Held) {
+    fn access(&self, runtime: &SimRuntime, request: LockRequest, held: &Held) {
         let Some(guard) = held.guard() else {
             return;
         };
-        let guards = runtime.shared_state::<FencedResources>();
-        for name in wanted.guarded() {
+        let resources = runtime.shared_state::<FencedResources>();
+        for name in request.resources() {
             // Non-strict clients skip this check and rely on fencing.
             if self.strict && !guard.is_held() {
                 return;
             }
-            let allowed = guards.used(runtime, name, guard.token().0.0, self.looks);
+            let allowed = resources.access(runtime, name, guard.token().0.0, self.checks_tokens);
             // With real processes, the lock may be lost between the check and the access.
             if !allowed && self.strict && guard.is_held() {
                 let token = guard.token().0.0;

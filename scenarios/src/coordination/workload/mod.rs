@@ -15,13 +15,13 @@ mod lock;
 mod lock_client;
 mod lock_edge_cases;
 
-pub(crate) use barrier_client::{barriers_work, use_barriers};
-pub(crate) use consensus::{BrokenConsensus, ConsensusImpl, all_can_be_learned, use_consensus};
+pub(crate) use barrier_client::{barriers_available, use_barriers};
+pub(crate) use consensus::{BrokenConsensus, ConsensusImpl, decisions_available, use_consensus};
 pub(crate) use counter::{
-    Ask, BrokenCounter, COUNTERS, CounterImpl, Told, all_can_be_read, use_counters,
+    BrokenCounter, COUNTERS, CounterImpl, Outcome, Request, counters_available, use_counters,
 };
-pub(crate) use election_client::{BrokenElection, ELECTION, ElectionImpl, candidate};
+pub(crate) use election_client::{BrokenElection, ELECTION, ElectionImpl, use_election};
 pub(crate) use fenced_resources::FencedResources;
-pub(crate) use fixture::{Fixture, LAST, NODES, TTL, builder, millis};
-pub(crate) use lock::{BrokenGuard, BrokenLock, LOCKS, LockImpl, Wanted};
+pub(crate) use fixture::{FINAL_TIMEOUT, Fixture, NODES, TTL, builder, millis};
+pub(crate) use lock::{BrokenGuard, BrokenLock, LOCKS, LockImpl, LockRequest};
 pub(crate) use lock_client::LockClient;

@@ -7,9 +7,9 @@ use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
 use super::lifecycle::{Cluster, DRIVER, SETTLED, checkers};
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_announced, expect_counts,
+    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_counts, expect_emitted,
     expect_eq, expect_matches, expect_some, kill, ms, operations, promptly, unknown,
 };
 
@@ -31,29 +31,32 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "members are suspected, declared down and rediscovered on time; duplicate node \
-        IDs are reported";
-    builder("membership_fault_model", story, WORKLOAD, |world, _| {
-        run(world)
-    })
+    let description = "members are suspected, declared down and rediscovered on time; duplicate \
+        node IDs are reported";
+    builder(
+        "membership_fault_model",
+        description,
+        WORKLOAD,
+        |world, _| run(world),
+    )
     .checkers(checkers)
     .build()
 }
 
 async fn run(world: World) -> Checked {
-    for (action, mut draw) in operations(&world) {
-        let mut cluster = Cluster::new(&world, &mut draw);
+    for (action, mut rng) in operations(&world) {
+        let mut cluster = Cluster::new(&world, &mut rng);
         match action {
             "join" => join(&mut cluster).await?,
             "partition" => partition(&mut cluster).await?,
             "refute" => refute(&mut cluster).await?,
             "indirect" => indirect(&mut cluster).await?,
-            "forget" => forget(&mut cluster, draw.chance(0.5)).await?,
-            "refuse" => refuse(&mut cluster).await?,
+            "forget" => forget(&mut cluster, rng.chance(0.5)).await?,
+            "refuse" => fail_sends(&mut cluster).await?,
             "duplicate" => duplicate(&mut cluster).await?,
-            "step_back" => step_back(&mut cluster).await?,
+            "step_back" => lower_incarnation(&mut cluster).await?,
             "bad_network" => bad_network(&mut cluster).await?,
-            "interrupt_leave" => interrupt_leave(&mut cluster, &mut draw).await?,
+            "interrupt_leave" => interrupt_leave(&mut cluster, &mut rng).await?,
             other => unknown(other)?,
         }
         cluster.stop().await?;
@@ -95,12 +98,12 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     let [mut changes, mut exact, mut slow] = [9, 3, 2].map(|it| first.handle.subscribe_with(it));
     changes.next().await;
     first.cut(&last);
-    let news = promptly(world, "a suspicion", ms(700), changes.next()).await?;
-    expect_eq!("the first news", news, MemberChange::Suspected(own))?;
+    let change = promptly(world, "a suspicion", ms(700), changes.next()).await?;
+    expect_eq!("the first news", change, MemberChange::Suspected(own))?;
     let suspected = world.time();
     first.take_sent(last.id);
-    let news = promptly(world, "giving up", ms(1_010), changes.next()).await?;
-    expect_eq!("the second news", news, MemberChange::Down(own))?;
+    let change = promptly(world, "giving up", ms(1_010), changes.next()).await?;
+    expect_eq!("the second news", change, MemberChange::Down(own))?;
     expect_matches!(
         "ms of suspicion",
         (world.time() - suspected).as_millis(),
@@ -112,14 +115,14 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
         exact.try_next(),
         Some(MemberChange::Snapshot { resync: false, .. })
     )?;
-    let anew = MemberChange::Snapshot {
+    let resync = MemberChange::Snapshot {
         peers: vec![],
         resync: true,
     };
     expect_eq!(
         "after an overflow",
         [slow.try_next(), slow.try_next()],
-        [Some(anew), None],
+        [Some(resync), None],
     )?;
     cluster.expect_members(1, SETTLED).await?;
     first.heal();
@@ -133,7 +136,7 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
         kill(&member.node, &member.top, DRIVER).await?;
     }
     cluster.expect_members(2, SETTLED).await?;
-    expect_announced(world, 2, "membership.identity_renewed");
+    expect_emitted(world, 2, "membership.identity_renewed");
     Ok(())
 }
 
@@ -146,11 +149,11 @@ async fn refute(cluster: &mut Cluster<'_>) -> Checked {
     promptly(cluster.world, "a suspicion", ms(700), changes.next()).await?;
     first.heal();
     last.heal();
-    let news = promptly(cluster.world, "a refutation", ms(130), changes.next()).await?;
-    expect_eq!("the news", news, MemberChange::Refuted(last.handle.own()))?;
+    let change = promptly(cluster.world, "a refutation", ms(130), changes.next()).await?;
+    expect_eq!("the news", change, MemberChange::Refuted(last.handle.own()))?;
     cluster.expect_members(2, SETTLED).await?;
     expect_some(cluster.world, "member.refuted");
-    expect_announced(cluster.world, 0, "member.down");
+    expect_emitted(cluster.world, 0, "member.down");
     Ok(())
 }
 
@@ -159,7 +162,7 @@ async fn indirect(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(3).await?;
     first.cut(&last);
     cluster.expect_members(3, SETTLED).await?;
-    expect_announced(cluster.world, 0, "member.suspected");
+    expect_emitted(cluster.world, 0, "member.suspected");
     Ok(())
 }
 
@@ -173,13 +176,13 @@ async fn forget(cluster: &mut Cluster<'_>, leaves: bool) -> Checked {
         .leaves_at_shutdown(leaves);
     let (first, last) = cluster.form(2).await?;
     last.top.terminate_child(DRIVER).await?;
-    for is_sought in [!leaves, false] {
+    for is_contacted in [!leaves, false] {
         cluster.expect_members(1, SETTLED).await?;
         first.take_sent(last.id);
         cluster.expect_members(1, SETTLED).await?;
         expect_matches!(
             "is sought, messages",
-            (is_sought, first.take_sent(last.id)),
+            (is_contacted, first.take_sent(last.id)),
             (true, 12..=15) | (false, 0)
         )?;
     }
@@ -188,18 +191,18 @@ async fn forget(cluster: &mut Cluster<'_>, leaves: bool) -> Checked {
 
 /// Checks that send errors are reported once per outage, even if messages from the peer
 /// still arrive.
-async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
+async fn fail_sends(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let peer = last.id;
-    for refusal in [
+    for send_error in [
         SendError::QueueFull { peer },
         SendError::Unreachable { peer },
     ] {
         let before = first.handle.counts().refused;
         first.take_sent(peer);
-        first.faults().refusal = Some(refusal);
+        first.faults().send_error = Some(send_error);
         cluster.world.sleep(ms(800)).await;
-        expect_announced(cluster.world, 1, &format!("reported {refusal}"));
+        expect_emitted(cluster.world, 1, &format!("reported {send_error}"));
         expect_eq!(
             "refused messages",
             first.handle.counts().refused - before,
@@ -208,7 +211,7 @@ async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
         first.heal();
         cluster.expect_members(2, SETTLED).await?;
     }
-    first.faults().refusal = Some(SendError::Unreachable { peer });
+    first.faults().send_error = Some(SendError::Unreachable { peer });
     let left = promptly(cluster.world, "leaving", ms(5), first.handle.leave(LONG)).await?;
     expect_eq!("leaving without a link", left, Err(LeaveError::Unanswered))
 }
@@ -247,7 +250,7 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
 }
 
 /// Checks that both sides report a node that returns with a lower incarnation number.
-async fn step_back(cluster: &mut Cluster<'_>) -> Checked {
+async fn lower_incarnation(cluster: &mut Cluster<'_>) -> Checked {
     let lower = Host::new(cluster.world, NODES[1])?;
     let (first, last) = cluster.form(2).await?;
     drop(last.top.stop(LONG).await?);
@@ -289,7 +292,7 @@ async fn bad_network(cluster: &mut Cluster<'_>) -> Checked {
 }
 
 /// Interrupts an unacknowledged leave by killing the driver or by restoring the link.
-async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked {
+async fn interrupt_leave(cluster: &mut Cluster<'_>, rng: &mut Rng) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let mut changes = last.handle.subscribe();
     changes.next().await;
@@ -299,7 +302,7 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
     last.handle.join(first.id)?;
     let mut leaving = Polled::start(last.handle.leave(LONG));
     cluster.world.sleep(ms(150)).await;
-    if draw.chance(0.5) {
+    if rng.chance(0.5) {
         kill(&last.node, &last.top, DRIVER).await?;
         last.heal();
         cluster.expect_members(2, SETTLED).await?;
@@ -310,21 +313,21 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
         );
     }
     last.heal();
-    if draw.chance(0.5) {
+    if rng.chance(0.5) {
         last.handle.join(first.id)?;
         cluster.world.sleep(SETTLED).await;
         expect_eq!("a leave before a join", leaving.output(), Some(Ok(())))?;
         return cluster.expect_members(2, ms(1)).await;
     }
-    if cluster.config.leaves_at_shutdown && draw.chance(0.5) {
+    if cluster.config.leaves_at_shutdown && rng.chance(0.5) {
         last.top.terminate_child(DRIVER).await?;
         return cluster.expect_members(1, ms(1)).await;
     }
     cluster.expect_members(1, ms(200)).await?;
     expect_eq!("a repeated leave", leaving.output(), Some(Ok(())))?;
     expect_eq!("is up after leaving", last.handle.is_up(last.id), false)?;
-    expect_announced(cluster.world, 1, "membership.departed");
-    expect_announced(cluster.world, 1, "member.left");
+    expect_emitted(cluster.world, 1, "membership.departed");
+    expect_emitted(cluster.world, 1, "member.left");
     expect_eq!(
         "its last news",
         next.output(),

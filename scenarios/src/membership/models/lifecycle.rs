@@ -10,9 +10,9 @@ use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::check::{Checker, Membership as MembershipChecker};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Service, Workload, builder, expect_announced, expect_eq,
+    Checked, Host, LONG, NODES, Polled, Service, Workload, builder, expect_emitted, expect_eq,
     expect_matches, kill, ms, node, operations, promptly, standard_except, unknown,
 };
 
@@ -39,11 +39,13 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "members leave, stop and rejoin promptly; foreign clusters and exceeded limits \
-        are reported once";
-    builder("membership_model", story, WORKLOAD, |world, _| run(world))
-        .checkers(checkers)
-        .build()
+    let description = "members leave, stop and rejoin promptly; foreign clusters and exceeded \
+        limits are reported once";
+    builder("membership_model", description, WORKLOAD, |world, _| {
+        run(world)
+    })
+    .checkers(checkers)
+    .build()
 }
 
 /// Omits the membership checker, which assumes one cluster per node; here each operation
@@ -62,10 +64,10 @@ pub(super) struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn new(world: &'a World, draw: &mut Draw) -> Self {
+    pub(super) fn new(world: &'a World, rng: &mut Rng) -> Self {
         let config = MembershipConfig::fast("model")
             .seeds([NODES[0]])
-            .leaves_at_shutdown(draw.chance(0.5));
+            .leaves_at_shutdown(rng.chance(0.5));
         Self {
             world,
             config,
@@ -124,11 +126,11 @@ impl<'a> Cluster<'a> {
     }
 
     pub(super) fn expect_reported(&self, count: usize, error: &MembershipError) {
-        expect_announced(self.world, count, &format!("reported {error}"));
+        expect_emitted(self.world, count, &format!("reported {error}"));
     }
 
     /// Removes and rejoins a member twice, and checks the change that a peer receives.
-    async fn go_and_return(&mut self, leaves: bool) -> Checked {
+    async fn leave_and_rejoin(&mut self, leaves: bool) -> Checked {
         let (first, last) = self.form(3).await?;
         let own = last.handle.own();
         for round in 0..2 {
@@ -160,8 +162,8 @@ impl<'a> Cluster<'a> {
                 )?;
             }
             self.expect_members(2, SETTLED).await?;
-            let is_told = leaves || self.config.leaves_at_shutdown;
-            let change = if is_told {
+            let is_graceful = leaves || self.config.leaves_at_shutdown;
+            let change = if is_graceful {
                 MemberChange::Left(own)
             } else {
                 MemberChange::Suspected(own)
@@ -187,19 +189,19 @@ impl<'a> Cluster<'a> {
         let (_, last) = self.form(3).await?;
         kill(&last.node, &last.top, DRIVER).await?;
         self.expect_members(3, ms(1)).await?;
-        expect_announced(self.world, 1, "membership.identity_renewed");
+        expect_emitted(self.world, 1, "membership.identity_renewed");
         self.expect_members(3, SETTLED).await
     }
 
-    async fn leave_unheard(&mut self) -> Checked {
+    async fn leave_unacknowledged(&mut self) -> Checked {
         self.config.leaves_at_shutdown = false;
         let (first, last) = self.form(2).await?;
         first.top.terminate_child(DRIVER).await?;
-        let begun = self.world.time();
+        let started_at = self.world.time();
         let left = promptly(self.world, "leaving", ms(1_000), last.handle.leave(LONG)).await?;
         expect_matches!(
             "ms of trying",
-            (self.world.time() - begun).as_millis(),
+            (self.world.time() - started_at).as_millis(),
             500..
         )?;
         expect_eq!("leaving unheard", left, Err(LeaveError::Unanswered))
@@ -207,7 +209,7 @@ impl<'a> Cluster<'a> {
 
     /// Checks that a node of another cluster is reported once, and again if it was a member
     /// in between.
-    async fn stranger(&mut self) -> Checked {
+    async fn foreign_cluster(&mut self) -> Checked {
         let (first, _) = self.form(1).await?;
         for is_foreign in [true, false, true] {
             let mut config = self.config.clone().leaves_at_shutdown(true);
@@ -221,7 +223,7 @@ impl<'a> Cluster<'a> {
                 is_foreign.into(),
                 &MembershipError::ForeignCluster { peer: NODES[1] },
             );
-            expect_announced(self.world, is_foreign.into(), "membership.foreign_cluster");
+            expect_emitted(self.world, is_foreign.into(), "membership.foreign_cluster");
             drop(other.top.stop(LONG).await?);
             self.members.pop();
         }
@@ -375,13 +377,13 @@ impl<'a> Cluster<'a> {
 }
 
 async fn run(world: World) -> Checked {
-    for (action, mut draw) in operations(&world) {
-        let mut cluster = Cluster::new(&world, &mut draw);
+    for (action, mut rng) in operations(&world) {
+        let mut cluster = Cluster::new(&world, &mut rng);
         match action {
-            "leave" | "stop" => cluster.go_and_return(action == "leave").await?,
+            "leave" | "stop" => cluster.leave_and_rejoin(action == "leave").await?,
             "kill" => cluster.kill().await?,
-            "leave_unheard" => cluster.leave_unheard().await?,
-            "stranger" => cluster.stranger().await?,
+            "leave_unheard" => cluster.leave_unacknowledged().await?,
+            "stranger" => cluster.foreign_cluster().await?,
             "garbage" => cluster.garbage().await?,
             "full" => cluster.full().await?,
             "alone" => cluster.alone().await?,

@@ -16,7 +16,7 @@ use steadfast::registry::{
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms, node, operations,
     promptly, supervise, unknown,
@@ -46,9 +46,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "every registry backend matches a map model, and a replica receives each change promptly";
-    builder("registry_model", story, WORKLOAD, run).build()
+    builder("registry_model", description, WORKLOAD, run).build()
 }
 
 fn config() -> RegistryConfig {
@@ -108,13 +108,13 @@ struct Model {
 
 impl Model {
     /// Returns a random query and its expected result.
-    fn query(&self, scope: &str, draw: &mut Draw) -> (Query, Vec<Row>) {
+    fn query(&self, scope: &str, rng: &mut Rng) -> (Query, Vec<Row>) {
         let (prefix, tier, holder) = (
-            draw.between(1, 9).to_string(),
-            draw.between(0, 2) as i64,
-            draw.one_of(&self.holders),
+            rng.between(1, 9).to_string(),
+            rng.between(0, 2) as i64,
+            rng.one_of(&self.holders),
         );
-        let kind = draw.between(0, 7);
+        let kind = rng.between(0, 7);
         let query = match kind {
             0 => Query::all().prefix(prefix.clone()),
             1 => Query::all().name(prefix.clone()),
@@ -153,11 +153,11 @@ impl Model {
             .map(|it| it.2)
     }
 
-    async fn register(&mut self, scope: &'static str, count: u64, draw: &mut Draw) -> Checked {
-        let (holder, first) = (draw.one_of(&self.holders), draw.between(0, 5 * count));
+    async fn register(&mut self, scope: &'static str, count: u64, rng: &mut Rng) -> Checked {
+        let (holder, first) = (rng.one_of(&self.holders), rng.between(0, 5 * count));
         let mut wanted = Vec::new();
         for number in first..first + count {
-            let (name, tier) = (number.to_string(), draw.between(0, 2) as i64);
+            let (name, tier) = (number.to_string(), rng.between(0, 2) as i64);
             let registration =
                 Registration::new(scope, name.clone(), holder).metadata(metadata(tier));
             if self.tiers.contains_key(&(scope, name.clone(), holder)) {
@@ -186,9 +186,9 @@ impl Model {
     }
 
     /// Removes or updates one registration.
-    async fn change(&mut self, removes: bool, draw: &mut Draw) -> Checked {
-        let place = draw.between(0, self.tiers.len() as u64) as usize;
-        let Some(key) = self.tiers.keys().nth(place).cloned() else {
+    async fn change(&mut self, removes: bool, rng: &mut Rng) -> Checked {
+        let index = rng.between(0, self.tiers.len() as u64) as usize;
+        let Some(key) = self.tiers.keys().nth(index).cloned() else {
             let missing = self
                 .registry
                 .unregister(Removal::new(NAMES, "missing"))
@@ -211,10 +211,10 @@ impl Model {
         let update =
             || Update::compare_and_set(scope, name, metadata(before), metadata(after)).of(process);
         if scope == GROUPS {
-            let refused = self.registry.update(update()).await;
+            let rejected = self.registry.update(update()).await;
             return expect_matches!(
                 "an update in a group",
-                refused,
+                rejected,
                 Err(RegistryError::Unsupported { .. })
             );
         }
@@ -259,12 +259,12 @@ impl Model {
             metadata(0).with("", true),
             metadata(0).with("a", "x".repeat(Metadata::WEIGHT_MAX)),
         ] {
-            let refused = registry
+            let rejected = registry
                 .register(Registration::new(NAMES, "a", holder).metadata(metadata))
                 .await;
             expect_matches!(
                 "invalid metadata",
-                refused,
+                rejected,
                 Err(RegistryError::InvalidMetadata { .. })
             )?;
         }
@@ -307,9 +307,9 @@ impl Model {
         expect_matches!("a lock that is free", second.output(), Some(Ok(_)))
     }
 
-    async fn switch(&self, draw: &mut Draw) -> Checked {
+    async fn switch(&self, rng: &mut Rng) -> Checked {
         let starts = Arc::default();
-        let kind = draw.between(0, 4);
+        let kind = rng.between(0, 4);
         let backend = match kind {
             0 => config().backend(BackendConfig::memory()).backend_spec()?,
             1 => config()
@@ -335,24 +335,24 @@ impl Model {
 
     fn connect(&mut self, is_connected: bool) {
         self.is_connected = is_connected;
-        let news = if is_connected {
+        let update = if is_connected {
             MemberUpdate::Up
         } else {
             MemberUpdate::Down
         };
-        self.feeds[0].tell(news(member(self.replica.node())));
-        self.feeds[1].tell(news(member(self.registry.node())));
+        self.feeds[0].tell(update(member(self.replica.node())));
+        self.feeds[1].tell(update(member(self.registry.node())));
     }
 
-    async fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
-        let (scope, place) = (draw.one_of(&[NAMES, GROUPS]), draw.between(0, 2) as usize);
-        let process = self.holders[place];
+    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+        let (scope, index) = (rng.one_of(&[NAMES, GROUPS]), rng.between(0, 2) as usize);
+        let process = self.holders[index];
         match action {
-            "register" => self.register(scope, 1, draw).await?,
-            "register_all" => self.register(scope, 30, draw).await?,
-            "unregister" | "update" => self.change(action == "unregister", draw).await?,
+            "register" => self.register(scope, 1, rng).await?,
+            "register_all" => self.register(scope, 30, rng).await?,
+            "unregister" | "update" => self.change(action == "unregister", rng).await?,
             "unregister_matching" => {
-                let (query, mut found) = self.query(scope, draw);
+                let (query, mut found) = self.query(scope, rng);
                 found.retain(|row| {
                     row.1 == process
                         && self
@@ -370,7 +370,7 @@ impl Model {
                 self.context.node().kill(process);
                 drop(self.context.signal().await);
                 self.tiers.retain(|key, _| key.2 != process);
-                self.holders[place] = holder(&self.context)?;
+                self.holders[index] = holder(&self.context)?;
                 let late = self
                     .registry
                     .register(Registration::new(scope, "a", process))
@@ -397,30 +397,30 @@ impl Model {
             }
             "invalid" => self.invalid().await?,
             "lock" => self.lock().await?,
-            "switch" => self.switch(draw).await?,
-            "connect" => self.connect(draw.chance(0.7)),
+            "switch" => self.switch(rng).await?,
+            "connect" => self.connect(rng.chance(0.7)),
             other => unknown(other)?,
         }
         Ok(())
     }
 
-    fn compare(&self, registry: &Registry, draw: &mut Draw) -> Checked {
-        let (scope, holder) = (draw.one_of(&[NAMES, GROUPS]), draw.one_of(&self.holders));
-        let (query, mut found) = self.query(scope, draw);
+    fn compare(&self, registry: &Registry, rng: &mut Rng) -> Checked {
+        let (scope, holder) = (rng.one_of(&[NAMES, GROUPS]), rng.one_of(&self.holders));
+        let (query, mut found) = self.query(scope, rng);
         expect_eq!(
             "entries",
             (registry.stats().entries(), registry.health().entries),
             (self.tiers.len(), self.tiers.len()),
         )?;
         expect_eq!("a count", registry.count(scope, &query)?, found.len())?;
-        let limit = draw.one_of(&[1, 5, 1_000]);
+        let limit = rng.one_of(&[1, 5, 1_000]);
         found.truncate(limit);
         expect_eq!(
             "a selection",
             rows(&registry.select(scope, &query.limit(limit))?),
             found,
         )?;
-        let name = draw.between(0, 9).to_string();
+        let name = rng.between(0, 9).to_string();
         expect_eq!(
             "a holder",
             registry.whereis(NAMES, &name)?,
@@ -459,9 +459,9 @@ async fn run(world: World, context: Context) -> Checked {
         context,
     };
     model.connect(true);
-    for (action, mut draw) in operations(&world) {
-        promptly(&world, action, ms(1_000), model.perform(action, &mut draw)).await??;
-        model.compare(&model.registry, &mut draw)?;
+    for (action, mut rng) in operations(&world) {
+        promptly(&world, action, ms(1_000), model.perform(action, &mut rng)).await??;
+        model.compare(&model.registry, &mut rng)?;
         // A snapshot may be slightly stale; the periodic repair delivers the rest.
         world
             .sleep(ms(if matches!(action, "connect" | "switch") {
@@ -471,7 +471,7 @@ async fn run(world: World, context: Context) -> Checked {
             }))
             .await;
         if model.is_connected && model.registry.backend_kind() == model.replica.backend_kind() {
-            model.compare(&model.replica, &mut draw)?;
+            model.compare(&model.replica, &mut rng)?;
         } else {
             expect_eq!(
                 "entries of a replica that is cut off",

@@ -15,10 +15,10 @@ use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{SupervisorRef, Tree};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_announced,
-    expect_counts, expect_eq, expect_matches, ms, node, operations, supervise, unknown,
+    Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_counts,
+    expect_emitted, expect_eq, expect_matches, ms, node, operations, supervise, unknown,
 };
 
 const NAMES: &str = "names";
@@ -40,26 +40,26 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "store-backed names survive short outages and driver restarts, and expire with \
-        their session";
-    builder("consistent_name_model", story, WORKLOAD, run).build()
+    let description = "store-backed names survive short outages and driver restarts, and expire \
+        with their session";
+    builder("consistent_name_model", description, WORKLOAD, run).build()
 }
 
 /// The registry of one node, and a process that holds the name `a` in it.
-struct Site {
+struct Replica {
     top: SupervisorRef,
     registry: Registry,
     holder: ProcessId,
 }
 
-impl Site {
+impl Replica {
     async fn start(
         world: &World,
-        place: usize,
+        index: usize,
         backend: BackendSpec,
         config: RegistryConfig,
     ) -> Checked<Self> {
-        let node = node(world, NODES[place])?;
+        let node = node(world, NODES[index])?;
         let registry = Registry::new_on(
             &node,
             "registry",
@@ -69,13 +69,13 @@ impl Site {
         .await?;
         let top = supervise(&node, registry.child_spec()).await?;
         let holder = node.start(ProcessSpec::new("holder"), |_| pending::<()>())?;
-        let site = Self {
+        let replica = Self {
             top,
             registry,
             holder,
         };
-        site.register("a").await?;
-        Ok(site)
+        replica.register("a").await?;
+        Ok(replica)
     }
 
     async fn register(&self, name: &str) -> Result<(), RegistryError> {
@@ -107,7 +107,7 @@ struct Model<'a> {
     world: &'a World,
     store: Arc<FaultyStore>,
     on_loss: OnLoss,
-    site: Site,
+    replica: Replica,
 }
 
 impl Model<'_> {
@@ -116,14 +116,14 @@ impl Model<'_> {
         self.store.fail_always(Fault::Outage);
         self.store.break_watches();
         self.world.sleep(SETTLED).await;
-        expect_announced(
+        expect_emitted(
             self.world,
             1,
             "reported the store of registry registry is unavailable",
         );
         expect_eq!(
             "health",
-            self.site.registry.health().status,
+            self.replica.registry.health().status,
             HealthStatus::Unhealthy,
         )
     }
@@ -133,7 +133,7 @@ impl Model<'_> {
         self.world.sleep(SETTLED).await;
         expect_eq!(
             "health",
-            self.site.registry.health().status,
+            self.replica.registry.health().status,
             HealthStatus::Healthy,
         )
     }
@@ -144,32 +144,32 @@ impl Model<'_> {
         for _ in 0..2 {
             self.store.fail_always(Fault::Outage);
             let kept = Arc::new(());
-            let wanted =
-                Registration::new(NAMES, "b", self.site.holder).handle(Handle::new(kept.clone()));
+            let wanted = Registration::new(NAMES, "b", self.replica.holder)
+                .handle(Handle::new(kept.clone()));
             expect_matches!(
                 "a registration",
-                self.site.registry.register(wanted).await,
+                self.replica.registry.register(wanted).await,
                 Err(RegistryError::Unavailable { .. })
             )?;
             expect_eq!("references to its handle", Arc::strong_count(&kept), 1)?;
             self.take_down().await?;
             self.heal().await?;
         }
-        self.site.expect_names("a")
+        self.replica.expect_names("a")
     }
 
     async fn lapse(&self) -> Checked {
-        let Site {
+        let Replica {
             registry, holder, ..
-        } = &self.site;
+        } = &self.replica;
         self.take_down().await?;
         self.world.sleep(TTL).await;
-        expect_announced(
+        expect_emitted(
             self.world,
             1,
             "reported the session of registry has ended (Lapsed); 1 names",
         );
-        self.site.expect_names("")?;
+        self.replica.expect_names("")?;
         self.heal().await?;
         expect_eq!(
             "the holder lives",
@@ -178,7 +178,7 @@ impl Model<'_> {
         )?;
         expect_eq!(
             "it registers again",
-            self.site.register("a").await.is_ok(),
+            self.replica.register("a").await.is_ok(),
             self.on_loss == OnLoss::Tell,
         )
     }
@@ -186,28 +186,32 @@ impl Model<'_> {
     /// Checks that a restarted driver resumes the session.
     async fn kill(&self) -> Checked {
         self.world.sleep(TTL * 2).await;
-        for worker in workers(&self.site.top.tree().await?) {
-            self.site.registry.node().kill(worker);
+        for worker in workers(&self.replica.top.tree().await?) {
+            self.replica.registry.node().kill(worker);
         }
         self.world.sleep(TTL * 2).await;
-        self.site.register("b").await?;
-        self.site.expect_names("ab")
+        self.replica.register("b").await?;
+        self.replica.expect_names("ab")
     }
 
     /// Checks that the names of an exited process are removed locally at once, and from the
     /// store when it recovers.
-    async fn exit(&self, draw: &mut Draw) -> Checked {
-        self.site.register("b").await?;
-        self.store.fail_always(draw.one_of(&[
+    async fn exit(&self, rng: &mut Rng) -> Checked {
+        self.replica.register("b").await?;
+        self.store.fail_always(rng.one_of(&[
             Fault::Outage,
             Fault::LostAnswer,
             Fault::LateRequest,
             Fault::Slow(ms(50)),
         ]));
-        self.site.registry.node().kill(self.site.holder);
+        self.replica.registry.node().kill(self.replica.holder);
         self.world.sleep(ms(5)).await;
-        self.site.expect_names("")?;
-        expect_eq!("findings of an audit", self.site.registry.audit(), vec![])?;
+        self.replica.expect_names("")?;
+        expect_eq!(
+            "findings of an audit",
+            self.replica.registry.audit(),
+            vec![]
+        )?;
         let inner = &self.store.inner;
         let all = || inner.read(Read::new(KeyRange::all()));
         if let Some(one) = all().await?.entries.iter().find(|it| it.lease.is_some()) {
@@ -230,7 +234,7 @@ impl Model<'_> {
     /// not applied.
     async fn queue(&self) -> Checked {
         let [abandoned, mut second, mut third] =
-            ["b", "c", "d"].map(|it| Polled::start(self.site.register(it)));
+            ["b", "c", "d"].map(|it| Polled::start(self.replica.register(it)));
         drop(abandoned);
         expect_matches!(
             "one change too many",
@@ -238,14 +242,14 @@ impl Model<'_> {
             Some(Err(RegistryError::Unavailable { .. }))
         )?;
         second.wait(self.world).await?;
-        self.site.expect_names("ac")
+        self.replica.expect_names("ac")
     }
 
     /// Checks that a node switching to the store gives up a conflicting name only if the
     /// switch options allow it.
     async fn switch(&self) -> Checked {
         let config = RegistryConfig::new();
-        let other = Site::start(self.world, 1, config.backend_spec()?, config).await?;
+        let other = Replica::start(self.world, 1, config.backend_spec()?, config).await?;
         other.register("b").await?;
         other.registry.put_meta("field", true).await?;
         let (options, shared) = (SwitchOptions::within(LONG), || {
@@ -257,22 +261,22 @@ impl Model<'_> {
             Err(SwitchError::NamesTaken { .. })
         )?;
         self.heal().await?;
-        self.site.expect_names("a")?;
+        self.replica.expect_names("a")?;
         let switched = other
             .registry
             .switch_to(shared()?, options.giving_up_taken_names())
             .await?;
         expect_eq!("moved, taken", (switched.entries, switched.taken), (1, 1))?;
         self.heal().await?;
-        expect_announced(self.world, 1, "registry.conflict_lost");
-        self.site.expect_names(if self.on_loss == OnLoss::Tell {
+        expect_emitted(self.world, 1, "registry.conflict_lost");
+        self.replica.expect_names(if self.on_loss == OnLoss::Tell {
             "ab"
         } else {
             "a"
         })?;
         expect_eq!(
             "a field",
-            self.site.registry.meta("field"),
+            self.replica.registry.meta("field"),
             Some(true.into()),
         )?;
         Ok(other.top.stop(LONG).await.map(drop)?)
@@ -281,7 +285,7 @@ impl Model<'_> {
     /// Checks that the monitor fails over to the memory backend after exactly three
     /// consecutive failed checks.
     async fn fail_over(&self) -> Checked {
-        let registry = &self.site.registry;
+        let registry = &self.replica.registry;
         for (seconds, kind) in [(2, "consistent"), (3, "memory")] {
             self.take_down().await?;
             self.world.sleep(ms(seconds * 1_000 - 300)).await;
@@ -295,42 +299,46 @@ impl Model<'_> {
             &[("health_changed", 1), ("backend_switched", 1)],
         );
         self.world.sleep(TTL).await;
-        self.site.expect_names("a")
+        self.replica.expect_names("a")
     }
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    let Some((action, mut draw)) = operations(&world).next() else {
+    let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
     };
     let (store, on_loss) = (
         FaultyStore::new(&world, context.node())?,
-        draw.one_of(&[OnLoss::Exit, OnLoss::Tell]),
+        rng.one_of(&[OnLoss::Exit, OnLoss::Tell]),
     );
     let mut config = RegistryConfig::new();
     if action == "fail_over" {
         config =
             config.monitor(MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory())));
     }
-    let site = Site::start(&world, 0, backend(&store, on_loss)?, config).await?;
+    let replica = Replica::start(&world, 0, backend(&store, on_loss)?, config).await?;
     let model = Model {
         world: &world,
         store,
         on_loss,
-        site,
+        replica,
     };
     match action {
         "outage" => model.outage().await?,
         "lapse" => model.lapse().await?,
         "kill" => model.kill().await?,
-        "exit" => model.exit(&mut draw).await?,
+        "exit" => model.exit(&mut rng).await?,
         "queue" => model.queue().await?,
         "switch" => model.switch().await?,
         "fail_over" => model.fail_over().await?,
         other => unknown(other)?,
     }
-    expect_eq!("findings of an audit", model.site.registry.audit(), vec![])?;
-    drop(model.site.top.stop(LONG).await?);
+    expect_eq!(
+        "findings of an audit",
+        model.replica.registry.audit(),
+        vec![]
+    )?;
+    drop(model.replica.top.stop(LONG).await?);
     expect_eq!(
         "leases after the stop",
         model.store.inner.leases().await?,

@@ -16,9 +16,9 @@ use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
 use super::backends::{member, rows};
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Service, Workload, builder, expect_announced, expect_counts,
+    Checked, Host, LONG, NODES, Service, Workload, builder, expect_counts, expect_emitted,
     expect_eq, expect_matches, ms, operations, unknown,
 };
 
@@ -39,9 +39,12 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "registry replicas recover missed changes, directly or through peers, and report \
-        when they lag";
-    builder("replication_model", story, WORKLOAD, |world, _| run(world)).build()
+    let description = "registry replicas recover missed changes, directly or through peers, and \
+        report when they lag";
+    builder("replication_model", description, WORKLOAD, |world, _| {
+        run(world)
+    })
+    .build()
 }
 
 struct Model<'a> {
@@ -77,12 +80,12 @@ fn holder(host: &Host) -> Checked<ProcessId> {
 
 impl Model<'_> {
     /// Registers, updates and removes names at the first replica.
-    async fn change(&self, count: u64, draw: &mut Draw) -> Checked {
+    async fn change(&self, count: u64, rng: &mut Rng) -> Checked {
         let registry = &self.replicas[0].handle;
         for _ in 0..count {
             let (name, metadata) = (
-                draw.between(0, 40).to_string(),
-                Metadata::new().with("n", draw.between(0, 1 << 40) as i64),
+                rng.between(0, 40).to_string(),
+                Metadata::new().with("n", rng.between(0, 1 << 40) as i64),
             );
             match registry.whereis(NAMES, &name)? {
                 None => drop(
@@ -90,7 +93,7 @@ impl Model<'_> {
                         .register(Registration::new(NAMES, name, self.holder))
                         .await?,
                 ),
-                Some(_) if draw.chance(0.5) => {
+                Some(_) if rng.chance(0.5) => {
                     drop(registry.unregister(Removal::new(NAMES, name)).await?);
                 }
                 Some(_) => drop(
@@ -133,18 +136,15 @@ impl Model<'_> {
 
     /// Checks that the last write to a field wins on all replicas, even if its message is
     /// lost.
-    async fn meta(&self, draw: &mut Draw) -> Checked {
+    async fn meta(&self, rng: &mut Rng) -> Checked {
         let mut value = None;
         for number in 0..5_i64 {
-            let (writer, is_lost) = (
-                &self.replicas[draw.between(0, 2) as usize],
-                draw.chance(0.5),
-            );
+            let (writer, is_lost) = (&self.replicas[rng.between(0, 2) as usize], rng.chance(0.5));
             writer
                 .faults()
                 .cut
                 .extend(NODES.into_iter().filter(|_| is_lost));
-            let next = draw.chance(0.7).then_some(number);
+            let next = rng.chance(0.7).then_some(number);
             let before = match next {
                 Some(number) => writer.handle.put_meta("field", number).await?,
                 None => writer.handle.delete_meta("field").await?,
@@ -163,19 +163,19 @@ impl Model<'_> {
 
     /// Checks that lost changes are recovered from the log, from a snapshot, or through the
     /// third replica.
-    async fn repair(&self, draw: &mut Draw) -> Checked {
+    async fn repair(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
-        self.change(draw.one_of(&[5, 50]), draw).await?;
+        self.change(rng.one_of(&[5, 50]), rng).await?;
         self.expect_agreement(PUSHED).await?;
         first.cut(last);
-        let (count, is_relayed) = (draw.one_of(&[1, 16, 17, 40]), draw.chance(0.3));
-        self.change(count, draw).await?;
+        let (count, is_relayed) = (rng.one_of(&[1, 16, 17, 40]), rng.chance(0.3));
+        self.change(count, rng).await?;
         if !is_relayed {
             first.heal();
             last.heal();
         }
         self.expect_agreement(REPAIRED).await?;
-        expect_announced(
+        expect_emitted(
             self.world,
             (is_relayed || count > 16).into(),
             "registry.peer_synced",
@@ -185,14 +185,14 @@ impl Model<'_> {
 
     /// Checks that a replica that cannot request a lost change becomes degraded, either
     /// after a timeout or when too many later changes are pending.
-    async fn lag(&self, draw: &mut Draw) -> Checked {
+    async fn lag(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
         last.faults().cut.extend(NODES);
         first.cut(last);
-        self.change(1, draw).await?;
+        self.change(1, rng).await?;
         first.heal();
-        let waiting = draw.between(4, 5);
-        self.change(waiting, draw).await?;
+        let waiting = rng.between(4, 5);
+        self.change(waiting, rng).await?;
         expect_matches!(
             "waiting changes, health",
             (waiting, last.handle.health().status),
@@ -205,13 +205,13 @@ impl Model<'_> {
             HealthStatus::Degraded,
         )?;
         self.expect_quiet().await?;
-        expect_announced(self.world, 2, "registry.health_changed");
+        expect_emitted(self.world, 2, "registry.health_changed");
         Ok(())
     }
 
     /// Checks that a snapshot with more chunks than are sent at once arrives, even if some
     /// chunks are lost.
-    async fn large(&self, draw: &mut Draw) -> Checked {
+    async fn large(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
         self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
         let metadata = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX / 2));
@@ -224,30 +224,30 @@ impl Model<'_> {
             .await?;
         self.world.sleep(ms(1_500)).await;
         self.feeds[2].tell(MemberUpdate::Up(member(&first.node)));
-        if draw.chance(0.5) {
-            self.world.sleep(draw.time(ms(1), ms(20))).await;
+        if rng.chance(0.5) {
+            self.world.sleep(rng.time(ms(1), ms(20))).await;
             first.cut(last);
             self.world.sleep(PUSHED).await;
         } else {
             self.expect_agreement(PUSHED * 3).await?;
         }
-        expect_announced(self.world, 1, "registry.peer_dropped");
+        expect_emitted(self.world, 1, "registry.peer_dropped");
         self.expect_quiet().await
     }
 
     /// Checks that send errors are reported once per peer and period.
-    async fn refuse(&self) -> Checked {
-        let refusal = SendError::QueueFull { peer: NODES[1] };
-        self.replicas[0].faults().refusal = Some(refusal);
+    async fn fail_sends(&self) -> Checked {
+        let send_error = SendError::QueueFull { peer: NODES[1] };
+        self.replicas[0].faults().send_error = Some(send_error);
         self.world.sleep(LAG_MAX * 2).await;
-        expect_announced(self.world, 4, &format!("reported {refusal}"));
+        expect_emitted(self.world, 4, &format!("reported {send_error}"));
         self.expect_quiet().await
     }
 
     /// Checks that a switch to a local backend drops remote entries only if the switch
     /// options allow it.
-    async fn switch(&self, draw: &mut Draw) -> Checked {
-        self.change(1, draw).await?;
+    async fn switch(&self, rng: &mut Rng) -> Checked {
+        self.change(1, rng).await?;
         self.expect_agreement(PUSHED).await?;
         let (registry, options) = (&self.replicas[2].handle, SwitchOptions::within(LONG));
         let local = || {
@@ -279,9 +279,9 @@ impl Model<'_> {
 
     /// Checks that the higher priority wins between concurrent registrations, and that the
     /// loser is terminated.
-    async fn conflict(&self, draw: &mut Draw) -> Checked {
+    async fn conflict(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
-        let (rival, priority) = (holder(last)?, draw.one_of(&[-1, 1]));
+        let (rival, priority) = (holder(last)?, rng.one_of(&[-1, 1]));
         first
             .handle
             .register(Registration::new(NAMES, "a", self.holder))
@@ -290,7 +290,7 @@ impl Model<'_> {
             .register(Registration::new(NAMES, "a", rival).priority(priority))
             .await?;
         self.expect_agreement(PUSHED).await?;
-        expect_announced(self.world, 1, "registry.conflict_lost");
+        expect_emitted(self.world, 1, "registry.conflict_lost");
         expect_eq!(
             "who lives",
             [first.node.is_alive(self.holder), last.node.is_alive(rival)],
@@ -299,12 +299,12 @@ impl Model<'_> {
     }
 
     /// Checks that a scope opened concurrently with both key kinds converges on one kind.
-    async fn clash(&self) -> Checked {
+    async fn conflicting_scope(&self) -> Checked {
         let [first, second, last] = &self.replicas;
         first.handle.open_scope("new", Keys::Unique).await?;
         last.handle.open_scope("new", Keys::Duplicate).await?;
         self.expect_agreement(PUSHED).await?;
-        expect_announced(self.world, 3, "reported scope \"new\" has");
+        expect_emitted(self.world, 3, "reported scope \"new\" has");
         for replica in [first, second, last] {
             replica
                 .handle
@@ -322,9 +322,9 @@ impl Model<'_> {
     }
 
     /// Checks that a drained replica releases its names and rejects all writes.
-    async fn drain(&self, draw: &mut Draw) -> Checked {
+    async fn drain(&self, rng: &mut Rng) -> Checked {
         let registry = &self.replicas[0].handle;
-        self.change(1, draw).await?;
+        self.change(1, rng).await?;
         expect_eq!("drained names", registry.drain().await?, 1)?;
         for error in [
             registry
@@ -355,9 +355,9 @@ impl Model<'_> {
     }
 
     /// Checks that a restarted driver detects nodes that went down while it was stopped.
-    async fn restart(&self, draw: &mut Draw) -> Checked {
+    async fn restart(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
-        self.change(1, draw).await?;
+        self.change(1, rng).await?;
         last.top.terminate_child("registry").await?;
         expect_eq!(
             "health without a driver",
@@ -380,7 +380,7 @@ impl Model<'_> {
         drop(self.replicas[2].top.stop(LONG).await?);
         start(Host::new(self.world, peer)?, "other", self.feeds[2].clone()).await?;
         self.world.sleep(REPAIRED).await;
-        expect_announced(
+        expect_emitted(
             self.world,
             2,
             &format!("reported {}", ReplicationError::OtherRegistry { peer }),
@@ -391,13 +391,13 @@ impl Model<'_> {
 
 async fn run(world: World) -> Checked {
     let feeds: [ManualFeed; 3] = Default::default();
-    let replica = async |place: usize| {
-        let host = Host::new(&world, NODES[place])?;
+    let replica = async |index: usize| {
+        let host = Host::new(&world, NODES[index])?;
         host.faults().payload_len_max = Some(4 * Metadata::WEIGHT_MAX);
         feeds
             .iter()
             .for_each(|feed| feed.tell(MemberUpdate::Up(member(&host.node))));
-        start(host, "registry", feeds[place].clone()).await
+        start(host, "registry", feeds[index].clone()).await
     };
     let replicas = [replica(0).await?, replica(1).await?, replica(2).await?];
     let holder = holder(&replicas[0])?;
@@ -411,21 +411,21 @@ async fn run(world: World) -> Checked {
     expect_counts(&world, "registry", &[("started", 3), ("peer_synced", 6)]);
     // Wait until the snapshots made at startup are too old to be reused.
     world.sleep(ms(1_000)).await;
-    let Some((action, mut draw)) = operations(&world).next() else {
+    let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
     };
     match action {
-        "meta" => model.meta(&mut draw).await,
-        "repair" => model.repair(&mut draw).await,
-        "lag" => model.lag(&mut draw).await,
-        "large" => model.large(&mut draw).await,
-        "refuse" => model.refuse().await,
-        "switch" => model.switch(&mut draw).await,
+        "meta" => model.meta(&mut rng).await,
+        "repair" => model.repair(&mut rng).await,
+        "lag" => model.lag(&mut rng).await,
+        "large" => model.large(&mut rng).await,
+        "refuse" => model.fail_sends().await,
+        "switch" => model.switch(&mut rng).await,
         "foreign" => model.foreign().await,
-        "conflict" => model.conflict(&mut draw).await,
-        "clash" => model.clash().await,
-        "drain" => model.drain(&mut draw).await,
-        "restart" => model.restart(&mut draw).await,
+        "conflict" => model.conflict(&mut rng).await,
+        "clash" => model.conflicting_scope().await,
+        "drain" => model.drain(&mut rng).await,
+        "restart" => model.restart(&mut rng).await,
         other => unknown(other),
     }
 }

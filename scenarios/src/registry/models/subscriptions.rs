@@ -12,9 +12,9 @@ use steadfast::registry::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, LONG, Polled, Workload, builder, expect_announced, expect_eq, expect_matches, ms,
+    Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
     operations, supervise, unknown,
 };
 
@@ -31,9 +31,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "subscribers receive exactly the changes that match their filters; limits and \
-        counts are exact";
-    builder("subscription_model", story, WORKLOAD, run).build()
+    let description = "subscribers receive exactly the changes that match their filters; limits \
+        and counts are exact";
+    builder("subscription_model", description, WORKLOAD, run).build()
 }
 
 /// Drains the pending notices and returns a summary of them.
@@ -69,10 +69,10 @@ impl Model<'_> {
 
     /// Checks that a duplicate filter counts once, and that removing a filter discards the
     /// notices queued only for it.
-    async fn filters(&self, draw: &mut Draw) -> Checked {
+    async fn filters(&self, rng: &mut Rng) -> Checked {
         let (all, one) = (
             Query::all(),
-            [Query::all().name("a"), Query::all().prefix("a")][draw.between(0, 1) as usize].clone(),
+            [Query::all().name("a"), Query::all().prefix("a")][rng.between(0, 1) as usize].clone(),
         );
         let mut subscription = self.registry.watch(NAMES, all.clone())?;
         subscription.add(NAMES, one.clone())?;
@@ -106,7 +106,7 @@ impl Model<'_> {
             &*notices(&mut subscription),
             "resync of 5 after 5",
         )?;
-        expect_announced(self.world, 1, "registry.watcher_resynced");
+        expect_emitted(self.world, 1, "registry.watcher_resynced");
         self.register("fgh").await?;
         expect_eq!(
             "as many notices as fit",
@@ -247,12 +247,12 @@ impl Model<'_> {
 
     /// Checks that holders receive an exit request and are killed after the timeout.
     async fn clear(&self) -> Checked {
-        let willing = self
+        let cooperative = self
             .context
             .node()
             .start(ProcessSpec::new("willing"), |_| pending::<()>())?;
         self.registry
-            .register(Registration::new(NAMES, "c", willing))
+            .register(Registration::new(NAMES, "c", cooperative))
             .await?;
         self.register("ab").await?;
         let cleared = self.registry.clear_scope(NAMES, ms(50)).await?;
@@ -297,14 +297,14 @@ impl Model<'_> {
     }
 }
 
-async fn start(context: &Context, draw: &mut Draw) -> Checked<Registry> {
+async fn start(context: &Context, rng: &mut Rng) -> Checked<Registry> {
     let config = RegistryConfig::new()
         .scope(NAMES, Keys::Unique)
         .owner_only()
         .entries_max(ENTRIES_MAX)
         .watch_capacity(WATCH_CAPACITY);
     let on = |backend| config.clone().backend(backend).backend_spec();
-    let backend = match draw.between(0, 3) {
+    let backend = match rng.between(0, 3) {
         0 => on(BackendConfig::memory())?,
         1 => on(BackendConfig::partitioned(3))?,
         2 => on(BackendConfig::consistent(ConsistentConfig::default()))?,
@@ -320,8 +320,8 @@ async fn start(context: &Context, draw: &mut Draw) -> Checked<Registry> {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    let registry = &start(&context, &mut Draw::new(world.plan().seed, "backend")).await?;
-    for (action, mut draw) in operations(&world) {
+    let registry = &start(&context, &mut Rng::new(world.plan().seed, "backend")).await?;
+    for (action, mut rng) in operations(&world) {
         let holder = context
             .node()
             .start(ProcessSpec::new("holder").trap_exit(true), |_| {
@@ -334,7 +334,7 @@ async fn run(world: World, context: Context) -> Checked {
             holder,
         };
         match action {
-            "filters" => model.filters(&mut draw).await?,
+            "filters" => model.filters(&mut rng).await?,
             "overflow" => model.overflow().await?,
             "tie" => model.tie().await?,
             "wait" => model.wait().await?,

@@ -16,7 +16,7 @@ use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, fault_profiles, panics, safety_ends};
+use crate::common::{Handles, await_safety_end, fault_profiles, panics};
 
 /// Number of voters.
 const NODES: u32 = 3;
@@ -27,7 +27,7 @@ const NAMES: u64 = 4;
 /// The scope of all names.
 const SCOPE: &str = "services";
 /// Timeout of a registry write.
-const LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum delay between two requests of a client, in milliseconds.
 const PAUSE_MAX: u64 = 150;
 /// Session TTL. It is longer than a run, so a crashed node keeps its names and every change
@@ -40,16 +40,16 @@ fn holder(node: NodeId, incarnation: Incarnation) -> Value {
 }
 
 /// A client that registers and unregisters names and records each call in the history.
-struct LockClient {
+struct Client {
     id: ProcessId,
     registry: Registry<SimRuntime>,
     recorder: HistoryRecorder,
     held: BTreeSet<Label>,
 }
 
-impl LockClient {
+impl Client {
     /// Records the invocation of a change of holder as a compare-and-set on a register.
-    fn asks(&self, name: &Label, from: Value, to: Value) -> RecordedCall {
+    fn invoke(&self, name: &Label, from: Value, to: Value) -> RecordedCall {
         let process = self.id.node.to_string();
         let change: Value = (from, to).into();
         self.recorder
@@ -62,8 +62,8 @@ impl LockClient {
 
     /// Tries to register a name. After an indeterminate result the name counts as held, so
     /// that it is unregistered later.
-    async fn take(&mut self, name: &Label) {
-        let call = self.asks(name, Value::Null, self.me());
+    async fn register(&mut self, name: &Label) {
+        let call = self.invoke(name, Value::Null, self.me());
         let wanted = Registration::new(SCOPE, name, self.id);
         match self.registry.register(wanted).await {
             Ok(registered) => {
@@ -84,8 +84,8 @@ impl LockClient {
     }
 
     /// Unregisters a name that the client holds or may hold.
-    async fn let_go(&mut self, name: &Label) {
-        let call = self.asks(name, self.me(), Value::Null);
+    async fn unregister(&mut self, name: &Label) {
+        let call = self.invoke(name, self.me(), Value::Null);
         let removal = Removal::new(SCOPE, name).of(self.id);
         match self.registry.unregister(removal).await {
             Ok(_) => {
@@ -120,25 +120,25 @@ fn record_releases(runtime: &SimRuntime) {
     }
 }
 
-async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
+async fn run_client(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
     let id = context.id();
     let runtime = context.runtime();
-    let mut client = LockClient {
+    let mut client = Client {
         id,
         registry,
         recorder: HistoryRecorder::of_node(runtime, HISTORY),
         held: BTreeSet::new(),
     };
     let names = names();
-    let mut draw = runtime.stream(&format!("player {}", id.node));
+    let mut rng = runtime.stream(&format!("player {}", id.node));
     loop {
-        let pause = Duration::from_millis(1 + draw.below(PAUSE_MAX));
+        let pause = Duration::from_millis(1 + rng.below(PAUSE_MAX));
         runtime.sleep(pause).await;
-        let name = &names[draw.below(NAMES) as usize];
+        let name = &names[rng.below(NAMES) as usize];
         if client.held.contains(name) {
-            client.let_go(name).await;
+            client.unregister(name).await;
         } else {
-            client.take(name).await;
+            client.register(name).await;
         }
     }
 }
@@ -150,9 +150,9 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "names are registered in a Raft store; the history of each name is checked for \
          linearizability",
     )
-    .plan(|plan| plan.episodes = fault_profiles::of_replicas(plan))
+    .plan(|plan| plan.episodes = fault_profiles::replicas(plan))
     .boot(|node, _plan| boot(node))
-    .drive(safety_ends)
+    .drive(await_safety_end)
     .single_threaded()
     .settle(settle)
     .checker(|| Linearizable::new(HISTORY, Register))
@@ -165,19 +165,19 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
         .limits(Limits::default().history_len_max(150))
         .snapshot_after(60, 20);
     let (child, raft) = RaftStore::child_spec(runtime, "store", options);
-    let store = raft.store().within(LIMIT / 2);
+    let store = raft.store().within(TIMEOUT / 2);
     let mut backend = None;
     let registry = Registry::with_backend(&node, HISTORY, |host| {
         let config = ConsistentConfig::default().ttl(TTL).on_loss(OnLoss::Tell);
         let made = Consistent::new(host, runtime, config).expect("the configuration is valid");
         backend.insert(made).clone()
     });
-    let registry = registry.with_limit(LIMIT);
+    let registry = registry.with_limit(TIMEOUT);
     registry.open_scope(SCOPE, Keys::Unique).await?;
     let spec = one_for_one(100).child(child);
     let top = Supervisor::start(&node, "top", spec).await?;
-    Handles::offer(runtime, raft);
-    Handles::offer(runtime, registry.clone());
+    Handles::publish(runtime, raft);
+    Handles::publish(runtime, registry.clone());
     record_releases(runtime);
     // The session cannot start until a quorum is available.
     let backend = backend.ok_or("the registry backend was not created")?;
@@ -188,18 +188,20 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
         }
         runtime.sleep(Duration::from_millis(100)).await;
     }
-    let client = ChildSpec::worker("player", move |context| play(context, registry.clone()));
+    let client = ChildSpec::worker("player", move |context| {
+        run_client(context, registry.clone())
+    });
     top.start_child(client).await?;
     Ok(())
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    Handles::works_somewhere(&world, answers).await;
+    Handles::retry_on_quorum(&world, accepts_writes).await;
     Ok(())
 }
 
 /// Returns whether the registry can complete a write to its store.
-async fn answers(node: NodeId, registry: Registry<SimRuntime>) -> bool {
+async fn accepts_writes(node: NodeId, registry: Registry<SimRuntime>) -> bool {
     let value = i64::from(node.0);
     registry.put_meta("settled", value).await.is_ok()
 }

@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use steadfast_sim::Plan;
 
-use crate::common::{Draw, fault_profiles};
-use crate::registry::workload::{Open, ProcessTree, RegistryScenario, VALUES, local, monitored};
+use crate::common::{Rng, fault_profiles};
+use crate::registry::workload::{
+    Constructor, ProcessTree, RegistryScenario, VALUES, local, monitored,
+};
 
 /// Returns a tree whose watchers sleep for up to 1.5 seconds after each notice.
-const fn tree(players: (u64, u64), watchers: (u64, u64)) -> ProcessTree {
+const fn tree(clients: (u64, u64), watchers: (u64, u64)) -> ProcessTree {
     ProcessTree {
-        players,
+        clients,
         watchers,
-        naps: Duration::from_millis(1_500),
+        sleep_max: Duration::from_millis(1_500),
         late_node: None,
     }
 }
@@ -20,32 +22,33 @@ const fn tree(players: (u64, u64), watchers: (u64, u64)) -> ProcessTree {
 /// Clients on one node race to register the same names, and update and lose them.
 pub(crate) const RACE: RegistryScenario = RegistryScenario {
     name: "registry_race",
-    story: "processes race to register a few names; each name has one holder, which is reported \
-            to losers",
+    description: "processes race to register a few names; each name has one holder, which is \
+        reported to losers",
     nodes: (1, 2),
     tree: tree((2, 6), (0, 3)),
     plan: plan_race,
-    open: Open::Bare(local),
+    open: Constructor::Bare(local),
     shared: false,
 };
 
 fn plan_race(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "race");
-    let count = draw.between(10, 70);
+    let mut rng = Rng::new(plan.seed, "race");
+    let count = rng.between(10, 70);
     let actions = [
         "race", "race", "claim", "release", "release", "update", "swap", "count", "bulk", "sweep",
         "steal", "look", "panic", "quit", "kill", "clear", "nonsense", "value", "await", "annex",
         "vacate",
     ];
     let until = Duration::from_secs(9);
-    plan.operations = draw.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 /// Processes join and leave registry groups.
 pub(crate) const GROUPS: RegistryScenario = RegistryScenario {
     name: "registry_groups",
-    story: "processes join groups repeatedly, leave and exit; each join is counted exactly once",
+    description: "processes join groups repeatedly, leave and exit; each join is counted exactly \
+        once",
     nodes: (1, 1),
     tree: tree((2, 8), (1, 3)),
     plan: plan_groups,
@@ -53,24 +56,24 @@ pub(crate) const GROUPS: RegistryScenario = RegistryScenario {
 };
 
 fn plan_groups(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "groups");
-    let count = draw.between(10, 70);
+    let mut rng = Rng::new(plan.seed, "groups");
+    let count = rng.between(10, 70);
     let actions = [
         "join", "join", "join", "join", "leave", "leave", "leave", "look", "claim", "panic",
         "quit", "kill",
     ];
-    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 /// Names pass from a process to its restarted successor.
 pub(crate) const HANDOVER: RegistryScenario = RegistryScenario {
     name: "registry_handover",
-    story: "children fail and restart; each finds its name free and no lookup returns its \
-            predecessor",
+    description: "children fail and restart; each finds its name free and no lookup returns its \
+        predecessor",
     nodes: (1, 3),
     tree: ProcessTree {
-        naps: Duration::from_millis(500),
+        sleep_max: Duration::from_millis(500),
         ..tree((1, 4), (0, 2))
     },
     plan: plan_handover,
@@ -78,20 +81,20 @@ pub(crate) const HANDOVER: RegistryScenario = RegistryScenario {
 };
 
 fn plan_handover(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "handover");
-    let count = draw.between(8, 50);
+    let mut rng = Rng::new(plan.seed, "handover");
+    let count = rng.between(8, 50);
     let actions = [
         "panic", "quit", "kill", "kill", "claim", "join", "fell", "look",
     ];
     let until = Duration::from_secs(9);
-    plan.operations = draw.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 /// All clients of a node exit at once while they hold names.
 pub(crate) const MASS_DEATH: RegistryScenario = RegistryScenario {
     name: "registry_mass_death",
-    story: "processes that hold many names all exit at once; all their entries are removed",
+    description: "processes that hold many names all exit at once; all their entries are removed",
     nodes: (1, 1),
     tree: tree((8, 8), (0, 2)),
     plan: plan_mass_death,
@@ -101,31 +104,31 @@ pub(crate) const MASS_DEATH: RegistryScenario = RegistryScenario {
 /// Generates several rounds in which the clients register names and are then all
 /// terminated.
 fn plan_mass_death(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "mass death");
-    let rounds = draw.between(1, 4);
+    let mut rng = Rng::new(plan.seed, "mass death");
+    let rounds = rng.between(1, 4);
     let actions = ["hoard", "bulk", "join", "claim"];
     let share = Duration::from_secs(9) / rounds as u32;
     for round in 0..rounds {
         let begin = share * round as u32;
-        let count = draw.between(4, 16);
-        let mut operations = draw.operations(count, share * 3 / 4, 1, &actions, VALUES);
+        let count = rng.between(4, 16);
+        let mut operations = rng.operations(count, share * 3 / 4, 1, &actions, VALUES);
         for operation in &mut operations {
             operation.at += begin;
         }
-        let mut fall = operations[0].clone();
-        fall.at = begin + share - Duration::from_millis(draw.between(1, 200));
-        fall.action = "fell".into();
-        operations.push(fall);
+        let mut kill = operations[0].clone();
+        kill.at = begin + share - Duration::from_millis(rng.between(1, 200));
+        kill.action = "fell".into();
+        operations.push(kill);
         plan.operations.extend(operations);
     }
-    plan.episodes = fault_profiles::of_clocks(plan);
+    plan.episodes = fault_profiles::clocks(plan);
 }
 
 /// The registry backend is switched under load.
 pub(crate) const MIGRATION: RegistryScenario = RegistryScenario {
     name: "registry_migration",
-    story: "the backend is switched under load; no registration is lost and watchers are \
-            unaffected",
+    description: "the backend is switched under load; no registration is lost and watchers are \
+        unaffected",
     nodes: (1, 2),
     tree: tree((2, 6), (1, 3)),
     plan: plan_migration,
@@ -133,37 +136,37 @@ pub(crate) const MIGRATION: RegistryScenario = RegistryScenario {
 };
 
 fn plan_migration(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "migration");
-    let count = draw.between(10, 60);
+    let mut rng = Rng::new(plan.seed, "migration");
+    let count = rng.between(10, 60);
     let actions = [
         "switch", "switch", "race", "claim", "release", "update", "join", "leave", "bulk", "sweep",
         "hoard", "clear", "panic", "kill", "value", "await", "vacate",
     ];
     let until = Duration::from_secs(9);
-    plan.operations = draw.operations(count, until, plan.topology.nodes, &actions, VALUES);
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 /// Clients send messages by name, and the registry backend is replaced when it becomes
 /// unhealthy.
 pub(crate) const SERVICES: RegistryScenario = RegistryScenario {
     name: "registry_services",
-    story: "processes send by name, broadcast to groups and lock names; an unhealthy backend is \
-            replaced",
+    description: "processes send by name, broadcast to groups and lock names; an unhealthy \
+        backend is replaced",
     nodes: (1, 1),
     tree: tree((2, 6), (1, 3)),
     plan: plan_services,
-    open: Open::Configured(monitored),
+    open: Constructor::Configured(monitored),
     ..RACE
 };
 
 fn plan_services(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "services");
-    let count = draw.between(15, 90);
+    let mut rng = Rng::new(plan.seed, "services");
+    let count = rng.between(15, 90);
     let actions = [
         "send", "send", "send", "tell", "tell", "guard", "guard", "guard", "join", "leave",
         "claim", "race", "release", "bulk", "clear", "panic", "kill", "ail", "heal", "switch",
     ];
-    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
+    plan.episodes = fault_profiles::nodes(plan);
 }

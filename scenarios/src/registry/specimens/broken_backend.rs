@@ -25,7 +25,7 @@ type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
 
 /// The extra state that the planted bugs use.
 #[derive(Default)]
-struct Memory {
+struct BugState {
     first_caller: Option<ProcessId>,
     /// Cached lookup results, by scope and name.
     cache: BTreeMap<(String, String), RegistryEntry>,
@@ -39,16 +39,16 @@ struct Memory {
 /// A wrapper that adds one bug to a correct backend.
 pub(super) struct BrokenBackend {
     bug: RegistryBug,
-    right: Arc<dyn Backend>,
+    inner: Arc<dyn Backend>,
     host_filter: Arc<FilteringHost>,
-    memory: Mutex<Memory>,
+    state: Mutex<BugState>,
 }
 
 /// Yields to the executor once.
-async fn breathe() {
-    let mut breathed = false;
+async fn yield_now() {
+    let mut has_yielded = false;
     std::future::poll_fn(|context| {
-        if std::mem::replace(&mut breathed, true) {
+        if std::mem::replace(&mut has_yielded, true) {
             return Poll::Ready(());
         }
         context.waker().wake_by_ref();
@@ -65,34 +65,34 @@ impl BrokenBackend {
         bug: RegistryBug,
     ) -> Self {
         let host_filter = Arc::new(FilteringHost::new(host, bug));
-        let right = Local::memory(host_filter.clone(), node.runtime(), setup.options());
-        Self::around(Arc::new(right), host_filter, bug)
+        let inner = Local::memory(host_filter.clone(), node.runtime(), setup.options());
+        Self::wrapping(Arc::new(inner), host_filter, bug)
     }
 
     /// Wraps a backend that uses `host_filter` as its host.
-    pub(super) fn around(
-        right: Arc<dyn Backend>,
+    pub(super) fn wrapping(
+        inner: Arc<dyn Backend>,
         host_filter: Arc<FilteringHost>,
         bug: RegistryBug,
     ) -> Self {
-        let memory = Mutex::default();
+        let state = Mutex::default();
         Self {
             bug,
-            right,
+            inner,
             host_filter,
-            memory,
+            state,
         }
     }
 
     fn remember(&self, wanted: &Registration) {
-        let mut memory = self.memory.lock();
-        memory.first_caller.get_or_insert(wanted.process);
-        let names = memory.reverse.entry(wanted.process).or_default();
+        let mut state = self.state.lock();
+        state.first_caller.get_or_insert(wanted.process);
+        let names = state.reverse.entry(wanted.process).or_default();
         if !names.contains(&wanted.key) {
             names.push(wanted.key.clone());
             names.sort();
         }
-        memory.index.push(RegistryEntry::from(EntryParts {
+        state.index.push(RegistryEntry::from(EntryParts {
             key: wanted.key.clone(),
             process: wanted.process,
             metadata: wanted.metadata.clone(),
@@ -107,33 +107,33 @@ impl BrokenBackend {
         if self.bug != RegistryBug::StaleCache {
             return None;
         }
-        let place = (scope.to_owned(), name.to_owned());
-        let entry = self.memory.lock().cache.get(&place).cloned()?;
+        let key = (scope.to_owned(), name.to_owned());
+        let entry = self.state.lock().cache.get(&key).cloned()?;
         self.host_filter.admits(entry.process).then_some(entry)
     }
 
-    fn insert_all_the_same(&self, wanted: Registration) -> Outcome<Registered> {
-        let (right, host_filter) = (self.right.clone(), self.host_filter.clone());
+    fn insert_unchecked(&self, wanted: Registration) -> Outcome<Registered> {
+        let (inner, host_filter) = (self.inner.clone(), self.host_filter.clone());
         Answer::Later(Box::pin(async move {
             // The bug: the earlier check is not repeated after yielding.
-            breathe().await;
+            yield_now().await;
             let RegistryKey { scope, name } = wanted.key.clone();
-            if let Ok(Some(other)) = right.whereis(&scope, &name) {
+            if let Ok(Some(other)) = inner.whereis(&scope, &name) {
                 let removal = Removal::new(scope, name).by(Some(other));
                 host_filter
-                    .silently(|| right.unregister(removal).now())
+                    .silently(|| inner.unregister(removal).now())
                     .ok();
             }
-            right.register(wanted).await
+            inner.register(wanted).await
         }))
     }
 
     /// Clears all other scopes whose names start with `scope`.
-    fn clear_like(&self, scope: &Label) {
-        for (other, keys) in self.right.scopes() {
+    fn clear_prefixed(&self, scope: &Label) {
+        for (other, keys) in self.inner.scopes() {
             if other != *scope && other.starts_with(&**scope) {
-                self.right.close_scope(&other).now().ok();
-                self.right.open_scope(&other, keys).now().ok();
+                self.inner.close_scope(&other).now().ok();
+                self.inner.open_scope(&other, keys).now().ok();
             }
         }
     }
@@ -141,23 +141,20 @@ impl BrokenBackend {
     /// Removes all entries, as if every holder had exited.
     fn lose_everything(&self) {
         let mut holders = Vec::new();
-        for (scope, _) in self.right.scopes() {
-            let entries = self.right.select(&scope, &Query::all());
+        for (scope, _) in self.inner.scopes() {
+            let entries = self.inner.select(&scope, &Query::all());
             holders.extend(entries.into_iter().flatten().map(|entry| entry.process));
         }
         for holder in holders {
-            self.right.process_exited(holder);
+            self.inner.process_exited(holder);
         }
     }
 
     /// Registers in the first table, then in the second.
     fn register_twice(&self, wanted: Registration) -> Outcome<Registered> {
-        let done = self.right.register(wanted);
+        let done = self.inner.register(wanted);
         if let Answer::Now(Ok(registered)) = &done {
-            self.memory
-                .lock()
-                .second_table
-                .registered(&registered.entry);
+            self.state.lock().second_table.registered(&registered.entry);
         }
         done
     }
@@ -167,42 +164,42 @@ impl BrokenBackend {
     }
 
     /// Returns whether a query is served from the second table.
-    fn is_for_back_up(&self, scope: &str, query: &Query) -> bool {
+    fn uses_second_table(&self, scope: &str, query: &Query) -> bool {
         self.bug == RegistryBug::TwoTables && *scope != *GROUPS && query.holder().is_none()
     }
 
     /// Returns the error for registering a name that has a stale row.
-    fn haunted(&self, key: &RegistryKey) -> Option<RegistryError> {
-        let ghost = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
-        let (key, holder) = (key.clone(), ghost.process);
+    fn stale_conflict(&self, key: &RegistryKey) -> Option<RegistryError> {
+        let stale = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
+        let (key, holder) = (key.clone(), stale.process);
         Some(RegistryError::AlreadyRegistered { key, holder })
     }
 
     /// Returns the error for modifying a name that has a stale row.
-    fn out_of_reach(&self, key: &RegistryKey) -> Option<RegistryError> {
-        let ghost = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
-        let process = ghost.process;
+    fn stale_not_local(&self, key: &RegistryKey) -> Option<RegistryError> {
+        let stale = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
+        let process = stale.process;
         Some(RegistryError::NotLocal { process })
     }
 
     /// Evaluates a query against an index that is updated only on registration.
     fn found_by_index(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
-        let memory = self.memory.lock();
-        let entries = memory.index.iter().rev();
+        let state = self.state.lock();
+        let entries = state.index.iter().rev();
         let mut latest = BTreeMap::new();
         for entry in entries.filter(|entry| *entry.key.scope == *scope) {
             latest.entry(entry.key.clone()).or_insert(entry.clone());
         }
-        let lives =
+        let is_alive =
             |entry: &RegistryEntry| self.host_filter.admits(entry.process) && query.matches(entry);
-        let most = query.most().unwrap_or(usize::MAX);
-        latest.into_values().filter(lives).take(most).collect()
+        let max = query.most().unwrap_or(usize::MAX);
+        latest.into_values().filter(is_alive).take(max).collect()
     }
 }
 
 impl Backend for BrokenBackend {
     forward! {
-        right;
+        inner;
         fn open_scope(&self, scope: &Label, keys: Keys) -> Outcome<()>;
         fn sees_other_nodes(&self) -> bool;
         fn scopes(&self) -> Vec<(Label, Keys)>;
@@ -223,20 +220,20 @@ impl Backend for BrokenBackend {
 
     fn close_scope(&self, scope: &Label) -> Outcome<usize> {
         if self.bug == RegistryBug::WideClear {
-            self.clear_like(scope);
+            self.clear_prefixed(scope);
         }
-        self.memory.lock().second_table.clear(scope);
-        self.right.close_scope(scope)
+        self.state.lock().second_table.clear(scope);
+        self.inner.close_scope(scope)
     }
 
     fn register(&self, wanted: Registration) -> Outcome<Registered> {
         self.remember(&wanted);
-        if let Some(error) = self.haunted(&wanted.key) {
+        if let Some(error) = self.stale_conflict(&wanted.key) {
             return Answer::Now(Err(error));
         }
         let RegistryKey { scope, name } = &wanted.key;
-        match (self.bug, self.right.lookup(scope, name)) {
-            (RegistryBug::CheckThenInsert, Ok(None)) => self.insert_all_the_same(wanted),
+        match (self.bug, self.inner.lookup(scope, name)) {
+            (RegistryBug::CheckThenInsert, Ok(None)) => self.insert_unchecked(wanted),
             (RegistryBug::KeptMetadata, Ok(Some(entry))) if entry.process == wanted.process => {
                 Answer::Now(Ok(Registered {
                     entry,
@@ -244,23 +241,23 @@ impl Backend for BrokenBackend {
                 }))
             }
             (RegistryBug::TwoTables, _) if **scope != *GROUPS => self.register_twice(wanted),
-            _ => self.right.register(wanted),
+            _ => self.inner.register(wanted),
         }
     }
 
     fn register_all(&self, wanted: Vec<Registration>) -> Answer<Rows<Registered>> {
         wanted.iter().for_each(|wanted| self.remember(wanted));
         let mut rows = (0..).zip(&wanted);
-        let error = rows.find_map(|(row, wanted)| Some((row, self.haunted(&wanted.key)?)));
+        let error = rows.find_map(|(row, wanted)| Some((row, self.stale_conflict(&wanted.key)?)));
         if let Some(error) = error {
             return Answer::Now(Err(error));
         }
         if self.bug != RegistryBug::HalfBulk {
-            return self.right.register_all(wanted);
+            return self.inner.register_all(wanted);
         }
         let mut registered = Vec::new();
         for (row, wanted) in wanted.into_iter().enumerate() {
-            match self.right.register(wanted).now() {
+            match self.inner.register(wanted).now() {
                 Ok(Ok(one)) => registered.push(one),
                 Ok(Err(error)) => return Answer::Now(Err((row, error))),
                 Err(_) => return Answer::Taken,
@@ -270,29 +267,29 @@ impl Backend for BrokenBackend {
     }
 
     fn unregister(&self, mut removal: Removal) -> Outcome<RegistryEntry> {
-        if let Some(error) = self.out_of_reach(&removal.key) {
+        if let Some(error) = self.stale_not_local(&removal.key) {
             return Answer::Now(Err(error));
         }
         let RegistryKey { scope, name } = &removal.key;
         match (self.bug, removal.process) {
             (RegistryBug::OwnerIgnored, None) => {
-                removal.by = self.right.whereis(scope, name).ok().flatten();
+                removal.by = self.inner.whereis(scope, name).ok().flatten();
             }
             (RegistryBug::LostJoins, Some(process)) => {
-                let joins = self.right.members(scope, name).unwrap_or_default();
+                let joins = self.inner.members(scope, name).unwrap_or_default();
                 let more = joins.iter().filter(|join| join.process == process).skip(1);
                 for _ in more {
-                    self.right.unregister(removal.clone()).now().ok();
+                    self.inner.unregister(removal.clone()).now().ok();
                 }
             }
             _ => {}
         }
         let by = removal.by;
-        let done = self.right.unregister(removal);
+        let done = self.inner.unregister(removal);
         if let Answer::Now(Ok(entry)) = &done
             && by == Some(entry.process)
         {
-            self.memory.lock().second_table.let_go(entry);
+            self.state.lock().second_table.unregistered(entry);
         }
         done
     }
@@ -303,12 +300,12 @@ impl Backend for BrokenBackend {
         {
             update.revision = MetadataUpdate::Replace(wanted);
         }
-        if let Some(error) = self.out_of_reach(&update.key) {
+        if let Some(error) = self.stale_not_local(&update.key) {
             return Answer::Now(Err(error));
         }
-        let done = self.right.update(update);
+        let done = self.inner.update(update);
         if let Answer::Now(Ok(updated)) = &done {
-            self.memory.lock().second_table.updated(&updated.entry);
+            self.state.lock().second_table.updated(&updated.entry);
         }
         done
     }
@@ -322,19 +319,19 @@ impl Backend for BrokenBackend {
         if let Some(entry) = self.cached(scope, name) {
             return Ok(Some(entry));
         }
-        if let Some(ghost) = self.host_filter.stale_rows.of(scope, name) {
-            return Ok(Some(ghost));
+        if let Some(stale) = self.host_filter.stale_rows.of(scope, name) {
+            return Ok(Some(stale));
         }
-        let entry = self.right.lookup(scope, name)?;
+        let entry = self.inner.lookup(scope, name)?;
         if self.bug == RegistryBug::TwoTables && entry.is_none() {
-            let lives = |process| self.host_filter.admits(process);
-            return Ok(self.memory.lock().second_table.find(scope, name, lives));
+            let is_alive = |process| self.host_filter.admits(process);
+            return Ok(self.state.lock().second_table.find(scope, name, is_alive));
         }
         if let Some(entry) = &entry {
-            let place = (scope.to_owned(), name.to_owned());
-            self.memory.lock().cache.insert(place, entry.clone());
+            let key = (scope.to_owned(), name.to_owned());
+            self.state.lock().cache.insert(key, entry.clone());
             if self.bug == RegistryBug::LazyCleanUp && !self.host_filter.admits(entry.process) {
-                self.right.process_exited(entry.process);
+                self.inner.process_exited(entry.process);
                 return Ok(None);
             }
         }
@@ -349,32 +346,36 @@ impl Backend for BrokenBackend {
         if self.bug == RegistryBug::TwoTables && *scope != *GROUPS {
             return Ok(self.lookup(scope, name)?.into_iter().collect());
         }
-        self.right.members(scope, name)
+        self.inner.members(scope, name)
     }
 
     fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
         let by_index = self.bug == RegistryBug::StaleIndex && query.equalities().next().is_some();
-        if by_index && self.right.members(scope, "").is_ok() {
+        if by_index && self.inner.members(scope, "").is_ok() {
             return Ok(self.found_by_index(scope, query));
         }
-        if self.is_for_back_up(scope, query) {
+        if self.uses_second_table(scope, query) {
             query.check()?;
-            self.right.count(scope, &Query::all())?;
-            let lives = |process| self.host_filter.admits(process);
-            return Ok(self.memory.lock().second_table.select(scope, query, lives));
+            self.inner.count(scope, &Query::all())?;
+            let is_alive = |process| self.host_filter.admits(process);
+            return Ok(self
+                .state
+                .lock()
+                .second_table
+                .select(scope, query, is_alive));
         }
         if self.has_stale_rows() {
-            let all = self.right.select(scope, &Query::all())?;
-            return Ok(self.host_filter.stale_rows.among(scope, query, all));
+            let all = self.inner.select(scope, &Query::all())?;
+            return Ok(self.host_filter.stale_rows.overlay(scope, query, all));
         }
-        self.right.select(scope, query)
+        self.inner.select(scope, query)
     }
 
     fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
         if self.has_stale_rows() {
             return Ok(self.select(scope, query)?.len());
         }
-        self.right.count(scope, query)
+        self.inner.count(scope, query)
     }
 
     fn frozen(
@@ -384,18 +385,18 @@ impl Backend for BrokenBackend {
         action: &mut dyn FnMut(),
     ) -> Result<Vec<RegistryEntry>, RegistryError> {
         if !self.has_stale_rows() {
-            return self.right.frozen(scope, query, action);
+            return self.inner.frozen(scope, query, action);
         }
-        let all = self.right.frozen(scope, &Query::all(), action)?;
-        Ok(self.host_filter.stale_rows.among(scope, query, all))
+        let all = self.inner.frozen(scope, &Query::all(), action)?;
+        Ok(self.host_filter.stale_rows.overlay(scope, query, all))
     }
 
     fn held_by(&self, process: ProcessId) -> Vec<RegistryKey> {
         if self.bug == RegistryBug::StaleReverse && self.host_filter.admits(process) {
-            let memory = self.memory.lock();
-            return memory.reverse.get(&process).cloned().unwrap_or_default();
+            let state = self.state.lock();
+            return state.reverse.get(&process).cloned().unwrap_or_default();
         }
-        let mut held = self.right.held_by(process);
+        let mut held = self.inner.held_by(process);
         if self.has_stale_rows() {
             held.extend(self.host_filter.stale_rows.held_by(process));
             held.sort();
@@ -408,16 +409,16 @@ impl Backend for BrokenBackend {
         if self.bug == RegistryBug::LazyCleanUp {
             return;
         }
-        let owns_the_table = self.memory.lock().first_caller == Some(process);
+        let owns_the_table = self.state.lock().first_caller == Some(process);
         if self.bug == RegistryBug::TableOfFirstCaller && owns_the_table {
-            self.memory.lock().first_caller = None;
+            self.state.lock().first_caller = None;
             self.lose_everything();
         }
-        self.right.process_exited(process);
+        self.inner.process_exited(process);
     }
 
     fn stats(&self) -> BackendStats {
-        let mut stats = self.right.stats();
+        let mut stats = self.inner.stats();
         if self.has_stale_rows() {
             for scope in &mut stats.scopes {
                 let seen = self.count(&scope.scope, &Query::all());
@@ -428,7 +429,7 @@ impl Backend for BrokenBackend {
     }
 
     fn export(&self) -> Result<BackendSnapshot, RegistryError> {
-        let mut transfer = self.right.export()?;
+        let mut transfer = self.inner.export()?;
         if self.bug == RegistryBug::LostInMigration {
             transfer.entries.pop();
         }

@@ -20,14 +20,14 @@ use crate::common::{specimen, violation};
 use crate::registry::scenarios::local::{GROUPS, HANDOVER, MIGRATION, RACE};
 use crate::registry::scenarios::replicated::{CLUSTER, SPLIT};
 use crate::registry::workload::{
-    BrokenRegistry, NAMES, Open, Opened, RegistryScenario, Setup, replicated_with,
+    BrokenRegistry, Constructor, NAMES, Opened, RegistryScenario, Setup, replicated_with,
 };
 use crate::{CaughtBy, Specimen};
 use broken_backend::BrokenBackend;
 use bug::RegistryBug;
 
 /// The checkers that can detect a missed update on one node. Any of them may be first.
-const SEEN_BY: &[&str] = &["registry_agreement", "registry_reports", "registry_holders"];
+const STALE_ROW_CHECKERS: &[&str] = &["registry_agreement", "registry_reports", "registry_holders"];
 
 impl BrokenRegistry for RegistryBug {
     fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
@@ -46,14 +46,14 @@ impl BrokenRegistry for RegistryBug {
 fn broken(
     base: RegistryScenario,
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     bug: &'static RegistryBug,
     caught_by: CaughtBy,
 ) -> Specimen {
-    let open = Open::Broken(bug);
+    let open = Constructor::Broken(bug);
     let scenario = RegistryScenario {
         name,
-        story,
+        description,
         open,
         ..base
     };
@@ -208,22 +208,21 @@ fn replication_bugs() -> Vec<Specimen> {
     vec![
         specimen(RegistryScenario {
  name: "polite_resolver",
- story: "each node resolves a name conflict in favour of the other, so both holders lose \
-             the name",
- open: Open::Bare(|node, setup| {
+ description: "each node resolves a name conflict in favour of the other, so both holders lose \
+     the name",
+ open: Constructor::Bare(|node, setup| {
                     let me = node.runtime().node();
-                    let polite = move |claim: &Claim| u64::from(claim.process.node != me);
-                    replicated_with(node, setup, Some(Resolver::new(polite)))
+                    let prefer_other = move |claim: &Claim| u64::from(claim.process.node != me);
+                    replicated_with(node, setup, Some(Resolver::new(prefer_other)))
                 }),
  ..SPLIT }.build(), CaughtBy::Checker("registry_conflicts")),
         specimen(RegistryScenario {
  name: "selfish_resolver",
- story: "each node resolves a name conflict in its own favour, so the name keeps two \
-             holders",
- open: Open::Bare(|node, setup| {
+ description: "each node resolves a name conflict in its own favour, so the name keeps two holders",
+ open: Constructor::Bare(|node, setup| {
                     let me = node.runtime().node();
-                    let selfish = move |claim: &Claim| u64::from(claim.process.node == me);
-                    replicated_with(node, setup, Some(Resolver::new(selfish)))
+                    let prefer_own = move |claim: &Claim| u64::from(claim.process.node == me);
+                    replicated_with(node, setup, Some(Resolver::new(prefer_own)))
                 }),
  ..SPLIT }.build(), CaughtBy::Checker("registry_agreement")),
         broken(
@@ -239,14 +238,14 @@ fn replication_bugs() -> Vec<Specimen> {
             "a third node misses the removal of the loser of a name conflict and keeps a \
              stale entry",
             &RegistryBug::ZombieRow,
-            CaughtBy::OneOf(SEEN_BY),
+            CaughtBy::OneOf(STALE_ROW_CHECKERS),
         ),
         broken(
             CLUSTER,
             "lost_delete",
             "removals are dropped when a queue overflows, and no snapshot repairs the replica",
             &RegistryBug::LostDelete,
-            CaughtBy::OneOf(SEEN_BY),
+            CaughtBy::OneOf(STALE_ROW_CHECKERS),
         ),
     ]
 }

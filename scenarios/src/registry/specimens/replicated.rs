@@ -13,10 +13,10 @@ use steadfast_sim::SimRuntime;
 use super::broken_backend::BrokenBackend;
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
-use crate::registry::workload::{Opened, Setup, replicated_behind};
+use crate::registry::workload::{Opened, Setup, replicated_wrapped};
 
 /// Interval at which a node re-registers the losers of conflicts.
-const PACE: Duration = Duration::from_millis(300);
+const INTERVAL: Duration = Duration::from_millis(300);
 
 /// Opens a replicated registry with one bug.
 pub(super) fn open(
@@ -24,34 +24,34 @@ pub(super) fn open(
     setup: &Setup,
     bug: RegistryBug,
 ) -> Result<Opened, String> {
-    let mut behind = None;
+    let mut parts = None;
     // The loser of a conflict must stay alive to regain the name.
-    let losers_live = setup.losers_live || bug == RegistryBug::Resurrection;
-    let mut opened = replicated_behind(node, setup, losers_live, None, |host, make| {
+    let keeps_losers = setup.keeps_losers || bug == RegistryBug::Resurrection;
+    let mut opened = replicated_wrapped(node, setup, keeps_losers, None, |host, make| {
         let host_filter = Arc::new(FilteringHost::new(host, bug));
-        let right = Arc::new(make(host_filter.clone()));
-        behind = Some((right.clone(), host_filter.clone()));
-        BrokenBackend::around(right, host_filter, bug)
+        let inner = Arc::new(make(host_filter.clone()));
+        parts = Some((inner.clone(), host_filter.clone()));
+        BrokenBackend::wrapping(inner, host_filter, bug)
     })?;
-    if let Some((right, host_filter)) = behind.filter(|_| bug == RegistryBug::Resurrection) {
-        let body = move |context| revive(context, right.clone(), host_filter.clone());
+    if let Some((inner, host_filter)) = parts.filter(|_| bug == RegistryBug::Resurrection) {
+        let body = move |context| reregister_losers(context, inner.clone(), host_filter.clone());
         opened.children.push(ChildSpec::worker("revival", body));
     }
     Ok(opened)
 }
 
 /// Periodically re-registers the losers of conflicts, which succeeds once the name is free.
-async fn revive(
+async fn reregister_losers(
     context: Context<SimRuntime>,
-    right: Arc<Replicated>,
+    inner: Arc<Replicated>,
     host_filter: Arc<FilteringHost>,
 ) -> ExitReason {
     context.ready();
     loop {
-        context.runtime().sleep(PACE).await;
+        context.runtime().sleep(INTERVAL).await;
         for (RegistryKey { scope, name }, loser) in host_filter.losers() {
             let again = Registration::new(scope, name, loser);
-            right.register(again).now().ok();
+            inner.register(again).now().ok();
         }
     }
 }

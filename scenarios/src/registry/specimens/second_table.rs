@@ -25,7 +25,7 @@ impl SecondTable {
     }
 
     /// Removes an entry that its holder unregistered.
-    pub(super) fn let_go(&mut self, entry: &RegistryEntry) {
+    pub(super) fn unregistered(&mut self, entry: &RegistryEntry) {
         self.0.remove(&entry.key);
     }
 
@@ -34,11 +34,11 @@ impl SecondTable {
         &mut self,
         scope: &str,
         name: &str,
-        lives: impl Fn(ProcessId) -> bool,
+        is_alive: impl Fn(ProcessId) -> bool,
     ) -> Option<RegistryEntry> {
         let key = RegistryKey::new(scope, name);
         let row = self.0.get(&key)?;
-        if lives(row.process) {
+        if is_alive(row.process) {
             return Some(row.clone());
         }
         self.0.remove(&key);
@@ -50,12 +50,12 @@ impl SecondTable {
         &self,
         scope: &str,
         query: &Query,
-        lives: impl Fn(ProcessId) -> bool,
+        is_alive: impl Fn(ProcessId) -> bool,
     ) -> Vec<RegistryEntry> {
         let rows = self.0.values().filter(|row| *row.key.scope == *scope);
-        let rows = rows.filter(|row| lives(row.process) && query.matches(row));
-        let most = query.most().unwrap_or(usize::MAX);
-        rows.take(most).cloned().collect()
+        let rows = rows.filter(|row| is_alive(row.process) && query.matches(row));
+        let max = query.most().unwrap_or(usize::MAX);
+        rows.take(max).cloned().collect()
     }
 
     /// Removes all rows of a scope.

@@ -22,9 +22,9 @@ async fn lead(
     registry: Registry<SimRuntime>,
 ) -> Result<(), ExitReason> {
     let runtime = context.runtime();
-    let mut draw = runtime.stream("leader");
+    let mut rng = runtime.stream("leader");
     loop {
-        let pause = Duration::from_millis(1 + draw.below(500));
+        let pause = Duration::from_millis(1 + rng.below(500));
         runtime.sleep(pause).await;
         let wanted = Registration::new(SCOPE, "leader", context.id());
         match registry.register(wanted).await {

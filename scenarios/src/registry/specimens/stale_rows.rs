@@ -10,7 +10,7 @@ use crate::common::Mutex;
 use crate::registry::workload::GROUPS;
 
 /// Number of removals per batch that fit into the undersized queue.
-const ROOM: usize = 2;
+const QUEUE_CAPACITY: usize = 2;
 
 /// The stale rows of one node. A stale row is visible to readers and prevents registration
 /// of its name on this node.
@@ -42,7 +42,7 @@ impl StaleRows {
     }
 
     /// Evaluates a query over all entries of a scope, overlaid with its stale rows.
-    pub(super) fn among(
+    pub(super) fn overlay(
         &self,
         scope: &str,
         query: &Query,
@@ -67,14 +67,14 @@ impl StaleRows {
         let (mut passed, mut removals) = (Vec::new(), 0);
         for change in changes {
             let key = &change.entry().key;
-            if let Some(ghost) = rows.get(key).cloned() {
+            if let Some(stale) = rows.get(key).cloned() {
                 // A row whose removal was lost stays until a new registration replaces it.
                 if self.bug == RegistryBug::LostDelete
                     && matches!(change, RegistryChange::Registered(_))
                 {
                     rows.remove(key);
                     let cause = Cause::Unregistered;
-                    let entry = ghost;
+                    let entry = stale;
                     passed.extend([
                         RegistryChange::Unregistered { entry, cause },
                         change.clone(),
@@ -95,9 +95,9 @@ impl StaleRows {
 
     fn is_lost(&self, cause: &Cause, removals: &mut usize) -> bool {
         *removals += 1;
-        let is_full = self.bug == RegistryBug::LostDelete && *removals > ROOM;
-        let is_unheard = self.bug == RegistryBug::ZombieRow
+        let is_full = self.bug == RegistryBug::LostDelete && *removals > QUEUE_CAPACITY;
+        let is_missed = self.bug == RegistryBug::ZombieRow
             && matches!(cause, Cause::Conflict { winner, .. } if winner.node != self.me);
-        is_full || is_unheard
+        is_full || is_missed
     }
 }

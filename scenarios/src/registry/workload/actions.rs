@@ -10,20 +10,20 @@ use steadfast::registry::{
 };
 use steadfast::runtime::Clock as _;
 
-use super::client::{Player, home};
+use super::client::{Client, private_name};
 use super::command::{Action, Command};
 use super::fixture::Fixture;
 use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 
-impl Player {
+impl Client {
     /// Registers a name.
-    pub(super) async fn claim(&self, command: Command) {
+    pub(super) async fn register(&self, command: Command) {
         let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
         let before = self.entry(scope, &name).map(|entry| entry.process);
         let registration = Registration::new(scope, &name, self.id())
             .metadata(wanted.clone())
             .address(&self.address);
-        self.reader.wants(&registration.key, self.id());
+        self.reader.note_registering(&registration.key, self.id());
         match self.registry().register(registration).await {
             Ok(Registered { entry, fresh }) => {
                 if entry.process != self.id() || fresh != (before != Some(self.id())) {
@@ -32,21 +32,21 @@ impl Player {
                          was {before:?}",
                         self.id()
                     );
-                    self.failed("a winner is told what it won", detail);
+                    self.fail("a winner is told what it won", detail);
                 }
-                self.is(&entry, &wanted);
+                self.check_entry(&entry, &wanted);
             }
             Err(RegistryError::AlreadyRegistered { holder, .. }) => {
                 let now = self.reader.holder(scope, &name);
                 // The names of a joining node become visible together, slightly later.
-                let comes = now.is_none() && holder.node != self.id().node;
-                if !comes && now != Some(holder) || holder == self.id() {
+                let is_joining = now.is_none() && holder.node != self.id().node;
+                if !is_joining && now != Some(holder) || holder == self.id() {
                     let detail = format!(
                         "{} failed to register {name} with reported holder {holder}, but the \
                          holder is {now:?}",
                         self.id()
                     );
-                    self.failed("a loser learns the holder", detail);
+                    self.fail("a loser learns the holder", detail);
                 }
             }
             Err(error) => self.unexpected("claim", &error),
@@ -56,12 +56,12 @@ impl Player {
     }
 
     /// Unregisters a name if this client holds it.
-    pub(super) async fn release(&self, command: Command) {
+    pub(super) async fn unregister(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let before = self.entry(scope, &name).map(|entry| entry.process);
         let mine = before == Some(self.id());
         let removal = Removal::new(scope, &name).of(self.id());
-        self.reader.leaves(&removal.key, self.id());
+        self.reader.note_unregistering(&removal.key, self.id());
         match self.registry().unregister(removal).await {
             Ok(entry) => {
                 if !mine || entry.process != self.id() {
@@ -69,7 +69,7 @@ impl Player {
                         "{} unregistered {entry:?}, which it did not hold",
                         self.id()
                     );
-                    self.failed("only what it holds", detail);
+                    self.fail("only what it holds", detail);
                 }
             }
             Err(
@@ -82,13 +82,13 @@ impl Player {
         }
         if mine && self.reader.holder(scope, &name) == Some(self.id()) {
             let detail = format!("{} unregistered {name} but still holds it", self.id());
-            self.failed("what is let go of is gone", detail);
+            self.fail("what is let go of is gone", detail);
         }
         self.reader.keys(self.id());
     }
 
     /// Registers several names atomically.
-    pub(super) async fn bulk(&self, command: Command) {
+    pub(super) async fn register_all(&self, command: Command) {
         let scope = command.scope();
         let wanted: Vec<_> = command
             .names()
@@ -96,7 +96,7 @@ impl Player {
             .map(|name| Registration::new(scope, name, self.id()).metadata(command.metadata()))
             .collect();
         for wanted in &wanted {
-            self.reader.wants(&wanted.key, self.id());
+            self.reader.note_registering(&wanted.key, self.id());
         }
         let count = wanted.len();
         let before = self.registry().held_by(self.id());
@@ -105,28 +105,28 @@ impl Player {
                 if registered.len() != count {
                     let detail =
                         format!("requested {count} names, registered {}", registered.len());
-                    self.failed("all or none", detail);
+                    self.fail("all or none", detail);
                 }
                 for registered in &registered {
-                    self.is(&registered.entry, &command.metadata());
+                    self.check_entry(&registered.entry, &command.metadata());
                 }
             }
             Err(RegisterAllError::Row {
                 row, key, error, ..
             }) => {
                 if row >= count || command.names()[row] != key.name {
-                    self.failed("the row that failed is named", format!("{row} {key}"));
+                    self.fail("the row that failed is named", format!("{row} {key}"));
                 }
                 let after = self.registry().held_by(self.id());
                 if after != before {
                     let detail = format!("{} held {before:?} and holds {after:?}", self.id());
-                    self.failed("all or none", detail);
+                    self.fail("all or none", detail);
                 }
                 if !matches!(error, RegistryError::AlreadyRegistered { .. }) {
                     self.unexpected("bulk", &error);
                 }
             }
-            Err(error) => self.failed("only errors that can be", error),
+            Err(error) => self.fail("only errors that can be", error),
         }
         self.reader.keys(self.id());
         for name in command.names() {
@@ -135,7 +135,7 @@ impl Player {
     }
 
     /// Registers many uncontended names atomically.
-    pub(super) async fn hoard(&self, command: Command) {
+    pub(super) async fn register_many(&self, command: Command) {
         let count = 8 + command.variant() % 25;
         let wanted = (0..count).map(|index| {
             let (node, local) = (self.id().node, self.id().local);
@@ -143,26 +143,26 @@ impl Player {
             Registration::new(SERVICES, name, self.id()).metadata(command.metadata())
         });
         if let Err(error) = self.registry().register_all(wanted.collect()).await {
-            self.failed("only errors that can be", error);
+            self.fail("only errors that can be", error);
         }
         self.reader.keys(self.id());
     }
 
     /// Unregisters all of this client's names that have a prefix.
-    pub(super) async fn sweep(&self, command: Command) {
+    pub(super) async fn unregister_matching(&self, command: Command) {
         let scope = command.scope();
         let query = Query::all().prefix("w/");
         let mine = query.clone().held_by(self.id());
         let before = self.registry().select(scope, &mine);
-        let swept = self
+        let removed = self
             .registry()
             .unregister_matching(scope, &query, self.id());
-        match (before, swept.await) {
+        match (before, removed.await) {
             (Ok(before), Ok(gone)) if before == gone => {}
             (Err(RegistryError::UnknownScope { .. }), Err(RegistryError::UnknownScope { .. })) => {}
             (before, gone) => {
                 let detail = format!("held {before:?}, but {gone:?} were removed");
-                self.failed("a sweep takes what is meant", detail);
+                self.fail("a sweep takes what is meant", detail);
             }
         }
         if self.registry().count(scope, &mine).unwrap_or(0) > 0 {
@@ -170,13 +170,13 @@ impl Player {
                 "{} still holds matching names in {scope} after unregistering them",
                 self.id()
             );
-            self.failed("what is let go of is gone", detail);
+            self.fail("what is let go of is gone", detail);
         }
         self.reader.keys(self.id());
     }
 
     /// Unregisters a name regardless of its holder, with this client as the caller.
-    pub(super) async fn steal(&self, command: Command) {
+    pub(super) async fn unregister_any(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let Some(before) = self.entry(scope, &name) else {
             return;
@@ -186,12 +186,12 @@ impl Player {
         match self.registry().unregister(removal).await {
             Ok(_) if self.owner_only && !mine => {
                 let detail = format!("{} took {name} from {}", self.id(), before.process);
-                self.failed("only the owner lets go", detail);
+                self.fail("only the owner lets go", detail);
             }
             Ok(entry) if entry == before => {}
             Ok(entry) => {
                 let detail = format!("the entry was {before:?}, but {entry:?} was removed");
-                self.failed("what goes is what was held", detail);
+                self.fail("what goes is what was held", detail);
             }
             Err(RegistryError::NotOwner { .. }) if self.owner_only && !mine => {}
             Err(RegistryError::NotLocal { .. }) if before.process.node != self.id().node => {}
@@ -219,29 +219,29 @@ impl Player {
             && (gone < held || gone > held && !is_replicated)
         {
             let detail = format!("the scope had {held} entries, but {gone} were removed");
-            self.failed("a clear takes everything", detail);
+            self.fail("a clear takes everything", detail);
         }
         let after = (count(TESTS), count(SERVICES));
         if after != (before.1.clone(), before.2.clone()) {
             let detail = format!("{before:?} before, {after:?} after");
-            self.failed("no other scope is touched", detail);
+            self.fail("no other scope is touched", detail);
         }
         match self.registry().open_scope(TEST, Keys::Unique).await {
             Ok(()) => {}
-            Err(error) => self.failed("a scope opens again", error),
+            Err(error) => self.fail("a scope opens again", error),
         }
-        self.reader.look_at_all(&[self.id()]);
+        self.reader.read_all(&[self.id()]);
     }
 
-    fn unexpected(&self, what: &str, error: &RegistryError) {
+    fn unexpected(&self, operation: &str, error: &RegistryError) {
         if !matches!(error, RegistryError::UnknownScope { .. }) {
-            let detail = format!("{what}: {error}");
-            self.failed("only errors that can be", detail);
+            let detail = format!("{operation}: {error}");
+            self.fail("only errors that can be", detail);
         }
     }
 }
 
-impl Player {
+impl Client {
     fn joins(&self, group: &str) -> usize {
         let members = self.reader.members(group);
         members
@@ -262,10 +262,10 @@ impl Player {
                 let after = self.joins(&group);
                 if after != before + 1 || registered.entry.metadata != command.metadata() {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
-                    self.failed("a join counts once", detail);
+                    self.fail("a join counts once", detail);
                 }
             }
-            Err(error) => self.failed("only errors that can be", error),
+            Err(error) => self.fail("only errors that can be", error),
         }
         self.reader.keys(self.id());
     }
@@ -280,11 +280,11 @@ impl Player {
                 let after = self.joins(&group);
                 if entry.process != self.id() || after + 1 != before {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
-                    self.failed("a leave ends one join", detail);
+                    self.fail("a leave ends one join", detail);
                 }
             }
             Err(RegistryError::NotJoined { .. }) if before == 0 => {}
-            Err(error) => self.failed("only errors that can be", error),
+            Err(error) => self.fail("only errors that can be", error),
         }
         self.reader.keys(self.id());
     }
@@ -306,7 +306,7 @@ fn count(metadata: &Metadata) -> i64 {
     }
 }
 
-impl Player {
+impl Client {
     /// Replaces the metadata of a name, with or without requiring this client to be the
     /// holder.
     pub(super) async fn update(&self, command: Command) {
@@ -317,21 +317,21 @@ impl Player {
         if self.owner_only || command.variant().is_multiple_of(2) {
             update = update.of(self.id());
         }
-        let expects_me = update.process.is_some();
+        let must_hold = update.process.is_some();
         match self.registry().update(update).await {
             Ok(updated) => {
-                self.must_be_mine(expects_me, &before);
-                self.was(&before, &updated.before);
-                self.is(&updated.entry, &wanted);
+                self.check_holder(must_hold, &before);
+                self.check_previous(&before, &updated.before);
+                self.check_entry(&updated.entry, &wanted);
             }
-            Err(error) => self.refused_change("update", &before, expects_me, &error),
+            Err(error) => self.check_rejection("update", &before, must_hold, &error),
         }
         self.reader.holder(scope, &name);
     }
 
     /// Runs a compare-and-set on a name's metadata, expecting either the current value or
     /// one that it never had.
-    pub(super) async fn swap(&self, command: Command) {
+    pub(super) async fn compare_and_set(&self, command: Command) {
         let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
         let Some(before) = self.entry(scope, &name) else {
             return;
@@ -348,24 +348,24 @@ impl Player {
         match self.registry().update(update).await {
             Ok(_) if stale => {
                 let detail = format!("{scope}:{name} was swapped, but was {}", before.metadata);
-                self.failed("a swap compares first", detail);
+                self.fail("a swap compares first", detail);
             }
-            Ok(updated) => self.is(&updated.entry, &wanted),
+            Ok(updated) => self.check_entry(&updated.entry, &wanted),
             Err(RegistryError::Changed { actual, .. }) => {
                 // On a single thread with no await point, no other write can have
                 // intervened.
                 if !stale {
                     let detail = format!("{scope}:{name} is {actual}, not {}", before.metadata);
-                    self.failed("a swap succeeds if it may", detail);
+                    self.fail("a swap succeeds if it may", detail);
                 }
             }
-            Err(error) => self.refused_change("swap", &Some(before), false, &error),
+            Err(error) => self.check_rejection("swap", &Some(before), false, &error),
         }
         self.reader.holder(scope, &name);
     }
 
     /// Increments a counter in a name's metadata, regardless of its holder.
-    pub(super) async fn count(&self, command: Command) {
+    pub(super) async fn increment(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let before = self.entry(scope, &name);
         let add = |metadata: &Metadata| metadata.clone().with(COUNT, count(metadata) + 1);
@@ -373,93 +373,96 @@ impl Player {
         let update = Update::new(scope, &name, MetadataUpdate::With(Box::new(add))).by(by);
         match self.registry().update(update).await {
             Ok(updated) => {
-                self.was(&before, &updated.before);
+                self.check_previous(&before, &updated.before);
                 let wanted = add(&updated.before);
-                self.is(&updated.entry, &wanted);
+                self.check_entry(&updated.entry, &wanted);
             }
-            Err(error) => self.refused_change("count", &before, false, &error),
+            Err(error) => self.check_rejection("count", &before, false, &error),
         }
         self.reader.holder(scope, &name);
     }
 
-    fn must_be_mine(&self, expects_me: bool, before: &Option<RegistryEntry>) {
+    fn check_holder(&self, must_hold: bool, before: &Option<RegistryEntry>) {
         let mine = before
             .as_ref()
             .is_some_and(|entry| entry.process == self.id());
-        if expects_me && !mine {
+        if must_hold && !mine {
             let detail = format!("{} changed {before:?}", self.id());
-            self.failed("only what it holds", detail);
+            self.fail("only what it holds", detail);
         }
     }
 
     /// Checks that an update's previous metadata equals the metadata just read.
-    fn was(&self, read: &Option<RegistryEntry>, before: &Metadata) {
+    fn check_previous(&self, read: &Option<RegistryEntry>, before: &Metadata) {
         if read.as_ref().map(|entry| &entry.metadata) != Some(before) {
             let detail = format!("an update found {before}, a look-up {read:?}");
-            self.failed("no update is lost", detail);
+            self.fail("no update is lost", detail);
         }
     }
 
     /// Checks that an entry has the requested metadata, and that a lookup returns the same
     /// entry.
-    pub(super) fn is(&self, entry: &RegistryEntry, wanted: &Metadata) {
+    pub(super) fn check_entry(&self, entry: &RegistryEntry, wanted: &Metadata) {
         let key = &entry.key;
         if entry.metadata != *wanted {
             let detail = format!("{key} has {}, not {wanted}", entry.metadata);
-            self.failed("metadata are what was asked for", detail);
+            self.fail("metadata are what was asked for", detail);
         }
         let read = self.entry(&key.scope, &key.name);
         if read.as_ref() != Some(entry) {
             let detail = format!("{key} was returned as {entry:?}, but read as {read:?}");
-            self.failed("what was answered is read", detail);
+            self.fail("what was answered is read", detail);
         }
     }
 
-    fn refused_change(
+    fn check_rejection(
         &self,
-        what: &str,
+        operation: &str,
         before: &Option<RegistryEntry>,
-        expects_me: bool,
+        must_hold: bool,
         error: &RegistryError,
     ) {
         let holder = before.as_ref().map(|entry| entry.process);
         let others = holder.filter(|holder| *holder != self.id());
         let elsewhere = others.filter(|holder| holder.node != self.id().node);
-        let fits = matches!(error, RegistryError::UnknownScope { .. })
+        let is_valid = matches!(error, RegistryError::UnknownScope { .. })
             || matches!(error, RegistryError::NotRegistered { .. } if holder.is_none())
             || matches!(error, RegistryError::NotLocal { .. } if elsewhere.is_some())
             || matches!(
                 error,
                 RegistryError::Changed { .. } | RegistryError::NotOwner { .. }
-                    if expects_me && others.is_some()
+                    if must_hold && others.is_some()
             );
-        if !fits {
-            let detail = format!("{what} of {before:?}: {error}");
-            self.failed("only errors that can be", detail);
+        if !is_valid {
+            let detail = format!("{operation} of {before:?}: {error}");
+            self.fail("only errors that can be", detail);
         }
     }
 }
 
 /// Timeout for locking a name.
-const PATIENCE: Duration = Duration::from_millis(400);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(400);
 
-impl Player {
+impl Client {
     /// Sends a message to the holder of a name, either a client's private name or a
     /// contended one.
     pub(super) fn send(&self, command: Command) {
-        let is_home = command.variant().is_multiple_of(2);
-        let (scope, name) = if is_home {
-            (SERVICES, home(self.id().node, command.variant() / 2 % 4))
+        let is_private = command.variant().is_multiple_of(2);
+        let (scope, name) = if is_private {
+            (
+                SERVICES,
+                private_name(self.id().node, command.variant() / 2 % 4),
+            )
         } else {
             (command.scope(), command.name())
         };
         let entry = self.entry(scope, &name);
         let value = entry.as_ref().map_or(0, |entry| entry.process.local);
-        let action = Action::Hear;
+        let action = Action::Receive;
         let sent = self.registry().via::<Command>(scope, &name);
         let sent = sent.try_send(Command { action, value });
-        let must_arrive = is_home || entry.as_ref().is_some_and(|entry| entry.handle.is_some());
-        let fits = match &sent {
+        let must_arrive = is_private || entry.as_ref().is_some_and(|entry| entry.handle.is_some());
+        let is_valid = match &sent {
             // Delivery fails if the mailbox is full or its process is exiting.
             Ok(()) | Err(ViaError::Delivery(_)) => {
                 must_arrive && entry.as_ref().is_some_and(|entry| self.is_here(entry))
@@ -477,11 +480,11 @@ impl Player {
             },
             Err(_) => false,
         };
-        if !fits {
+        if !is_valid {
             let sent = sent.map_err(|error| error.to_string());
             let detail = format!("to {scope}:{name} of {entry:?}: {sent:?}");
             self.reader
-                .failed("a message goes to whoever holds the name", detail);
+                .fail("a message goes to whoever holds the name", detail);
         }
     }
 
@@ -490,7 +493,7 @@ impl Player {
     }
 
     /// Checks that a message sent by name or to a group reached the intended process.
-    pub(super) fn hear(&self, command: Command) {
+    pub(super) fn receive(&self, command: Command) {
         if command.value != 0 && command.value != self.id().local {
             let detail = format!(
                 "{} received a message intended for process {}",
@@ -498,31 +501,31 @@ impl Player {
                 command.value
             );
             self.reader
-                .failed("a message goes to whoever holds the name", detail);
+                .fail("a message goes to whoever holds the name", detail);
         }
     }
 
     /// Sends a message to all members of a group.
-    pub(super) fn tell(&self, command: Command) {
+    pub(super) fn dispatch(&self, command: Command) {
         let group = command.group();
         let members = self.reader.members(&group);
-        let (action, value) = (Action::Hear, 0);
-        let told = match self
+        let (action, value) = (Action::Receive, 0);
+        let deliveries = match self
             .registry()
             .dispatch(GROUPS, &group, &Command { action, value })
         {
-            Ok(told) => told,
-            Err(error) => return self.reader.failed("a group can be told", error),
+            Ok(deliveries) => deliveries,
+            Err(error) => return self.reader.fail("a group can be told", error),
         };
-        let reached: Vec<ProcessId> = told.iter().map(|one| one.process).collect();
+        let reached: Vec<ProcessId> = deliveries.iter().map(|delivery| delivery.process).collect();
         if reached != members {
             let detail =
                 format!("{group} has members {members:?}, but the dispatch reached {reached:?}");
-            self.reader.failed("every member is told once", detail);
+            self.reader.fail("every member is told once", detail);
         }
-        for one in told {
-            let outcome = &one.outcome;
-            let fits = if one.process.node == self.id().node {
+        for delivery in deliveries {
+            let outcome = &delivery.outcome;
+            let is_valid = if delivery.process.node == self.id().node {
                 matches!(
                     outcome,
                     Outcome::Delivered | Outcome::Full | Outcome::Closed
@@ -530,29 +533,29 @@ impl Player {
             } else {
                 *outcome == Outcome::Elsewhere
             };
-            if !fits {
-                let detail = format!("{} of {group}: {:?}", one.process, one.outcome);
-                self.reader.failed("every member is told once", detail);
+            if !is_valid {
+                let detail = format!("{} of {group}: {:?}", delivery.process, delivery.outcome);
+                self.reader.fail("every member is told once", detail);
             }
         }
     }
 
     /// Locks a name for a while and checks mutual exclusion.
-    pub(super) async fn guard(&self, command: Command) {
+    pub(super) async fn lock(&self, command: Command) {
         let name = command.name();
-        let locked = self.registry().lock(SERVICES, &name, PATIENCE).await;
+        let locked = self.registry().lock(SERVICES, &name, LOCK_TIMEOUT).await;
         let _guard = match locked {
             Ok(guard) => guard,
             Err(RegistryError::DeadlineExceeded { .. }) => return,
-            Err(error) => return self.reader.failed("a name can be locked", error),
+            Err(error) => return self.reader.fail("a name can be locked", error),
         };
         let fixture = self.context.runtime().shared_state::<Fixture>();
-        let Some(_inside) = fixture.enter_room(self.id(), &name) else {
+        let Some(_section) = fixture.enter_section(self.id(), &name) else {
             let detail = format!(
                 "{} locked {name} while another process held the lock",
                 self.id()
             );
-            return self.reader.failed("a lock has one holder", detail);
+            return self.reader.fail("a lock has one holder", detail);
         };
         let time = Duration::from_millis(command.variant() % 150);
         self.context.runtime().sleep(time).await;

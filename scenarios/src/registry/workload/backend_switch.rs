@@ -19,11 +19,11 @@ use super::setup::{Configured, Setup, Switches};
 use super::unhealthy_backend::UnhealthyBackend;
 
 /// The operation value that selects a local backend.
-pub(super) const TO_ITSELF: u64 = 0;
+pub(super) const TO_LOCAL: u64 = 0;
 /// The operation value that selects the shared backend.
 pub(super) const TO_SHARED: u64 = 2;
 /// The kind of the store-backed backend.
-pub(super) const OVER_A_STORE: &str = "consistent";
+pub(super) const CONSISTENT: &str = "consistent";
 /// Time for which the names of an unreachable node stay in the store.
 const TTL: Duration = Duration::from_secs(3);
 
@@ -44,12 +44,12 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
     let fixture = node.runtime().shared_state::<Fixture>();
     // The backend of the previous incarnation may have been marked unhealthy.
     fixture.set_unhealthy(id, false);
-    let parts = setup.clone();
+    let base = setup.clone();
     let switches: Switches = Arc::new(move |value| {
-        let (mut setup, fixture) = (parts.clone(), fixture.clone());
+        let (mut setup, fixture) = (base.clone(), fixture.clone());
         match value % 4 {
             0 | 1 => BackendSpec::new(move |node, host| UnhealthyBackend {
-                right: setup.backend(node, host),
+                inner: setup.backend(node, host),
                 node: id,
                 fixture,
             }),
@@ -68,7 +68,7 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
         .threshold(2)
         .fail_over(FailOver::to(to));
     Ok(Configured {
-        backend: switches(TO_ITSELF),
+        backend: switches(TO_LOCAL),
         config: config(setup).monitor(monitor),
         children: Vec::new(),
         switches,
@@ -78,21 +78,21 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
 
 /// Configures a registry that switches between the replicated backend and node-local
 /// backends.
-pub(crate) fn sometimes_shared(
+pub(crate) fn switching_to_replicated(
     node: &Node<SimRuntime>,
     setup: &Setup,
 ) -> Result<Configured, String> {
     let (membership, replicated) = replicated(node, setup)?;
-    let parts = setup.clone();
+    let base = setup.clone();
     let switches: Switches = Arc::new(move |value| match value % 4 {
-        0 | 1 => own(&parts, 1 + value as usize % 2 * 3),
+        0 | 1 => local_backend(&base, 1 + value as usize % 2 * 3),
         _ => replicated(),
     });
     Ok(Configured {
-        backend: switches(if setup.losers_live {
+        backend: switches(if setup.keeps_losers {
             TO_SHARED
         } else {
-            TO_ITSELF
+            TO_LOCAL
         }),
         config: config(setup),
         children: vec![membership],
@@ -103,34 +103,34 @@ pub(crate) fn sometimes_shared(
 
 /// Configures a registry that switches between a Raft-backed, a replicated and a node-local
 /// backend.
-pub(crate) fn sometimes_over_a_store(
+pub(crate) fn switching_to_consistent(
     node: &Node<SimRuntime>,
     setup: &Setup,
 ) -> Result<Configured, String> {
     let voters = (1..=setup.nodes).map(NodeId);
-    let (served, raft) = RaftStore::child_spec(node.runtime(), "store", RaftOptions::new(voters));
+    let (store, raft) = RaftStore::child_spec(node.runtime(), "store", RaftOptions::new(voters));
     let (membership, replicated) = replicated(node, setup)?;
     let mut session = ConsistentConfig::default().ttl(TTL);
     session.owner_only = setup.owner_only;
     session.indexes = setup.indexed.iter().map(|field| (*field).into()).collect();
     session.validate().map_err(|e| e.to_string())?;
-    let parts = setup.clone();
+    let base = setup.clone();
     let switches: Switches = Arc::new(move |value| match value % 4 {
-        0 => own(&parts, 1 + value as usize / 4 % 2 * 3),
+        0 => local_backend(&base, 1 + value as usize / 4 % 2 * 3),
         1 => replicated(),
         _ => Consistent::spec(session.clone(), raft.store()).expect("it was validated"),
     });
     Ok(Configured {
-        backend: switches(TO_ITSELF),
+        backend: switches(TO_LOCAL),
         config: config(setup),
-        children: vec![served, membership],
+        children: vec![store, membership],
         switches,
-        shared: OVER_A_STORE,
+        shared: CONSISTENT,
     })
 }
 
 /// Returns a node-local backend.
-fn own(setup: &Setup, partitions: usize) -> BackendSpec<SimRuntime> {
+fn local_backend(setup: &Setup, partitions: usize) -> BackendSpec<SimRuntime> {
     let setup = Setup {
         partitions,
         ..setup.clone()
@@ -152,7 +152,7 @@ fn replicated(
     let seeds = (1..=setup.nodes.min(3)).map(NodeId);
     let members = MembershipConfig::fast("stories").seeds(seeds);
     let members = Membership::new(node.runtime(), members).map_err(|e| e.to_string())?;
-    let replication = replication(setup, setup.losers_live);
+    let replication = replication(setup, setup.keeps_losers);
     replication.validate().map_err(|e| e.to_string())?;
     let child = members.child_spec("membership");
     let make = move || {

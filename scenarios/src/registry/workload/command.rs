@@ -8,55 +8,55 @@ use super::setup::{SERVICES, TEST, TESTS};
 /// Number of contended names.
 const TARGETS: u64 = 6;
 /// Maximum number of clients per node.
-pub(crate) const PLAYERS_MAX: u64 = 8;
+pub(crate) const CLIENTS_MAX: u64 = 8;
 /// Exclusive upper bound of the command values that have distinct meanings.
-pub(crate) const VALUES: u64 = PLAYERS_MAX * TARGETS * 3 * 4 * 5;
+pub(crate) const VALUES: u64 = CLIENTS_MAX * TARGETS * 3 * 4 * 5;
 
 /// An operation that a client performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     /// Register a name.
-    Claim,
+    Register,
     /// Unregister a name.
-    Release,
+    Unregister,
     /// Replace the metadata of a name.
     Update,
     /// Compare-and-set the metadata of a name, with a current or a stale expected value.
-    Swap,
+    CompareAndSet,
     /// Increment a counter in the metadata of a name.
-    Count,
+    Increment,
     /// Join a group.
     Join,
     /// Leave a group.
     Leave,
     /// Register several names atomically.
-    Bulk,
+    RegisterAll,
     /// Register many uncontended names.
-    Hoard,
+    RegisterMany,
     /// Unregister all own names with a prefix.
-    Sweep,
+    UnregisterMatching,
     /// Unregister a name regardless of its holder.
-    Steal,
+    UnregisterAny,
     /// Clear a scope.
     Clear,
     /// Run a random query.
-    Look,
+    Query,
     /// Send a message by name.
     Send,
     /// Send a message to all members of a group.
-    Tell,
+    Dispatch,
     /// Lock a name for a while.
-    Guard,
+    Lock,
     /// Make invalid requests.
-    Nonsense,
+    Invalid,
     /// Set a registry-wide metadata value.
-    Value,
+    SetMeta,
     /// Wait until a name is registered.
     Await,
     /// Open a small registry.
-    Annex,
-    /// Receive a message sent by `Send` or `Tell`.
-    Hear,
+    SmallRegistry,
+    /// Receive a message sent by `Send` or `Dispatch`.
+    Receive,
     /// Panic.
     Panic,
     /// Exit normally.
@@ -67,26 +67,26 @@ impl Action {
     /// Parses the action name of a plan operation.
     pub(crate) fn parse(action: &str) -> Option<Self> {
         Some(match action {
-            "claim" => Self::Claim,
-            "release" => Self::Release,
+            "claim" => Self::Register,
+            "release" => Self::Unregister,
             "update" => Self::Update,
-            "swap" => Self::Swap,
-            "count" => Self::Count,
+            "swap" => Self::CompareAndSet,
+            "count" => Self::Increment,
             "join" => Self::Join,
             "leave" => Self::Leave,
-            "bulk" => Self::Bulk,
-            "hoard" => Self::Hoard,
-            "sweep" => Self::Sweep,
-            "steal" => Self::Steal,
+            "bulk" => Self::RegisterAll,
+            "hoard" => Self::RegisterMany,
+            "sweep" => Self::UnregisterMatching,
+            "steal" => Self::UnregisterAny,
             "clear" => Self::Clear,
-            "look" => Self::Look,
+            "look" => Self::Query,
             "send" => Self::Send,
-            "tell" => Self::Tell,
-            "guard" => Self::Guard,
-            "nonsense" => Self::Nonsense,
-            "value" => Self::Value,
+            "tell" => Self::Dispatch,
+            "guard" => Self::Lock,
+            "nonsense" => Self::Invalid,
+            "value" => Self::SetMeta,
             "await" => Self::Await,
-            "annex" => Self::Annex,
+            "annex" => Self::SmallRegistry,
             "panic" => Self::Panic,
             "quit" => Self::Quit,
             _ => return None,
@@ -102,9 +102,9 @@ pub(super) struct Command {
 }
 
 impl Command {
-    /// Returns the index of the target client among `players` clients.
-    pub(crate) const fn player(self, players: u64) -> u64 {
-        self.value % PLAYERS_MAX % players
+    /// Returns the index of the target client, given the number of clients.
+    pub(crate) const fn client(self, clients: u64) -> u64 {
+        self.value % CLIENTS_MAX % clients
     }
 
     /// Returns the target name.
@@ -145,11 +145,11 @@ impl Command {
 
     /// Returns a number that selects a variant of the action.
     pub(crate) const fn variant(self) -> u64 {
-        self.value / PLAYERS_MAX / TARGETS
+        self.value / CLIENTS_MAX / TARGETS
     }
 
     const fn target(self) -> u64 {
-        self.value / PLAYERS_MAX % TARGETS
+        self.value / CLIENTS_MAX % TARGETS
     }
 }
 

@@ -9,8 +9,8 @@ use steadfast::registry::{Metadata, Registry, RegistryKey};
 use steadfast::runtime::NodeId;
 use steadfast_sim::{SimRuntime, TestError, World};
 
-use super::backend_switch::{TO_ITSELF, TO_SHARED};
-use super::client::home;
+use super::backend_switch::{TO_LOCAL, TO_SHARED};
+use super::client::private_name;
 use super::fixture::Fixture;
 use super::process_tree::switch;
 use super::reader::Reader;
@@ -19,58 +19,58 @@ use super::unhealthy_backend::UnhealthyBackend;
 use crate::common::tree;
 
 /// Polling interval, in simulated time.
-const PACE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time limit for the healed nodes to converge once every client holds its private name.
 const CONVERGED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Timeout of a backend switch. Unhealed faults may delay every message.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time for which other nodes may still see the entries of a node that stopped sharing.
-const PARTED_WITHIN: Duration = Duration::from_secs(5);
+const REMOVED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Waits until all clients and watchers on the healed nodes are running and every client
 /// holds its private name, then records a final read of the whole registry.
-pub(super) async fn settled(world: &World, players: u64) -> Result<(), TestError> {
-    at_home(world, players).await?;
+pub(super) async fn settled(world: &World, clients: u64) -> Result<(), TestError> {
+    await_private_names(world, clients).await?;
     while world
         .core()
         .into_iter()
         .any(|node| waits_for_fail_over(world, node))
     {
-        world.sleep(PACE).await;
+        world.sleep(POLL_INTERVAL).await;
     }
     // Let sleeping watchers wake up and record their pending notices.
-    world.sleep(PACE * 20).await;
-    look_at_all(world, players);
+    world.sleep(POLL_INTERVAL * 20).await;
+    read_all(world, clients);
     Ok(())
 }
 
 /// Like [`settled`], but for a shared registry: also waits, up to a time limit, until the
 /// nodes converge. The checkers decide whether they did.
-pub(super) async fn converged(world: &World, players: u64) -> Result<(), TestError> {
-    at_home(world, players).await?;
+pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestError> {
+    await_private_names(world, clients).await?;
     for node in world.core() {
-        share(world, node).await;
+        start_sharing(world, node).await;
     }
     if is_on_processes(world) {
         // Only the local node is visible here, so wait for the full time limit.
         world.sleep(CONVERGED_WITHIN).await;
-        look_at_all(world, players);
+        read_all(world, clients);
         return Ok(());
     }
     if let Some(node) = world.core().first() {
-        part(world, *node).await;
-        share(world, *node).await;
+        stop_sharing(world, *node).await;
+        start_sharing(world, *node).await;
     }
-    let agreed = agree(world, || sees_everyone(world, players)).await;
-    look_at_all(world, players);
+    let agreed = await_agreement(world, || sees_all_clients(world, clients)).await;
+    read_all(world, clients);
     if agreed {
-        hand_over(world).await;
+        drain_one(world).await;
         // If a process lost a name to that node, the node's removal may be seen before the
         // loss.
-        agree(world, || common_view(world).is_some()).await;
+        await_agreement(world, || common_view(world).is_some()).await;
     }
     Ok(())
 }
@@ -83,20 +83,20 @@ fn is_on_processes(world: &World) -> bool {
 }
 
 /// Waits up to [`CONVERGED_WITHIN`] for `agreed` to hold. Returns whether it did.
-async fn agree(world: &World, agreed: impl Fn() -> bool) -> bool {
+async fn await_agreement(world: &World, agreed: impl Fn() -> bool) -> bool {
     let limit = world.time() + CONVERGED_WITHIN;
     while !agreed() {
         if world.time() >= limit {
             return false;
         }
-        world.sleep(PACE).await;
+        world.sleep(POLL_INTERVAL).await;
     }
     true
 }
 
 /// Drains one node, as before a graceful leave. Its entries must soon disappear from the
 /// other nodes, although the node and its processes stay alive.
-async fn hand_over(world: &World) {
+async fn drain_one(world: &World) {
     let fixture = world.shared_state::<Fixture>();
     let Some(node) = world.core().into_iter().next_back() else {
         return;
@@ -107,15 +107,15 @@ async fn hand_over(world: &World) {
     // The store may be unreachable, and a node with a local registry has nothing to drain.
     if registry.drain().await.is_ok() {
         let detail = "who hands its names over is seen no longer";
-        until_unseen(world, node, detail, || true).await;
+        await_removal(world, node, detail, || true).await;
     }
 }
 
-async fn at_home(world: &World, players: u64) -> Result<(), TestError> {
-    tree::every_child_runs(world.clone(), &["players", "watchers"]).await?;
+async fn await_private_names(world: &World, clients: u64) -> Result<(), TestError> {
+    tree::await_children(world.clone(), &["players", "watchers"]).await?;
     for node in world.core() {
-        while !all_at_home(world, node, players) {
-            world.sleep(PACE).await;
+        while !all_hold_private_names(world, node, clients) {
+            world.sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -131,110 +131,115 @@ fn waits_for_fail_over(world: &World, node: NodeId) -> bool {
 
 /// Switches a node to a local backend, if it supports switching. Its entries must soon
 /// disappear from the other nodes, although the node and its processes stay alive.
-async fn part(world: &World, node: NodeId) {
+async fn stop_sharing(world: &World, node: NodeId) {
     let fixture = world.shared_state::<Fixture>();
-    if fixture.offered(node, TO_ITSELF).is_none() {
+    if fixture.switch_target(node, TO_LOCAL).is_none() {
         return;
     }
-    switch(world, node, TO_ITSELF, PATIENCE).await;
+    switch(world, node, TO_LOCAL, SWITCH_TIMEOUT).await;
     let shared = fixture.shared_kind(node);
-    let is_alone = || {
+    let is_local = || {
         let registry = fixture.registry(node);
         registry.is_some_and(|it| Some(it.backend_kind()) != shared)
     };
-    until_unseen(
+    await_removal(
         world,
         node,
         "who stops to share is seen no longer",
-        is_alone,
+        is_local,
     )
     .await;
 }
 
 /// Waits, while `is_gone` holds, until no other healed node sees entries of `node`. Fails
 /// the run on timeout.
-async fn until_unseen(world: &World, node: NodeId, invariant: &str, is_gone: impl Fn() -> bool) {
+async fn await_removal(world: &World, node: NodeId, invariant: &str, is_gone: impl Fn() -> bool) {
     let fixture = world.shared_state::<Fixture>();
-    let limit = world.time() + PARTED_WITHIN;
+    let limit = world.time() + REMOVED_WITHIN;
     let others = || world.core().into_iter().filter(|other| *other != node);
-    let sees = |other| fixture.registry(other).is_some_and(|it| sees_of(&it, node));
+    let sees = |other| {
+        fixture
+            .registry(other)
+            .is_some_and(|it| has_entries_of(&it, node))
+    };
     while is_gone() && others().any(sees) {
         if world.time() > limit {
             let others = others().filter(|other| sees(*other));
             let others: Vec<_> = others.map(|other| other.to_string()).collect();
             let detail = format!("{} still have entries of {node}", others.join(", "));
             if let Some(registry) = fixture.registry(node) {
-                Reader::new(registry).failed(invariant, detail);
+                Reader::new(registry).fail(invariant, detail);
             }
             return;
         }
-        world.sleep(PACE).await;
+        world.sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns whether a registry contains an entry of a process on `node`.
-fn sees_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
+fn has_entries_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
     let scopes = [SERVICES, GROUPS, TEST, TESTS].into_iter();
     let mut entries = scopes.flat_map(|scope| registry.list(scope).unwrap_or_default());
     entries.any(|entry| entry.process.node == node)
 }
 
 /// Switches a node to the shared backend, if it supports switching.
-async fn share(world: &World, node: NodeId) {
+async fn start_sharing(world: &World, node: NodeId) {
     let fixture = world.shared_state::<Fixture>();
     while let Some(registry) = fixture.registry(node)
         && let Some(shared) = fixture.shared_kind(node)
         && registry.backend_kind() != shared
     {
-        switch(world, node, TO_SHARED, PATIENCE).await;
-        world.sleep(PACE).await;
+        switch(world, node, TO_SHARED, SWITCH_TIMEOUT).await;
+        world.sleep(POLL_INTERVAL).await;
     }
 }
 
-fn look_at_all(world: &World, players: u64) {
+fn read_all(world: &World, clients: u64) {
     let fixture = world.shared_state::<Fixture>();
     for node in world.core() {
         if let Some(registry) = fixture.registry(node) {
-            let players = (0..players).filter_map(|player| fixture.player(node, player));
-            Reader::new(registry).look_at_all(&players.collect::<Vec<_>>());
+            let clients = (0..clients).filter_map(|client| fixture.client(node, client));
+            Reader::new(registry).read_all(&clients.collect::<Vec<_>>());
         }
     }
 }
 
-fn all_at_home(world: &World, node: NodeId, players: u64) -> bool {
+fn all_hold_private_names(world: &World, node: NodeId, clients: u64) -> bool {
     let fixture = world.shared_state::<Fixture>();
     let Some(registry) = fixture.registry(node) else {
         return false;
     };
-    (0..players).all(|player| {
-        let holder = registry.whereis(SERVICES, &home(node, player));
+    (0..clients).all(|client| {
+        let holder = registry.whereis(SERVICES, &private_name(node, client));
         let holder = holder.ok().flatten();
-        holder.is_some() && holder == fixture.player(node, player)
+        holder.is_some() && holder == fixture.client(node, client)
     })
 }
 
 /// Returns whether the healed nodes have identical views that include all their clients.
-fn sees_everyone(world: &World, players: u64) -> bool {
+fn sees_all_clients(world: &World, clients: u64) -> bool {
     let Some(seen) = common_view(world) else {
         return false;
     };
     let fixture = world.shared_state::<Fixture>();
-    let homes: BTreeSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
-    let core = world.core().into_iter();
-    core.flat_map(|node| (0..players).map(move |player| (node, player)))
-        .all(|(node, player)| {
-            let player = fixture.player(node, player);
-            player.is_some_and(|player| homes.contains(&player))
+    let holders: BTreeSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
+    let quorum = world.core().into_iter();
+    quorum
+        .flat_map(|node| (0..clients).map(move |client| (node, client)))
+        .all(|(node, client)| {
+            let client = fixture.client(node, client);
+            client.is_some_and(|client| holders.contains(&client))
         })
 }
 
-type Seen = Vec<(RegistryKey, ProcessId, Metadata)>;
+type View = Vec<(RegistryKey, ProcessId, Metadata)>;
 
 /// Returns the common view of the healed nodes, or `None` if their views differ or contain
 /// entries of dead incarnations.
-fn common_view(world: &World) -> Option<Seen> {
-    let core = world.core().into_iter();
-    let mut views = core.map(|node| view(world, node));
+fn common_view(world: &World) -> Option<View> {
+    let quorum = world.core().into_iter();
+    let mut views = quorum.map(|node| view(world, node));
     let first = views.next()??;
     let same = views.all(|view| view.as_ref() == Some(&first));
     same.then_some(first)
@@ -242,17 +247,17 @@ fn common_view(world: &World) -> Option<Seen> {
 
 /// Returns a node's view of the entries of the healed nodes, or `None` while it contains an
 /// entry of a dead incarnation.
-fn view(world: &World, node: NodeId) -> Option<Seen> {
+fn view(world: &World, node: NodeId) -> Option<View> {
     let registry = world.shared_state::<Fixture>().registry(node)?;
-    let core = world.core();
+    let quorum = world.core();
     let mut seen = Vec::new();
     for scope in [SERVICES, GROUPS, TEST, TESTS] {
         for entry in registry.list(scope).ok()? {
-            let home = entry.process.node;
-            if !world.is_up(home) || world.incarnation(home) != Some(entry.process.incarnation) {
+            let owner = entry.process.node;
+            if !world.is_up(owner) || world.incarnation(owner) != Some(entry.process.incarnation) {
                 return None;
             }
-            if core.contains(&home) {
+            if quorum.contains(&owner) {
                 seen.push((entry.key.clone(), entry.process, entry.metadata.clone()));
             }
         }

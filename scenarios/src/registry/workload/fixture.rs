@@ -15,40 +15,40 @@ use super::setup::Switches;
 use crate::common::Mutex;
 
 /// The process ID and address of a client.
-type Entered = (ProcessId, Address<Command>);
+type ClientHandle = (ProcessId, Address<Command>);
 
 /// The registries and clients of one run.
 #[derive(Default)]
 pub(crate) struct Fixture {
     registries: Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>,
-    players: Mutex<BTreeMap<(NodeId, u64), Entered>>,
+    clients: Mutex<BTreeMap<(NodeId, u64), ClientHandle>>,
     watches: AtomicU64,
     /// The backends that each registry can switch to, and the kind of its shared backend.
     switches: Mutex<BTreeMap<NodeId, (Switches, &'static str)>>,
     /// The nodes whose backend reports itself unhealthy.
-    ill: Mutex<BTreeSet<NodeId>>,
+    unhealthy: Mutex<BTreeSet<NodeId>>,
     /// The critical sections that are currently occupied.
-    rooms: Mutex<BTreeSet<Room>>,
+    sections: Mutex<BTreeSet<Section>>,
 }
 
 /// A critical section, protected by a name lock on one incarnation of a node.
-type Room = (NodeId, Incarnation, Label);
+type Section = (NodeId, Incarnation, Label);
 
 /// A guard that occupies a critical section until it is dropped.
-pub(super) struct Inside {
+pub(super) struct SectionGuard {
     fixture: Arc<Fixture>,
-    room: Room,
+    section: Section,
 }
 
-impl Drop for Inside {
+impl Drop for SectionGuard {
     fn drop(&mut self) {
-        self.fixture.rooms.lock().remove(&self.room);
+        self.fixture.sections.lock().remove(&self.section);
     }
 }
 
 impl Fixture {
     /// Records the registry of a node.
-    pub(crate) fn open(&self, node: NodeId, registry: Registry<SimRuntime>) {
+    pub(crate) fn set_registry(&self, node: NodeId, registry: Registry<SimRuntime>) {
         self.registries.lock().insert(node, registry);
     }
 
@@ -58,27 +58,27 @@ impl Fixture {
     }
 
     /// Records a client.
-    pub(crate) fn enter(&self, player: u64, process: ProcessId, address: Address<Command>) {
-        self.players
+    pub(crate) fn add_client(&self, client: u64, process: ProcessId, address: Address<Command>) {
+        self.clients
             .lock()
-            .insert((process.node, player), (process, address));
+            .insert((process.node, client), (process, address));
     }
 
     /// Sends a command to a client. Returns whether its mailbox accepted the command.
-    pub(crate) fn send(&self, node: NodeId, player: u64, command: Command) -> bool {
-        let address = self.players.lock().get(&(node, player)).cloned();
+    pub(crate) fn send(&self, node: NodeId, client: u64, command: Command) -> bool {
+        let address = self.clients.lock().get(&(node, client)).cloned();
         address.is_some_and(|(_, address)| address.try_send(command).is_ok())
     }
 
     /// Returns the latest process of a client.
-    pub(crate) fn player(&self, node: NodeId, player: u64) -> Option<ProcessId> {
-        let players = self.players.lock();
-        players.get(&(node, player)).map(|(process, _)| *process)
+    pub(crate) fn client(&self, node: NodeId, client: u64) -> Option<ProcessId> {
+        let clients = self.clients.lock();
+        clients.get(&(node, client)).map(|(process, _)| *process)
     }
 
     /// Records the backends that a node's registry can switch to, and the kind of its
     /// shared backend.
-    pub(super) fn offer(&self, node: NodeId, switches: Switches, shared: &'static str) {
+    pub(super) fn set_switches(&self, node: NodeId, switches: Switches, shared: &'static str) {
         self.switches.lock().insert(node, (switches, shared));
     }
 
@@ -88,15 +88,19 @@ impl Fixture {
     }
 
     /// Returns the backend that `value` selects, if the node has recorded switch targets.
-    pub(super) fn offered(&self, node: NodeId, value: u64) -> Option<BackendSpec<SimRuntime>> {
+    pub(super) fn switch_target(
+        &self,
+        node: NodeId,
+        value: u64,
+    ) -> Option<BackendSpec<SimRuntime>> {
         let switches = self.switches.lock().get(&node).cloned();
         switches.map(|(switches, _)| switches(value))
     }
 
     /// Marks the backend of a node as unhealthy or healthy.
-    pub(super) fn set_unhealthy(&self, node: NodeId, ill: bool) {
-        let mut all = self.ill.lock();
-        if ill {
+    pub(super) fn set_unhealthy(&self, node: NodeId, unhealthy: bool) {
+        let mut all = self.unhealthy.lock();
+        if unhealthy {
             all.insert(node);
         } else {
             all.remove(&node);
@@ -105,15 +109,19 @@ impl Fixture {
 
     /// Returns whether the backend of a node is marked unhealthy.
     pub(super) fn is_unhealthy(&self, node: NodeId) -> bool {
-        self.ill.lock().contains(&node)
+        self.unhealthy.lock().contains(&node)
     }
 
     /// Enters a critical section. Returns `None` if it is occupied.
-    pub(super) fn enter_room(self: &Arc<Self>, who: ProcessId, name: &Label) -> Option<Inside> {
-        let room = (who.node, who.incarnation, name.clone());
+    pub(super) fn enter_section(
+        self: &Arc<Self>,
+        process: ProcessId,
+        name: &Label,
+    ) -> Option<SectionGuard> {
+        let section = (process.node, process.incarnation, name.clone());
         let fixture = self.clone();
-        let alone = self.rooms.lock().insert(room.clone());
-        alone.then_some(Inside { fixture, room })
+        let alone = self.sections.lock().insert(section.clone());
+        alone.then_some(SectionGuard { fixture, section })
     }
 
     /// Returns a unique subscription ID.

@@ -22,9 +22,9 @@ mod setup;
 mod unhealthy_backend;
 mod watcher;
 
-pub(crate) use backend_switch::{monitored, sometimes_over_a_store, sometimes_shared};
+pub(crate) use backend_switch::{monitored, switching_to_consistent, switching_to_replicated};
 pub(crate) use command::VALUES;
 pub(crate) use process_tree::ProcessTree;
-pub(crate) use replicated::{replicated, replicated_behind, replicated_with};
+pub(crate) use replicated::{replicated, replicated_with, replicated_wrapped};
 pub(crate) use scenario::RegistryScenario;
-pub(crate) use setup::{BrokenRegistry, GROUPS, NAMES, Open, Opened, Setup, local};
+pub(crate) use setup::{BrokenRegistry, Constructor, GROUPS, NAMES, Opened, Setup, local};

@@ -5,7 +5,7 @@ use steadfast::registry::{Registry, RegistryEntry, RegistryError, RegistryKey};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Asked, Reading, Row};
 
-use super::query::{drawn, query};
+use super::query::{generate, query};
 use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 use crate::common::fail;
 
@@ -41,7 +41,7 @@ impl Reader {
     }
 
     /// Fails the run.
-    pub(crate) fn failed(&self, invariant: &str, detail: impl std::fmt::Display) {
+    pub(crate) fn fail(&self, invariant: &str, detail: impl std::fmt::Display) {
         fail(self.registry.node().runtime(), invariant, detail);
     }
 
@@ -56,14 +56,14 @@ impl Reader {
             let detail = format!(
                 "lookup of {scope}:{name} returned holder {holder:?}, but whereis disagrees"
             );
-            self.failed("whereis and lookup agree", detail);
+            self.fail("whereis and lookup agree", detail);
         }
         let members = self.registry.members(scope, name);
         if members.as_deref() != Ok(entry.as_slice()) {
             let detail = format!(
                 "lookup of {scope}:{name} returned {entry:?}, but members returned {members:?}"
             );
-            self.failed("members and lookup agree", detail);
+            self.fail("members and lookup agree", detail);
         }
         entry
     }
@@ -83,11 +83,11 @@ impl Reader {
     }
 
     /// Runs the query that `number` selects on the scope that it selects.
-    pub(crate) fn look(&self, number: u64, processes: &[ProcessId]) {
-        let asked = drawn(number, processes);
+    pub(crate) fn read_random(&self, number: u64, processes: &[ProcessId]) {
+        let asked = generate(number, processes);
         let scopes = [SERVICES, GROUPS, TEST, TESTS];
         let scope = scopes[(number % scopes.len() as u64) as usize];
-        self.ask(scope, asked);
+        self.run_query(scope, asked);
         if let Some(process) = processes.get((number % 8) as usize) {
             self.keys(*process);
         }
@@ -97,9 +97,9 @@ impl Reader {
     }
 
     /// Reads all scopes, the keys of `processes` and the statistics, and runs an audit.
-    pub(crate) fn look_at_all(&self, processes: &[ProcessId]) {
+    pub(crate) fn read_all(&self, processes: &[ProcessId]) {
         for scope in [SERVICES, GROUPS, TEST, TESTS] {
-            self.ask(scope, Asked::default());
+            self.run_query(scope, Asked::default());
         }
         for process in processes {
             self.keys(*process);
@@ -111,12 +111,12 @@ impl Reader {
     }
 
     fn audit(&self) {
-        for complaint in self.registry.audit() {
-            self.failed("what is stored twice agrees", complaint);
+        for finding in self.registry.audit() {
+            self.fail("what is stored twice agrees", finding);
         }
     }
 
-    fn ask(&self, scope: &str, asked: Asked) {
+    fn run_query(&self, scope: &str, asked: Asked) {
         let query = query(&asked);
         match self.registry.count(scope, &query) {
             Ok(count) => self.count(scope, asked.clone(), count),
@@ -128,9 +128,9 @@ impl Reader {
         }
     }
 
-    fn unexpected(&self, what: &str, error: &RegistryError) {
+    fn unexpected(&self, operation: &str, error: &RegistryError) {
         if !matches!(error, RegistryError::UnknownScope { .. }) {
-            self.failed("only errors that can be", format!("{what}: {error}"));
+            self.fail("only errors that can be", format!("{operation}: {error}"));
         }
     }
 
@@ -144,7 +144,7 @@ impl Reader {
     }
 
     /// Records that a process is about to register a name.
-    pub(crate) fn wants(&self, key: &RegistryKey, process: ProcessId) {
+    pub(crate) fn note_registering(&self, key: &RegistryKey, process: ProcessId) {
         self.note(&Reading::Wants {
             registry: self.registry.name().clone(),
             process,
@@ -153,7 +153,7 @@ impl Reader {
     }
 
     /// Records that a process is about to unregister a name.
-    pub(crate) fn leaves(&self, key: &RegistryKey, process: ProcessId) {
+    pub(crate) fn note_unregistering(&self, key: &RegistryKey, process: ProcessId) {
         self.note(&Reading::Leaves {
             registry: self.registry.name().clone(),
             process,

@@ -22,45 +22,45 @@ pub(crate) fn replicated_with(
     setup: &Setup,
     resolver: Option<Resolver>,
 ) -> Result<Opened, String> {
-    replicated_behind(node, setup, setup.losers_live, resolver, |host, make| {
+    replicated_wrapped(node, setup, setup.keeps_losers, resolver, |host, make| {
         make(host)
     })
 }
 
 /// Returns the replication settings for a scenario.
-pub(super) fn replication(setup: &Setup, losers_live: bool) -> ReplicatedConfig {
+pub(super) fn replication(setup: &Setup, keeps_losers: bool) -> ReplicatedConfig {
     let mut config = ReplicatedConfig::default()
         .sync_timing(Duration::from_millis(500), Duration::from_millis(500))
         .owner_only(setup.owner_only);
     for field in &setup.indexed {
         config = config.index(*field);
     }
-    if setup.narrow {
+    if setup.small_batches {
         config = config.log(6, 1_000);
         config.apply_batch_max = 3;
         config.pending_max = 4;
         config.pulls_max = 1;
     }
-    if losers_live {
+    if keeps_losers {
         config = config.on_conflict(OnConflict::Tell);
     }
     config
 }
 
-/// Opens a replicated registry behind a wrapper. `front` receives the host and a
+/// Opens a replicated registry behind a wrapper. `wrap` receives the host and a
 /// constructor for the backend.
-pub(crate) fn replicated_behind<B: Backend + 'static>(
+pub(crate) fn replicated_wrapped<B: Backend + 'static>(
     node: &Node<SimRuntime>,
     setup: &Setup,
-    losers_live: bool,
+    keeps_losers: bool,
     resolver: Option<Resolver>,
-    front: impl FnOnce(SharedHost, &mut dyn FnMut(SharedHost) -> Replicated) -> B,
+    wrap: impl FnOnce(SharedHost, &mut dyn FnMut(SharedHost) -> Replicated) -> B,
 ) -> Result<Opened, String> {
     let runtime = node.runtime();
     let seeds = (1..=setup.nodes.min(3)).map(NodeId);
     let config = MembershipConfig::fast("stories").seeds(seeds);
     let membership = Membership::new(runtime, config).map_err(|e| e.to_string())?;
-    let mut config = replication(setup, losers_live);
+    let mut config = replication(setup, keeps_losers);
     if let Some(resolver) = resolver {
         config = config.resolver(resolver);
     }
@@ -73,7 +73,7 @@ pub(crate) fn replicated_behind<B: Backend + 'static>(
         driver = Some(backend.child_spec("replication", move || members.subscribe()));
         backend
     };
-    let registry = Registry::with_backend(node, NAMES, |host| front(host, &mut make));
+    let registry = Registry::with_backend(node, NAMES, |host| wrap(host, &mut make));
     let children = std::iter::once(membership.child_spec("membership"))
         .chain(driver)
         .collect();

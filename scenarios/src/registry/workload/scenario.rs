@@ -7,8 +7,8 @@ use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use super::convergence::{converged, settled};
 use super::process_tree::{ProcessTree, perform};
-use super::setup::{NAMES, Open};
-use crate::common::{Draw, network, panics};
+use super::setup::{Constructor, NAMES};
+use crate::common::{Rng, generate_latency, panics};
 
 /// A registry scenario, with either an independent registry per node or one that all nodes
 /// share.
@@ -17,7 +17,7 @@ pub(crate) struct RegistryScenario {
     /// The scenario's name.
     pub(crate) name: &'static str,
     /// A one-line description.
-    pub(crate) story: &'static str,
+    pub(crate) description: &'static str,
     /// The minimum and maximum number of nodes.
     pub(crate) nodes: (u64, u64),
     /// The processes on each node.
@@ -25,22 +25,22 @@ pub(crate) struct RegistryScenario {
     /// Adds generated operations and faults to an empty plan.
     pub(crate) plan: fn(&mut Plan),
     /// The constructor of each node's registry.
-    pub(crate) open: Open,
+    pub(crate) open: Constructor,
     /// Whether all nodes must eventually converge.
     pub(crate) shared: bool,
 }
 
 impl RegistryScenario {
     pub(crate) fn build(self) -> Arc<dyn Scenario> {
-        let scenario = panics::builder(self.name, self.story)
+        let scenario = panics::builder(self.name, self.description)
             .plan(move |plan| {
                 let (min, max) = self.nodes;
-                plan.topology.nodes = Draw::new(plan.seed, "nodes").between(min, max) as u32;
-                network(plan);
+                plan.topology.nodes = Rng::new(plan.seed, "nodes").between(min, max) as u32;
+                generate_latency(plan);
                 (self.plan)(plan);
             })
             .boot(move |node, plan| async move {
-                self.tree.grow(&node, &plan, self.open).await?;
+                self.tree.start(&node, &plan, self.open).await?;
                 Ok(())
             })
             .drive(move |world| drive(world, self.tree))
@@ -60,19 +60,19 @@ impl RegistryScenario {
 }
 
 async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
-    let players = tree.shape(world.plan().seed).players;
+    let clients = tree.shape(world.plan().seed).clients;
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        perform(&world, operation, players).await;
+        perform(&world, operation, clients).await;
     }
     Ok(())
 }
 
 async fn settle(world: World, tree: ProcessTree, shared: bool) -> Result<(), TestError> {
-    let players = tree.shape(world.plan().seed).players;
+    let clients = tree.shape(world.plan().seed).clients;
     if shared {
-        converged(&world, players).await
+        converged(&world, clients).await
     } else {
-        settled(&world, players).await
+        settled(&world, clients).await
     }
 }

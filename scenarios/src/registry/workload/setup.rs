@@ -11,7 +11,7 @@ use steadfast::supervision::ChildSpec;
 use steadfast_sim::SimRuntime;
 
 use super::fixture::Fixture;
-use crate::common::Draw;
+use crate::common::Rng;
 
 /// Name of the registry in every scenario.
 pub(crate) const NAMES: &str = "names";
@@ -25,7 +25,7 @@ pub(crate) const TEST: &str = "test";
 pub(crate) const TESTS: &str = "test/other";
 
 /// A function that creates the registry of a node.
-pub(crate) type Make = fn(&Node<SimRuntime>, &Setup) -> Result<Opened, String>;
+pub(crate) type OpenFn = fn(&Node<SimRuntime>, &Setup) -> Result<Opened, String>;
 
 /// A registry with a planted bug.
 pub(crate) trait BrokenRegistry: Sync {
@@ -34,9 +34,9 @@ pub(crate) trait BrokenRegistry: Sync {
 
 /// The constructor of a node's registry.
 #[derive(Clone, Copy)]
-pub(crate) enum Open {
+pub(crate) enum Constructor {
     /// A registry without processes of its own.
-    Bare(Make),
+    Bare(OpenFn),
     /// Like `Bare`, but with a planted bug.
     Broken(&'static dyn BrokenRegistry),
     /// A configured registry, with the processes that it needs.
@@ -58,7 +58,7 @@ pub(crate) struct Configured {
 /// A function that maps an operation's value to the backend to switch to.
 pub(crate) type Switches = Arc<dyn Fn(u64) -> BackendSpec<SimRuntime> + Send + Sync>;
 
-impl Open {
+impl Constructor {
     /// Creates the registry and records its switch targets for the workload.
     pub(super) async fn registry(
         self,
@@ -73,7 +73,7 @@ impl Open {
         let made = make(node, setup)?;
         let runtime = node.runtime();
         let fixture = runtime.shared_state::<Fixture>();
-        fixture.offer(runtime.node(), made.switches, made.shared);
+        fixture.set_switches(runtime.node(), made.switches, made.shared);
         let registry = Registry::new_on(node, NAMES, made.backend, made.config);
         let registry = registry.await.map_err(|e| e.to_string())?;
         let mut children = made.children;
@@ -102,7 +102,7 @@ pub(crate) struct Setup {
     /// Number of nodes in the run.
     pub(crate) nodes: u32,
     /// Whether the loser of a conflict keeps running without the name.
-    pub(crate) losers_live: bool,
+    pub(crate) keeps_losers: bool,
     /// Number of partitions. One selects the `memory` backend.
     pub(crate) partitions: usize,
     /// Whether only the holder may modify an entry.
@@ -112,22 +112,22 @@ pub(crate) struct Setup {
     /// Queue capacity of each watcher, in configured registries.
     pub(crate) watch_capacity: usize,
     /// Whether replication uses small batches and a short change log.
-    pub(crate) narrow: bool,
+    pub(crate) small_batches: bool,
 }
 
 impl Setup {
     /// Generates the setup for a seed.
     pub(crate) fn of(seed: u64, nodes: u32) -> Self {
-        let mut draw = Draw::new(seed, "registry");
+        let mut rng = Rng::new(seed, "registry");
         let indexes: [&[&str]; 3] = [&[], &["tier"], &["roles", "tier"]];
         Self {
-            partitions: draw.one_of(&[1, 1, 2, 3, 8]),
-            owner_only: draw.chance(0.3),
-            indexed: draw.one_of(&indexes).to_vec(),
+            partitions: rng.one_of(&[1, 1, 2, 3, 8]),
+            owner_only: rng.chance(0.3),
+            indexed: rng.one_of(&indexes).to_vec(),
             nodes,
-            losers_live: draw.chance(0.5),
-            watch_capacity: draw.one_of(&[2, 4, 16, 1_024]),
-            narrow: draw.chance(0.4),
+            keeps_losers: rng.chance(0.5),
+            watch_capacity: rng.one_of(&[2, 4, 16, 1_024]),
+            small_batches: rng.chance(0.4),
         }
     }
 

@@ -20,7 +20,7 @@ type Outcome<T> = Answer<Result<T, RegistryError>>;
 
 /// A local backend whose health status is set through the fixture.
 pub(super) struct UnhealthyBackend {
-    pub(super) right: Local,
+    pub(super) inner: Local,
     pub(super) node: NodeId,
     pub(super) fixture: Arc<Fixture>,
 }
@@ -32,7 +32,7 @@ impl UnhealthyBackend {
 
 impl Backend for UnhealthyBackend {
     forward! {
-        right;
+        inner;
         fn open_scope(&self, scope: &Label, keys: Keys) -> Outcome<()>;
         fn close_scope(&self, scope: &Label) -> Outcome<usize>;
         fn scopes(&self) -> Vec<(Label, Keys)>;
@@ -67,7 +67,7 @@ impl Backend for UnhealthyBackend {
     }
 
     fn health(&self) -> BackendHealth {
-        let mut health = self.right.health();
+        let mut health = self.inner.health();
         if self.fixture.is_unhealthy(self.node) {
             health.status = HealthStatus::Unhealthy;
             health.detail = "told to be ill".into();

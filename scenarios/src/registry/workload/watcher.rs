@@ -20,60 +20,58 @@ pub(super) async fn watch(
     registry: Registry<SimRuntime>,
     scope: Label,
     asked: Asked,
-    naps: Duration,
+    sleep_max: Duration,
 ) -> ExitReason {
     let watch = context.runtime().shared_state::<Fixture>().next_watch();
     let subscription = registry.watch(&scope, query(&asked));
     let reader = Reader::new(registry);
-    let mut watching = Watching {
+    let mut watcher = Watcher {
         reader,
         filters: vec![(watch, scope, asked)],
     };
     let mut subscription = match subscription {
         Ok(subscription) => subscription,
         Err(error) => {
-            watching
-                .reader
-                .failed("an open scope can be watched", error);
+            watcher.reader.fail("an open scope can be watched", error);
             return ExitReason::Normal;
         }
     };
-    watching.take_all(&mut subscription);
+    watcher.drain(&mut subscription);
     if watch.is_multiple_of(3) {
-        watching.add(
+        watcher.add(
             &mut subscription,
             context.runtime().shared_state::<Fixture>().next_watch(),
         );
-        watching.take_all(&mut subscription);
+        watcher.drain(&mut subscription);
     }
     context.ready();
     loop {
         let Some(notice) = subscription.next().await else {
             return ExitReason::Normal;
         };
-        watching.take(notice);
-        watching.take_all(&mut subscription);
+        watcher.record(notice);
+        watcher.drain(&mut subscription);
         if watch.is_multiple_of(2) {
-            watching.drop_second(&mut subscription);
+            watcher.drop_second(&mut subscription);
         }
-        if !naps.is_zero() {
-            context.runtime().sleep(naps).await;
-            watching.take_all(&mut subscription);
+        if !sleep_max.is_zero() {
+            context.runtime().sleep(sleep_max).await;
+            watcher.drain(&mut subscription);
         }
     }
 }
 
-struct Watching {
+struct Watcher {
     reader: Reader,
     /// The ID, scope and query of each filter of the subscription. The scopes are distinct.
     filters: Vec<(u64, Label, Asked)>,
 }
 
-impl Watching {
+impl Watcher {
     /// Drains all pending notices and records that the queue is empty.
-    fn take_all(&mut self, subscription: &mut RegistrySubscription) {
+    fn drain(&mut self, subscription: &mut RegistrySubscription) {
         while let Some(notice) = subscription.try_next() {
-            self.take(notice);
+            self.record(notice);
         }
         for (watch, ..) in &self.filters {
             self.reader.note(&Reading::Quiet { watch: *watch });
@@ -88,7 +86,7 @@ impl Watching {
         for _ in 0..2 {
             // Adding the same filter again has no effect.
             if let Err(error) = subscription.add(scope, Query::all()) {
-                self.reader.failed("an open scope can be watched", error);
+                self.reader.fail("an open scope can be watched", error);
             }
         }
         self.filters.push((watch, scope.into(), Asked::default()));
@@ -104,7 +102,7 @@ impl Watching {
         let again = subscription.remove(&scope, &Query::all());
         if !removed || again {
             let detail = format!("{scope}: {removed}, then {again}");
-            self.reader.failed("a filter is removed once", detail);
+            self.reader.fail("a filter is removed once", detail);
         }
         self.reader.note(&Reading::Ended { watch });
     }
@@ -119,7 +117,7 @@ impl Watching {
         })
     }
 
-    fn take(&mut self, notice: Notice) {
+    fn record(&mut self, notice: Notice) {
         match notice {
             Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
                 let (watch, asked) = self.filter(&snapshot.scope);
@@ -131,11 +129,13 @@ impl Watching {
                     rows: snapshot.entries.iter().map(row).collect(),
                 });
             }
-            Notice::Changes(changes) => changes.iter().for_each(|change| self.hear(change)),
+            Notice::Changes(changes) => {
+                changes.iter().for_each(|change| self.record_change(change));
+            }
         }
     }
 
-    fn hear(&self, change: &RegistryChange) {
+    fn record_change(&self, change: &RegistryChange) {
         let scope = match change {
             RegistryChange::Registered(entry)
             | RegistryChange::Updated { entry, .. }

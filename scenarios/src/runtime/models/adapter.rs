@@ -10,7 +10,7 @@ use steadfast::runtime::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{Checked, Polled, Workload, builder, expect_eq, operations, unknown};
 
 const WORKLOAD: Workload = Workload {
@@ -20,26 +20,29 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "inboxes and tasks terminate in every way and wake their waiters; invalid file \
-        names are rejected";
-    builder("adapter_model", story, WORKLOAD, |world, _| async move {
-        run(&world)
-    })
+    let description = "inboxes and tasks terminate in every way and wake their waiters; invalid \
+        file names are rejected";
+    builder(
+        "adapter_model",
+        description,
+        WORKLOAD,
+        |world, _| async move { run(&world) },
+    )
     .build()
 }
 
 fn run(world: &World) -> Checked {
-    operations(world).try_for_each(|(action, mut draw)| match action {
-        "inbox" => inbox(&mut draw),
-        "task" => task(&mut draw),
-        "file_name" => file_name(&mut draw),
-        "shuffle" => shuffle(&mut draw),
+    operations(world).try_for_each(|(action, mut rng)| match action {
+        "inbox" => inbox(&mut rng),
+        "task" => task(&mut rng),
+        "file_name" => file_name(&mut rng),
+        "shuffle" => shuffle(&mut rng),
         other => unknown(other),
     })
 }
 
-fn inbox(draw: &mut Draw) -> Checked {
-    let (capacity, count) = (draw.between(1, 3) as u8, draw.between(0, 4) as u8);
+fn inbox(rng: &mut Rng) -> Checked {
+    let (capacity, count) = (rng.between(1, 3) as u8, rng.between(0, 4) as u8);
     let message = |number| Message {
         from: NodeId(1),
         payload: vec![number],
@@ -60,7 +63,7 @@ fn inbox(draw: &mut Draw) -> Checked {
         };
         expect_eq!("an offer", sender.offer(message(number)), expected)?;
     }
-    if draw.chance(0.7) {
+    if rng.chance(0.7) {
         sender.close();
         expect_eq!(
             "messages",
@@ -77,12 +80,12 @@ fn inbox(draw: &mut Draw) -> Checked {
 }
 
 /// Checks a task that is aborted, or dropped by its executor.
-fn task(draw: &mut Draw) -> Checked {
+fn task(rng: &mut Rng) -> Checked {
     let (task, handle) = supervised_task(pending());
     let (mut task, is_seen) = (Polled::start(task), handle.end_is_seen());
-    let watcher = draw.chance(0.3).then(|| Polled::start(handle.ended()));
+    let watcher = rng.chance(0.3).then(|| Polled::start(handle.ended()));
     expect_eq!("a task that runs", (handle.end(), is_seen()), (None, false))?;
-    if draw.chance(0.5) {
+    if rng.chance(0.5) {
         handle.abort();
         expect_eq!("an aborted task", task.output(), Some(TaskEnd::Aborted))?;
     }
@@ -90,7 +93,7 @@ fn task(draw: &mut Draw) -> Checked {
     expect_eq!("the end is seen", is_seen(), watcher.is_some())?;
     let end = match watcher {
         Some(mut watcher) => watcher.output(),
-        None if draw.chance(0.5) => Polled::start(handle.ended()).output(),
+        None if rng.chance(0.5) => Polled::start(handle.ended()).output(),
         None => handle.end(),
     };
     expect_eq!(
@@ -100,15 +103,15 @@ fn task(draw: &mut Draw) -> Checked {
     )
 }
 
-fn file_name(draw: &mut Draw) -> Checked {
+fn file_name(rng: &mut Rng) -> Checked {
     let long = "x".repeat(FileName::LEN_MAX - 2);
     let (good, bad) = (
         ["a", "A9", "._-", "...", &long],
         ["", ".", "..", "a b", "é"],
     );
     let segments = [0.8, 0.8].map(|chance| {
-        let choice = if draw.chance(chance) { &good } else { &bad };
-        draw.one_of(choice)
+        let choice = if rng.chance(chance) { &good } else { &bad };
+        rng.one_of(choice)
     });
     let name = segments.join("/");
     let is_valid = name.len() <= FileName::LEN_MAX && segments.iter().all(|it| good.contains(it));
@@ -120,8 +123,8 @@ fn file_name(draw: &mut Draw) -> Checked {
 }
 
 /// Checks that shuffling produces every permutation.
-fn shuffle(draw: &mut Draw) -> Checked {
-    let mut stream = EntropyStream::from_seed([draw.between(0, 255) as u8; 32]);
+fn shuffle(rng: &mut Rng) -> Checked {
+    let mut stream = EntropyStream::from_seed([rng.between(0, 255) as u8; 32]);
     let orders = (0..200).map(|_| {
         let mut items = [1, 2, 3];
         stream.shuffle(&mut items);

@@ -16,7 +16,7 @@ use crate::common::model::{
 const CLIENT: NodeId = NodeId(1);
 const SERVERS: [NodeId; 2] = [NodeId(2), NodeId(3)];
 
-const ANSWERS: Port = Port(1);
+const RESPONSES: Port = Port(1);
 const REQUESTS: Port = Port(2);
 /// The port on which a request is captured as raw bytes, so that it can be replayed.
 const CAPTURED: Port = Port(3);
@@ -40,12 +40,15 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a request returns the first response from its target; late and invalid messages \
-        are counted";
-    builder("request_model", story, WORKLOAD, |world, _| run(world)).build()
+    let description = "a request returns the first response from its target; late and invalid \
+        messages are counted";
+    builder("request_model", description, WORKLOAD, |world, _| {
+        run(world)
+    })
+    .build()
 }
 
-type Answer = Result<Vec<u8>, RequestError>;
+type Response = Result<Vec<u8>, RequestError>;
 
 struct Model<'a> {
     world: &'a World,
@@ -57,7 +60,7 @@ struct Model<'a> {
 }
 
 impl<'a> Model<'a> {
-    fn ask(&self, port: Port) -> Polled<'a, Answer> {
+    fn request(&self, port: Port) -> Polled<'a, Response> {
         Polled::start(self.requester.request(SERVERS[0], port, vec![1], ms(1_000)))
     }
 
@@ -75,8 +78,8 @@ impl<'a> Model<'a> {
 
     /// Replays one request to both `servers` in turn. Each responds with its position in
     /// that order.
-    async fn answer_twice(&mut self, servers: [usize; 2], expected: u8) -> Checked {
-        let mut asking = self.ask(CAPTURED);
+    async fn respond_twice(&mut self, servers: [usize; 2], expected: u8) -> Checked {
+        let mut pending = self.request(CAPTURED);
         let bytes = self
             .captured
             .receive()
@@ -89,14 +92,14 @@ impl<'a> Model<'a> {
             self.world.sleep(ms(30)).await;
         }
         self.counts.late += 1;
-        expect_eq!("of two answers", asking.output(), Some(Ok(vec![expected])))
+        expect_eq!("of two answers", pending.output(), Some(Ok(vec![expected])))
     }
 
     async fn perform(&mut self, action: &str) -> Checked {
         let peer = SERVERS[0];
         match action {
             "answer" | "decline" => {
-                let mut asking = self.ask(REQUESTS);
+                let mut pending = self.request(REQUESTS);
                 let request = self.take(0).await?;
                 let expected = match action {
                     "answer" => request.answer(&[2]).map(|()| Ok(vec![2]))?,
@@ -105,7 +108,7 @@ impl<'a> Model<'a> {
                         .map(|()| Err(RequestError::Declined { peer }))?,
                 };
                 self.world.sleep(ms(30)).await;
-                expect_eq!("an answer", asking.output(), Some(expected))?;
+                expect_eq!("an answer", pending.output(), Some(expected))?;
                 // The responder has read all earlier messages.
                 expect_eq!(
                     "garbage",
@@ -114,43 +117,47 @@ impl<'a> Model<'a> {
                 )
             }
             "late" => {
-                let (limit, begun) = (ms(700), self.world.time());
-                let answer = self.requester.request(peer, REQUESTS, vec![1], limit).await;
+                let (limit, started_at) = (ms(700), self.world.time());
+                let response = self.requester.request(peer, REQUESTS, vec![1], limit).await;
                 expect_eq!(
                     "no answer",
-                    answer,
+                    response,
                     Err(RequestError::TimedOut { peer, limit }),
                 )?;
                 expect_matches!(
                     "ms waited",
-                    (self.world.time() - begun).as_millis(),
+                    (self.world.time() - started_at).as_millis(),
                     700..705
                 )?;
                 self.counts.late += 1;
                 Ok(self.take(0).await?.answer(&[])?)
             }
-            "repeat" => self.answer_twice([0, 0], 0).await,
-            "wrong_peer" => self.answer_twice([1, 0], 1).await,
+            "repeat" => self.respond_twice([0, 0], 0).await,
+            "wrong_peer" => self.respond_twice([1, 0], 1).await,
             "garbage" => {
                 self.client.send(peer, REQUESTS, vec![0; 20])?;
-                self.client.send(CLIENT, ANSWERS, vec![0; 3])?;
+                self.client.send(CLIENT, RESPONSES, vec![0; 3])?;
                 self.counts.garbage += 2;
-                let answer = self
+                let response = self
                     .requester
-                    .request(CLIENT, ANSWERS, vec![], ms(30))
+                    .request(CLIENT, RESPONSES, vec![], ms(30))
                     .await;
                 expect_matches!(
                     "a request to a requester",
-                    answer,
+                    response,
                     Err(RequestError::TimedOut { .. })
                 )
             }
             "overload" => {
-                let _waiting = [(); IN_FLIGHT_MAX].map(|()| self.ask(Port(9)));
+                let _waiting = [(); IN_FLIGHT_MAX].map(|()| self.request(Port(9)));
                 let limit = IN_FLIGHT_MAX;
                 expect_eq!("requests in flight", self.requester.in_flight(), limit)?;
-                let refused = Some(Err(RequestError::TooManyInFlight { limit }));
-                expect_eq!("one request too many", self.ask(REQUESTS).output(), refused)
+                let rejected = Some(Err(RequestError::TooManyInFlight { limit }));
+                expect_eq!(
+                    "one request too many",
+                    self.request(REQUESTS).output(),
+                    rejected
+                )
             }
             "close" | "probe" => lose_network(self.world, action == "close").await,
             other => unknown(other),
@@ -164,22 +171,22 @@ async fn lose_network(world: &World, closes: bool) -> Checked {
     let (host, peer) = (Host::new(world, CLIENT)?, SERVERS[0]);
     host.faults().inboxes = Some(Vec::new());
     let limits = RequestLimits::default().probe_interval(ms(100));
-    let requester = Requester::open(host.node.runtime(), ANSWERS, limits)?;
-    let ask = || Polled::start(requester.request(peer, Port(9), vec![], ms(1_000)));
-    let mut asking = ask();
-    host.faults().refusal = Some(SendError::QueueFull { peer });
+    let requester = Requester::open(host.node.runtime(), RESPONSES, limits)?;
+    let request = || Polled::start(requester.request(peer, Port(9), vec![], ms(1_000)));
+    let mut pending = request();
+    host.faults().send_error = Some(SendError::QueueFull { peer });
     world.sleep(ms(110)).await;
-    expect_eq!("a request behind a full queue", asking.output(), None)?;
+    expect_eq!("a request behind a full queue", pending.output(), None)?;
     let error = if closes {
         host.close_inboxes();
         RequestError::Closed { node: CLIENT }
     } else {
-        host.faults().refusal = Some(SendError::Unreachable { peer });
+        host.faults().send_error = Some(SendError::Unreachable { peer });
         world.sleep(ms(110)).await;
         RequestError::NoConnection { peer }
     };
-    expect_eq!("a request under way", asking.output(), Some(Err(error)))?;
-    expect_eq!("the next request", ask().output(), Some(Err(error)))
+    expect_eq!("a request under way", pending.output(), Some(Err(error)))?;
+    expect_eq!("the next request", request().output(), Some(Err(error)))
 }
 
 async fn run(world: World) -> Checked {
@@ -189,7 +196,7 @@ async fn run(world: World) -> Checked {
         .in_flight_max(IN_FLIGHT_MAX)
         .probe_interval(ms(300));
     let client = runtime(CLIENT)?;
-    let requester = Requester::open(&client, ANSWERS, limits)?;
+    let requester = Requester::open(&client, RESPONSES, limits)?;
     let mut model = Model {
         world: &world,
         client,

@@ -40,7 +40,7 @@ fn crashes() -> impl Iterator<Item = Episode> {
 }
 
 /// Returns episodes for all faults that the contract permits.
-fn liberties() -> impl Iterator<Item = Episode> {
+fn permitted_faults() -> impl Iterator<Item = Episode> {
     let faults = [
         Fault::Drop { probability: 0.2 },
         Fault::Duplicate { probability: 0.2 },
@@ -96,16 +96,16 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         plan.limits.safety = Duration::from_secs(120);
         plan.episodes = crashes().collect();
         if plan.seed % 2 == 1 {
-            plan.episodes.extend(liberties());
+            plan.episodes.extend(permitted_faults());
         }
     })
     .drive(|world| async move {
         let cases = cases::<SimHarness>();
         let case = &cases[(world.plan().seed / 2 % cases.len() as u64) as usize];
-        let verdict = case.run(Arc::new(SimHarness(world.clone()))).await;
+        let result = case.run(Arc::new(SimHarness(world.clone()))).await;
         // The case's tasks have been aborted and exit at their next poll.
         world.sleep(Duration::from_millis(1)).await;
-        verdict.map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
+        result.map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
     })
     .ends_with_drive(true)
     .drive_must_end(true)
@@ -120,7 +120,7 @@ mod tests {
     const SCHEDULES: u64 = 10;
 
     #[test]
-    fn the_promises_are_kept_in_simulation_also_on_a_lossy_network_and_a_torn_disk() {
+    fn contract_holds_with_a_lossy_network_and_torn_writes() {
         let count = cases::<SimHarness>().len() as u64;
         crate::common::assert_passes(&*scenario(), 0..2 * count * SCHEDULES);
     }

@@ -12,7 +12,7 @@ use steadfast_sim::check::Claims;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Draw, Mutex, fault_profiles, panics};
+use crate::common::{Mutex, Rng, fault_profiles, panics};
 
 /// Size of an entry: its sequence number, stored twice to detect torn writes.
 const ENTRY_LEN: usize = 16;
@@ -53,7 +53,7 @@ impl Ledger {
     }
 
     /// Fails the run if an acknowledged entry was lost.
-    fn judge(&self, world: &World) {
+    fn report_loss(&self, world: &World) {
         let mut missing = self.missing.lock();
         if let Some(missing) = missing.take() {
             world.note(format!(
@@ -137,10 +137,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 /// Builds the scenario or one of its specimens.
 pub(crate) fn build(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     acknowledge: Acknowledge,
 ) -> Arc<dyn Scenario> {
-    panics::builder(name, story)
+    panics::builder(name, description)
         .plan(plan)
         .boot(move |node, _plan| boot(node, acknowledge))
         .drive(drive)
@@ -149,9 +149,9 @@ pub(crate) fn build(
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "journal");
-    plan.topology.nodes = draw.between(1, 2) as u32;
-    plan.episodes = fault_profiles::of_disks(plan);
+    let mut rng = Rng::new(plan.seed, "journal");
+    plan.topology.nodes = rng.between(1, 2) as u32;
+    plan.episodes = fault_profiles::disks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, acknowledge: Acknowledge) -> Result<(), TestError> {
@@ -171,7 +171,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let ledger = world.shared_state::<Ledger>();
     while world.time() < world.plan().limits.safety {
         world.sleep(Duration::from_millis(50)).await;
-        ledger.judge(&world);
+        ledger.report_loss(&world);
     }
     Ok(())
 }
@@ -181,10 +181,10 @@ async fn settle(world: World) -> Result<(), TestError> {
     for node in world.core() {
         let enough = ledger.acknowledged(node) + 6;
         while ledger.acknowledged(node) < enough {
-            ledger.judge(&world);
+            ledger.report_loss(&world);
             world.sleep(Duration::from_millis(50)).await;
         }
     }
-    ledger.judge(&world);
+    ledger.report_loss(&world);
     Ok(())
 }

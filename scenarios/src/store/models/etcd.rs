@@ -13,7 +13,7 @@ use steadfast::store::{
 use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Polled, Workload, builder, expect_eq, expect_matches, ms,
     operations, promptly, unknown,
@@ -23,7 +23,7 @@ const MEMBER: Port = Port(2_379);
 const KEY: &str = "key";
 const ATTEMPT: Duration = ms(300);
 const PAUSE: Duration = ms(100);
-const WATCH_PATIENCE: Duration = ms(2_000);
+const WATCH_TIMEOUT: Duration = ms(2_000);
 
 const WORKLOAD: Workload = Workload {
     nodes: 3,
@@ -41,9 +41,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "the etcd client fails over to the next member, never retries a write and \
+    let description = "the etcd client fails over to the next member, never retries a write and \
         respects timeouts";
-    builder("etcd_client_model", story, WORKLOAD, run).build()
+    builder("etcd_client_model", description, WORKLOAD, run).build()
 }
 
 struct Model<'a> {
@@ -57,9 +57,9 @@ struct Model<'a> {
 impl Model<'_> {
     /// Checks that a read is retried on the next member and a write is not, and that later
     /// calls use that member directly.
-    async fn fail_over(&self, draw: &mut Draw) -> Checked {
+    async fn fail_over(&self, rng: &mut Rng) -> Checked {
         self.client.faults().cut.insert(NODES[1]);
-        if draw.chance(0.5) {
+        if rng.chance(0.5) {
             promptly(
                 self.world,
                 "a read",
@@ -83,7 +83,7 @@ impl Model<'_> {
     }
 
     async fn unreachable(&self) -> Checked {
-        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        self.client.faults().send_error = Some(SendError::Unreachable { peer: NODES[1] });
         let read = self.store.within(PAUSE * 10).get(KEY).await;
         expect_matches!(
             "a read",
@@ -110,13 +110,13 @@ impl Model<'_> {
             )?;
             self.client.faults().cut.insert(NODES[1]);
         }
-        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[2] });
+        self.client.faults().send_error = Some(SendError::Unreachable { peer: NODES[2] });
         self.client.faults().sent.clear();
-        let begun = self.world.time();
+        let started_at = self.world.time();
         let end = promptly(
             self.world,
             "a watch without members",
-            WATCH_PATIENCE + PAUSE,
+            WATCH_TIMEOUT + PAUSE,
             watch.next(),
         )
         .await?;
@@ -132,7 +132,7 @@ impl Model<'_> {
         )?;
         expect_matches!(
             "ms of trying",
-            (self.world.time() - begun).as_millis(),
+            (self.world.time() - started_at).as_millis(),
             1_900..
         )
     }
@@ -141,7 +141,7 @@ impl Model<'_> {
     async fn disconnect(&self) -> Checked {
         self.client.faults().cut.insert(NODES[1]);
         let mut writing = Polled::start(self.store.put(KEY, ""));
-        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        self.client.faults().send_error = Some(SendError::Unreachable { peer: NODES[1] });
         expect_matches!(
             "a write",
             writing.wait(self.world).await,
@@ -199,7 +199,7 @@ impl Model<'_> {
             store.put(KEY, "ab").await,
             Err(TransactError::Invalid(_))
         )?;
-        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        self.client.faults().send_error = Some(SendError::Unreachable { peer: NODES[1] });
         expect_matches!("a read", store.within(ms(20)).get(KEY).await, Err(_))?;
         expect_eq!("attempts in 20 ms", self.client.take_sent(NODES[1]), 20)
     }
@@ -214,24 +214,24 @@ impl Model<'_> {
                 Some(WatchError::TooMany { limit: 2 }),
             )?;
             let mut reads = [KEY; 3].map(|key| Polled::start(self.store.get(key)));
-            let refused = Err(Unavailable::TooManyInFlight { limit: 2 }.into());
+            let rejected = Err(Unavailable::TooManyInFlight { limit: 2 }.into());
             expect_eq!(
                 "three reads",
                 reads.each_mut().map(Polled::output),
-                [None, None, Some(refused)],
+                [None, None, Some(rejected)],
             )?;
         }
         Ok(())
     }
 
     /// Checks that the error of a transaction identifies which of its leases is missing.
-    async fn leases(&self, draw: &mut Draw) -> Checked {
+    async fn leases(&self, rng: &mut Rng) -> Checked {
         let leases = [
             self.inner.grant(LONG).await?.lease,
             self.inner.grant(LONG).await?.lease,
         ];
-        let used = ["a", "b", "c"].map(|key| (key, draw.one_of(&leases)));
-        let (_, lease) = draw.one_of(&used);
+        let used = ["a", "b", "c"].map(|key| (key, rng.one_of(&leases)));
+        let (_, lease) = rng.one_of(&used);
         self.inner.revoke(lease).await?;
         let puts = Transaction::of(used.map(|(key, lease)| Operation::put_leased(key, "", lease)));
         expect_eq!(
@@ -261,7 +261,7 @@ async fn run(world: World, context: Context) -> Checked {
     let mut options = EtcdOptions::default()
         .attempt(ATTEMPT)
         .pause(PAUSE)
-        .watch_timeout(WATCH_PATIENCE);
+        .watch_timeout(WATCH_TIMEOUT);
     (options.in_flight_max, options.watches_max) = (2, 2);
     let store = EtcdStore::over(client.node.runtime().clone(), Arc::new(wire), options);
     // Connect to the first member.
@@ -273,15 +273,15 @@ async fn run(world: World, context: Context) -> Checked {
         store,
         inner,
     };
-    let Some((action, mut draw)) = operations(&world).next() else {
+    let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
     };
     match action {
-        "fail_over" => model.fail_over(&mut draw).await,
+        "fail_over" => model.fail_over(&mut rng).await,
         "unreachable" => model.unreachable().await,
         "watch" => model.watch().await,
         "limits" => model.limits().await,
-        "leases" => model.leases(&mut draw).await,
+        "leases" => model.leases(&mut rng).await,
         "invalid" => model.invalid().await,
         "disconnect" => model.disconnect().await,
         "options" => model.options().await,

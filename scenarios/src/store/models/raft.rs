@@ -13,7 +13,7 @@ use steadfast::store::{
 use steadfast_sim::check::{Checker, RaftLogs, RaftTerms};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_eq, expect_matches, ms, node,
     operations, promptly, standard_except, unknown,
@@ -24,7 +24,7 @@ pub(super) const KEY: &str = "key";
 /// Shorter than an election.
 pub(super) const SOON: Duration = ms(150);
 /// Enough for several elections.
-pub(super) const LIMIT: Duration = Duration::from_secs(5);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
 const WORKLOAD: Workload = Workload {
     nodes: 3,
@@ -42,9 +42,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "an operator transfers leadership, replaces nodes and restores backups; each step succeeds";
-    builder("raft_model", story, WORKLOAD, |world, _| run(world))
+    builder("raft_model", description, WORKLOAD, |world, _| run(world))
         .checkers(checkers)
         .build()
 }
@@ -128,7 +128,7 @@ impl<'a> Model<'a> {
     /// Waits until all members are voters, follow the same leader and have applied the same
     /// entries.
     pub(super) async fn converge(&mut self) -> Checked {
-        let deadline = self.world.time() + LIMIT;
+        let deadline = self.world.time() + TIMEOUT;
         loop {
             self.world.sleep(ms(50)).await;
             let all = Vec::from_iter(self.members.iter().filter_map(|it| it.handle.status()));
@@ -160,7 +160,7 @@ impl<'a> Model<'a> {
 
     /// Checks that writes cause no election, and that old entries and snapshots are deleted
     /// from disk.
-    async fn write_much(&mut self, by: &Member) -> Checked {
+    async fn write_many(&mut self, by: &Member) -> Checked {
         let term = by.status()?.term;
         for _ in 0..40 {
             self.write(by, 5_000, SOON).await?;
@@ -174,7 +174,7 @@ impl<'a> Model<'a> {
         expect_matches!("bytes on a disk", bytes, ..200_000)
     }
 
-    async fn ask_follower(&self, leader: &Member, follower: &Member) -> Checked {
+    async fn call_follower(&self, leader: &Member, follower: &Member) -> Checked {
         let elsewhere = Unavailable::NotLeader {
             node: follower.id,
             leader: Some(leader.id),
@@ -207,7 +207,7 @@ impl<'a> Model<'a> {
                 self.world,
                 "a refusal",
                 ms(1_000),
-                leader.handle.change_voters(voters, LIMIT),
+                leader.handle.change_voters(voters, TIMEOUT),
             )
             .await?;
             expect_matches!(
@@ -236,7 +236,7 @@ impl<'a> Model<'a> {
             (self.revision, before.cluster),
         )?;
         for _ in 0..writes {
-            self.write(other, 1, LIMIT).await?;
+            self.write(other, 1, TIMEOUT).await?;
         }
         let RaftStatus {
             term, purged_index, ..
@@ -266,25 +266,25 @@ impl<'a> Model<'a> {
             self.world,
             "a change of voters",
             SOON * 2,
-            leader.handle.change_voters(pair.clone(), LIMIT),
+            leader.handle.change_voters(pair.clone(), TIMEOUT),
         )
         .await??;
         expect_eq!("voters", leader.status()?.voters, pair)?;
-        leader.handle.add_learner(third, LIMIT).await?;
-        Ok(leader.handle.change_voters(NODES, LIMIT).await?)
+        leader.handle.add_learner(third, TIMEOUT).await?;
+        Ok(leader.handle.change_voters(NODES, TIMEOUT).await?)
     }
 
     /// Checks that restoring a backup creates a new cluster whose revisions are above all
     /// of the original's.
-    async fn restore(&self, member: &Member, draw: &mut Draw) -> Checked {
-        let mut bytes = member.handle.backup(LIMIT).await?.to_bytes();
+    async fn restore(&self, member: &Member, rng: &mut Rng) -> Checked {
+        let mut bytes = member.handle.backup(TIMEOUT).await?.to_bytes();
         let backup = Backup::from_bytes(&bytes)?;
         expect_eq!(
             "a backup",
             (backup.revision(), backup.cluster()),
             (self.revision, member.status()?.cluster),
         )?;
-        bytes[draw.between(0, 60) as usize] ^= 1;
+        bytes[rng.between(0, 60) as usize] ^= 1;
         expect_matches!("a damaged backup", Backup::from_bytes(&bytes), Err(_))?;
         let mut options = RaftOptions::join([member.id]);
         (options.files, options.port) = ("restored".into(), Port(100));
@@ -303,39 +303,39 @@ impl<'a> Model<'a> {
         restored.stop_and_wipe("restored").await
     }
 
-    async fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
-        let place = draw.between(0, 2) as usize;
+    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+        let index = rng.between(0, 2) as usize;
         let [leader, member, other] =
-            [0, place, (place + 1) % 3].map(|it| self.members[it].clone());
+            [0, index, (index + 1) % 3].map(|it| self.members[it].clone());
         match action {
-            "write" => self.write_much(&member).await,
+            "write" => self.write_many(&member).await,
             "transfer" => {
                 promptly(
                     self.world,
                     "a transfer",
                     SOON,
-                    leader.handle.transfer_lead(member.id, LIMIT),
+                    leader.handle.transfer_lead(member.id, TIMEOUT),
                 )
                 .await??;
                 expect_eq!("the leader", member.status()?.leader, Some(member.id))?;
                 self.write(&other, 1, SOON).await
             }
-            "ask_follower" => self.ask_follower(&leader, &self.members[1]).await,
-            "stop" => self.stop(&member, &other, draw.one_of(&[1, 12])).await,
+            "ask_follower" => self.call_follower(&leader, &self.members[1]).await,
+            "stop" => self.stop(&member, &other, rng.one_of(&[1, 12])).await,
             "wipe" | "remove" => {
                 if action == "remove" {
-                    other.handle.remove_node(member.id, LIMIT).await?;
+                    other.handle.remove_node(member.id, TIMEOUT).await?;
                     self.world.sleep(ms(1_000)).await;
-                    self.write(&member, 1, LIMIT).await?;
+                    self.write(&member, 1, TIMEOUT).await?;
                     // The removed node is not notified of elections and must query for the
                     // new leader.
-                    let third = self.members[(place + 2) % 3].clone();
+                    let third = self.members[(index + 2) % 3].clone();
                     let (from, to) = match other.status()?.leader == Some(other.id) {
                         true => (&other, &third),
                         false => (&third, &other),
                     };
-                    from.handle.transfer_lead(to.id, LIMIT).await?;
-                    self.write(&member, 1, LIMIT).await?;
+                    from.handle.transfer_lead(to.id, TIMEOUT).await?;
+                    self.write(&member, 1, TIMEOUT).await?;
                     let status = other.status()?;
                     expect_eq!(
                         "voters, learners",
@@ -345,14 +345,14 @@ impl<'a> Model<'a> {
                 }
                 member.stop_and_wipe(STORE).await?;
                 // Drop its handles, which keep its port bound.
-                let id = self.members.remove(place).id;
+                let id = self.members.remove(index).id;
                 drop((leader, member));
                 self.members
                     .push(Member::start(self.world, id, options()).await?);
                 Ok(())
             }
             "voters" => self.change_voters(&leader).await,
-            "restore" => self.restore(&member, draw).await,
+            "restore" => self.restore(&member, rng).await,
             other => unknown(other),
         }
     }
@@ -361,8 +361,8 @@ impl<'a> Model<'a> {
 async fn run(world: World) -> Checked {
     RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
     let mut model = Model::start(&world, options()).await?;
-    for (action, mut draw) in operations(&world) {
-        model.perform(action, &mut draw).await?;
+    for (action, mut rng) in operations(&world) {
+        model.perform(action, &mut rng).await?;
         model.converge_and_read().await?;
     }
     Ok(())

@@ -10,10 +10,10 @@ use steadfast::store::{
 };
 use steadfast_sim::{Scenario, World};
 
-use super::raft::{KEY, LIMIT, Member, Model, SOON, STORE, checkers};
-use crate::common::Draw;
+use super::raft::{KEY, Member, Model, SOON, STORE, TIMEOUT, checkers};
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, Host, NODES, Polled, Workload, builder, expect_announced, expect_eq, expect_matches,
+    Checked, Host, NODES, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches,
     expect_some, ms, operations, promptly, unknown,
 };
 
@@ -42,11 +42,13 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a Raft store with a partition or stalled disk responds promptly or returns the \
-        exact error";
-    builder("raft_fault_model", story, WORKLOAD, |world, _| run(world))
-        .checkers(checkers)
-        .build()
+    let description = "a Raft store with a partition or stalled disk responds promptly or returns \
+        the exact error";
+    builder("raft_fault_model", description, WORKLOAD, |world, _| {
+        run(world)
+    })
+    .checkers(checkers)
+    .build()
 }
 
 async fn run(world: World) -> Checked {
@@ -59,18 +61,18 @@ async fn run(world: World) -> Checked {
     for kind in ["opened", "voted", "led", "stored", "applied"] {
         expect_some(&world, &format!("store.{kind}"));
     }
-    let Some((action, mut draw)) = operations(&world).next() else {
+    let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
     };
-    let members = &[0, 1, 2].map(|place| model.members[place].clone());
+    let members = &[0, 1, 2].map(|index| model.members[index].clone());
     match action {
         "cut_leader" | "deaf_leader" => lose_leader(model, members, action == "cut_leader").await?,
-        "cut_follower" => cut_follower(model, members, &mut draw).await?,
-        "refuse" => refuse(model, members).await?,
-        "stall" => stall(model, members, &mut draw).await?,
+        "cut_follower" => cut_follower(model, members, &mut rng).await?,
+        "refuse" => fail_sends(model, members).await?,
+        "stall" => stall(model, members, &mut rng).await?,
         "large" => large(model, members).await?,
         "stop" => stop(&world, members).await?,
-        "lease" => lease(model, members, &mut draw).await?,
+        "lease" => lease(model, members, &mut rng).await?,
         "transfer" => transfer(&world, members).await?,
         "learner" => learner(model, members).await?,
         "no_leader" => no_leader(&world, members).await?,
@@ -112,7 +114,7 @@ async fn lose_leader(
         .await?;
     model.members.iter().for_each(|member| member.heal());
     model.converge().await?;
-    expect_announced(model.world, both_ways.into(), "store.truncated");
+    expect_emitted(model.world, both_ways.into(), "store.truncated");
     Ok(())
 }
 
@@ -121,12 +123,12 @@ async fn lose_leader(
 async fn cut_follower(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
-    draw: &mut Draw,
+    rng: &mut Rng,
 ) -> Checked {
     let term = leader.status()?.term;
     third.cut(leader);
     // Keep it short: after five rejected pre-votes a node does start an election.
-    let is_alone = draw.chance(0.5);
+    let is_alone = rng.chance(0.5);
     if is_alone {
         third.cut(second);
     }
@@ -149,14 +151,14 @@ async fn cut_follower(
     )?;
     model.members.iter().for_each(|member| member.heal());
     model.converge().await?;
-    expect_announced(model.world, 0, "store.led");
+    expect_emitted(model.world, 0, "store.led");
     expect_eq!("the term", third.status()?.term, term)
 }
 
 /// Checks that a write that was never sent fails definitely, and that each outage is
 /// reported.
-async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Checked {
-    second.faults().refusal = Some(SendError::QueueFull { peer: leader.id });
+async fn fail_sends(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Checked {
+    second.faults().send_error = Some(SendError::QueueFull { peer: leader.id });
     let unsent = second.handle.store().within(ms(120)).put(KEY, "").await;
     expect_eq!(
         "a write that was not sent",
@@ -166,7 +168,7 @@ async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Che
     second.heal();
     expect_some(model.world, "failure.incident");
     for _ in 0..2 {
-        leader.faults().refusal = Some(SendError::Unreachable { peer: second.id });
+        leader.faults().send_error = Some(SendError::Unreachable { peer: second.id });
         let store = leader.handle.store();
         let mut writing = Polled::start(store.put(KEY, ""));
         model.world.sleep(ms(10)).await;
@@ -185,12 +187,8 @@ async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Che
 
 /// Checks that a follower with a stalled disk serves a read as soon as it catches up, or
 /// else through the leader.
-async fn stall(
-    model: &mut Model<'_>,
-    [leader, second, _]: &[Member; 3],
-    draw: &mut Draw,
-) -> Checked {
-    let (stall, limit) = draw.one_of(&[(60, 150), (1_000, 300)]);
+async fn stall(model: &mut Model<'_>, [leader, second, _]: &[Member; 3], rng: &mut Rng) -> Checked {
+    let (stall, limit) = rng.one_of(&[(60, 150), (1_000, 300)]);
     second.faults().disk_stalled_until = second.node.runtime().now() + ms(stall);
     model.write(leader, 1, SOON).await?;
     let read = promptly(
@@ -225,7 +223,7 @@ async fn large(model: &mut Model<'_>, [leader, second, third]: &[Member; 3]) -> 
     )?;
     third.top.restart_child(STORE).await?;
     model.converge().await?;
-    expect_announced(model.world, 0, "failure.incident");
+    expect_emitted(model.world, 0, "failure.incident");
     Ok(())
 }
 
@@ -251,7 +249,7 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
         watching.output(),
         Some(Err(Unavailable::NotRunning.into())),
     )?;
-    let result = promptly(world, "a write at a stop", LIMIT, writes[0].wait(world)).await?;
+    let result = promptly(world, "a write at a stop", TIMEOUT, writes[0].wait(world)).await?;
     expect_eq!("a write at a stop", result, Err(Unknown::Stopped.into()))?;
     Ok(third.top.restart_child(STORE).await.map(drop)?)
 }
@@ -261,7 +259,7 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
 async fn lease(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
-    draw: &mut Draw,
+    rng: &mut Rng,
 ) -> Checked {
     let (world, store) = (model.world, third.handle.store());
     let lease = store.grant(ms(2_000)).await?.lease;
@@ -273,18 +271,18 @@ async fn lease(
     let mut watch = store.watch(KeyRange::key("leased")).await?;
     world.sleep(ms(1_000)).await;
     let mut ttl = 2_000_u128;
-    if draw.chance(0.3) {
+    if rng.chance(0.3) {
         store.keep_alive(lease).await?;
     } else {
-        leader.handle.transfer_lead(second.id, LIMIT).await?;
-        if draw.chance(0.5) {
+        leader.handle.transfer_lead(second.id, TIMEOUT).await?;
+        if rng.chance(0.5) {
             world.sleep(ms(1_500)).await;
-            second.handle.transfer_lead(leader.id, LIMIT).await?;
+            second.handle.transfer_lead(leader.id, TIMEOUT).await?;
             // The last checkpoint was written after four election timeouts.
             ttl -= 800;
         }
     }
-    let begun = world.time();
+    let started_at = world.time();
     expect_matches!(
         "ms that have passed",
         ttl.checked_sub(store.lease(lease).await?.remaining.as_millis()),
@@ -295,7 +293,7 @@ async fn lease(
         .revision;
     expect_matches!(
         "ms that a lease ends early",
-        ttl.saturating_sub((world.time() - begun).as_millis()),
+        ttl.saturating_sub((world.time() - started_at).as_millis()),
         ..=50
     )?;
     expect_eq!(
@@ -332,7 +330,7 @@ async fn transfer(world: &World, [leader, second, third]: &[Member; 3]) -> Check
             limit,
         })),
     )?;
-    let removed = raft.remove_node(second.id, LIMIT).await;
+    let removed = raft.remove_node(second.id, TIMEOUT).await;
     expect_matches!(
         "a removal that leaves no majority",
         removed,
@@ -351,7 +349,7 @@ async fn learner(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Ch
     world.sleep(ms(1_500)).await;
     expect_eq!("learners", leader.status()?.learners, [FOURTH].into())?;
     for _ in 0..2 {
-        second.handle.remove_node(FOURTH, LIMIT).await?;
+        second.handle.remove_node(FOURTH, TIMEOUT).await?;
     }
     let end = promptly(world, "a watch of a removed node", ms(1_500), watch.next()).await?;
     expect_matches!(
@@ -360,7 +358,7 @@ async fn learner(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Ch
         Err(WatchError::Unavailable(Unavailable::Failed { .. }))
     )?;
     world.sleep(ms(1_500)).await;
-    expect_announced(world, 1, "reported n4 was removed");
+    expect_emitted(world, 1, "reported n4 was removed");
     expect_eq!(
         "learners after the removal",
         leader.status()?.learners,
@@ -376,7 +374,7 @@ async fn no_leader(world: &World, [leader, second, third]: &[Member; 3]) -> Chec
     Member::start(world, FOURTH, RaftOptions::join([second.id])).await?;
     for count in [0, 1] {
         world.sleep(ms(2_500)).await;
-        expect_announced(world, count, "reported n4 has no complete copy");
+        expect_emitted(world, count, "reported n4 has no complete copy");
     }
     for member in [leader, third] {
         member.top.restart_child(STORE).await?;
@@ -390,18 +388,18 @@ async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
     let options = RaftOptions::join([FOURTH]);
     RaftStore::bootstrap(Host::new(world, FOURTH)?.node.runtime(), &options).await?;
     let other = Member::start(world, FOURTH, options).await?;
-    leader.handle.add_learner(FOURTH, LIMIT).await?;
+    leader.handle.add_learner(FOURTH, TIMEOUT).await?;
     world.sleep(ms(500)).await;
     for node in [leader.id, FOURTH] {
-        expect_announced(world, 1, &format!("reported {node} has data of cluster"));
+        expect_emitted(world, 1, &format!("reported {node} has data of cluster"));
     }
     expect_eq!("a key of another cluster", other.read().await?, None)?;
     expect_matches!(
         "removing the only voter",
-        other.handle.remove_node(FOURTH, LIMIT).await,
+        other.handle.remove_node(FOURTH, TIMEOUT).await,
         Err(ChangeMembersError::Refused { .. })
     )?;
-    Ok(leader.handle.remove_learner(FOURTH, LIMIT).await?)
+    Ok(leader.handle.remove_learner(FOURTH, TIMEOUT).await?)
 }
 
 /// Checks that concurrent writes are batched into log entries up to the size limit, and

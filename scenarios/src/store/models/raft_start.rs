@@ -10,7 +10,7 @@ use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, NODES, Workload, builder, expect_announced, expect_eq, expect_matches, ms, node,
+    Checked, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, node,
     operations, promptly, unknown,
 };
 
@@ -31,9 +31,12 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "a Raft store bootstraps once all or a majority of voters are up; obstacles are reported";
-    builder("raft_start_model", story, WORKLOAD, |world, _| run(world)).build()
+    builder("raft_start_model", description, WORKLOAD, |world, _| {
+        run(world)
+    })
+    .build()
 }
 
 fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
@@ -44,7 +47,7 @@ fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
     )?)
 }
 
-fn expect_unfounded(raft: &RaftStore) -> Checked {
+fn expect_not_bootstrapped(raft: &RaftStore) -> Checked {
     expect_eq!(
         "the last entry before the founding",
         raft.status().map(|it| it.last_index),
@@ -100,9 +103,9 @@ async fn run(world: World) -> Checked {
             world.sleep(ms(1_000)).await;
             voter(2)?;
             world.sleep(ms(900)).await;
-            expect_unfounded(&first)?;
+            expect_not_bootstrapped(&first)?;
             first.store().put("key", "").await?;
-            expect_announced(&world, 1, "reported n1 bootstrapped a new store without n3");
+            expect_emitted(&world, 1, "reported n1 bootstrapped a new store without n3");
             expect_matches!(
                 "a key at a late voter",
                 voter(3)?.store().get("key").await?,
@@ -115,8 +118,8 @@ async fn run(world: World) -> Checked {
                 start(&world, 2, RaftOptions::new([NODES[0], NODES[1]]))?;
             }
             world.sleep(WAITED).await;
-            expect_unfounded(&first)?;
-            expect_announced(
+            expect_not_bootstrapped(&first)?;
+            expect_emitted(
                 &world,
                 differs.into(),
                 "reported n1 was started with the voters",
@@ -125,8 +128,8 @@ async fn run(world: World) -> Checked {
         "no_cluster" => {
             let joining = start(&world, 1, RaftOptions::join(NODES))?;
             world.sleep(WAITED).await;
-            expect_unfounded(&joining)?;
-            expect_announced(&world, 1, "reported n1 ");
+            expect_not_bootstrapped(&joining)?;
+            expect_emitted(&world, 1, "reported n1 ");
         }
         "options" => options(&world).await?,
         other => unknown(other)?,

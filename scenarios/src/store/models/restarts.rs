@@ -11,7 +11,7 @@ use steadfast::store::{
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, kill, ms, operations,
     promptly, supervise, unknown,
@@ -26,9 +26,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "requests wait while a store restarts, and fail within a bounded time if it stays down";
-    builder("store_restart_model", story, WORKLOAD, run).build()
+    builder("store_restart_model", description, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {
@@ -42,9 +42,9 @@ async fn run(world: World, context: Context) -> Checked {
         (child, raft.store())
     };
     let top = supervise(context.node(), child).await?;
-    for (action, mut draw) in operations(&world) {
+    for (action, mut rng) in operations(&world) {
         match action {
-            "restart" => restart(&world, &top, &store, &mut draw).await?,
+            "restart" => restart(&world, &top, &store, &mut rng).await?,
             "stop" => {
                 let mut watch = store.watch(KeyRange::all()).await?;
                 let mut next = Polled::start(watch.next());
@@ -88,7 +88,7 @@ async fn expect_stopped(world: &World, store: &Store, within_ms: u64) -> Checked
 
 /// Checks that requests of every kind made while the store is down succeed after it
 /// restarts.
-async fn restart(world: &World, top: &SupervisorRef, store: &Store, draw: &mut Draw) -> Checked {
+async fn restart(world: &World, top: &SupervisorRef, store: &Store, rng: &mut Rng) -> Checked {
     let (lease, other) = (
         store.grant(LONG).await?.lease,
         store.grant(LONG).await?.lease,
@@ -111,7 +111,7 @@ async fn restart(world: &World, top: &SupervisorRef, store: &Store, draw: &mut D
     };
     let mut waiting = Vec::from_iter(
         (0..9)
-            .filter(|_| draw.chance(0.5))
+            .filter(|_| rng.chance(0.5))
             .map(request)
             .map(Polled::start),
     );
@@ -135,10 +135,10 @@ async fn restart(world: &World, top: &SupervisorRef, store: &Store, draw: &mut D
 async fn watch(store: &Store) -> Checked {
     let mut near = store.watch(KeyRange::key("key")).await?;
     let mut far = store.watch(KeyRange::key("other")).await?;
-    let refused = store.watch(KeyRange::all()).await.err();
+    let rejected = store.watch(KeyRange::all()).await.err();
     expect_eq!(
         "one watch too many",
-        refused,
+        rejected,
         Some(WatchError::TooMany { limit: WATCHES_MAX }),
     )?;
     let (mut near, mut far) = (Polled::start(near.next()), Polled::start(far.next()));

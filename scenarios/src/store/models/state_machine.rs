@@ -10,7 +10,7 @@ use steadfast::store::machine::{
 use steadfast::store::{KeyRange, LeaseId, Limits, Operation, Read, Revision, Transaction};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
 };
@@ -27,10 +27,11 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "the store's state machine deduplicates retried commands and enforces its limits";
+    let description =
+        "the store's state machine deduplicates retried commands and enforces its limits";
     builder(
         "state_machine_model",
-        story,
+        description,
         WORKLOAD,
         |world, _| async move { run(&world) },
     )
@@ -55,7 +56,7 @@ impl Version {
 
 struct Session {
     id: SessionId,
-    answers: BTreeMap<u64, Result<Response, Refusal>>,
+    responses: BTreeMap<u64, Result<Response, Refusal>>,
     forgotten: u64,
 }
 
@@ -101,21 +102,21 @@ impl Model {
             let older = then.iter().filter(|it| it.revision < self.compacted);
             let bytes = kept().chain(older).map(Version::bytes).sum::<usize>()
                 - now.iter().map(Version::bytes).sum::<usize>();
-            let fits = kept().count() <= self.limits.history_len_max
+            let is_valid = kept().count() <= self.limits.history_len_max
                 && bytes <= self.limits.history_bytes_max;
             match BTreeSet::from_iter(kept().map(|it| it.revision))
                 .into_iter()
                 .nth(1)
             {
-                Some(second) if !fits => self.compacted = second,
+                Some(second) if !is_valid => self.compacted = second,
                 _ => return,
             }
         }
     }
 
-    fn delete(&mut self, is_meant: impl Fn(&Version) -> bool) {
+    fn delete(&mut self, is_target: impl Fn(&Version) -> bool) {
         let revision = self.revision + 1;
-        for version in self.live(self.revision).into_iter().filter(is_meant) {
+        for version in self.live(self.revision).into_iter().filter(is_target) {
             self.revision = revision;
             self.versions.push(Version {
                 revision,
@@ -126,7 +127,7 @@ impl Model {
         self.trim();
     }
 
-    fn end(&mut self, lease: LeaseId) -> Result<(), Refusal> {
+    fn end_lease(&mut self, lease: LeaseId) -> Result<(), Refusal> {
         self.leases
             .remove(&lease)
             .ok_or(Refusal::LeaseNotFound(lease))?;
@@ -183,9 +184,9 @@ impl Model {
         if self.leases.len() == self.limits.leases_max {
             return self.apply(command, Err(Refusal::TooManyLeases(self.leases.len())));
         }
-        let answer = self.machine.apply(command.into()).answer;
-        let Ok(Response::Granted(granted)) = answer else {
-            return Err(format!("a grant: {answer:?}").into());
+        let result = self.machine.apply(command.into()).answer;
+        let Ok(Response::Granted(granted)) = result else {
+            return Err(format!("a grant: {result:?}").into());
         };
         self.grants += 1;
         let before = self
@@ -218,19 +219,19 @@ impl Model {
         }
         self.sessions.push(Session {
             id,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             forgotten: 0,
         });
-        let answer = self.machine.apply(Command::OpenSession.into()).answer;
-        expect_eq!("a new session", answer, Ok(Response::Opened(id)))
+        let result = self.machine.apply(Command::OpenSession.into()).answer;
+        expect_eq!("a new session", result, Ok(Response::Opened(id)))
     }
 
     /// Applies a put whose stamp is new, duplicate or already forgotten.
-    fn stamped(&mut self, draw: &mut Draw) -> Checked {
-        let id = SessionId(self.opened.saturating_sub(draw.between(0, 3)));
+    fn stamped(&mut self, rng: &mut Rng) -> Checked {
+        let id = SessionId(self.opened.saturating_sub(rng.between(0, 3)));
         let session = self.sessions.extract_if(.., |it| it.id == id).next();
-        let serial = session.as_ref().map_or(0, |it| it.forgotten) + draw.between(0, 4);
-        let answered = draw.one_of(&[0, 0, serial.saturating_sub(1), serial]);
+        let serial = session.as_ref().map_or(0, |it| it.forgotten) + rng.between(0, 4);
+        let answered = rng.one_of(&[0, 0, serial.saturating_sub(1), serial]);
         let stamp = Stamp {
             session: id,
             serial,
@@ -238,10 +239,10 @@ impl Model {
         };
         let known = session
             .as_ref()
-            .and_then(|it| it.answers.get(&serial).cloned());
+            .and_then(|it| it.responses.get(&serial).cloned());
         expect_eq!("a kept answer", &self.machine.answer(stamp), &known)?;
         let command = Command::Transact(Transaction::of([Operation::put("a", "")]));
-        let answer = self
+        let result = self
             .machine
             .apply(Proposal {
                 stamp: Some(stamp),
@@ -250,38 +251,38 @@ impl Model {
             .answer;
         let forgotten = Err(Refusal::SessionForgotten);
         let Some(mut session) = session else {
-            return expect_eq!("a forgotten session", answer, forgotten);
+            return expect_eq!("a forgotten session", result, forgotten);
         };
         if known.is_some() || serial <= session.forgotten {
-            expect_eq!("a repeated command", answer, known.unwrap_or(forgotten))?;
+            expect_eq!("a repeated command", result, known.unwrap_or(forgotten))?;
         } else {
             expect_eq!(
                 "a new command",
-                answer.clone().map(drop),
+                result.clone().map(drop),
                 self.put("a", 0, None),
             )?;
-            session.answers.insert(serial, answer);
+            session.responses.insert(serial, result);
             let excess = session
-                .answers
+                .responses
                 .keys()
                 .nth_back(self.limits.session_answers_max);
             let done = answered.min(serial - 1).max(excess.copied().unwrap_or(0));
             session.forgotten = session.forgotten.max(done);
-            session.answers.retain(|serial, _| *serial > done);
+            session.responses.retain(|serial, _| *serial > done);
         }
         self.sessions.push(session);
         Ok(())
     }
 
-    fn snapshot(&mut self, draw: &mut Draw) -> Checked {
+    fn snapshot(&mut self, rng: &mut Rng) -> Checked {
         let mut bytes = self.machine.snapshot();
         self.machine = Machine::from_snapshot(&bytes)?;
-        let place = draw.between(0, 40) as usize;
-        bytes[place] ^= 1;
+        let index = rng.between(0, 40) as usize;
+        bytes[index] ^= 1;
         let error = Machine::from_snapshot(&bytes).err();
         expect_matches!(
             "a snapshot with a wrong byte",
-            (place, error),
+            (index, error),
             (..8, Some(SnapshotError::Foreign))
                 | (8..12, Some(SnapshotError::Version { .. }))
                 | (12..20, Some(SnapshotError::Length { .. }))
@@ -289,17 +290,14 @@ impl Model {
         )
     }
 
-    fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
+    fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
         let transact = |operation| Command::Transact(Transaction::of([operation]));
-        let key = draw.one_of(&KEYS);
-        let known = self.leases.keys().nth(draw.between(0, 3) as usize).copied();
-        let lease = known.unwrap_or(LeaseId(draw.between(1, 6)));
+        let key = rng.one_of(&KEYS);
+        let known = self.leases.keys().nth(rng.between(0, 3) as usize).copied();
+        let lease = known.unwrap_or(LeaseId(rng.between(1, 6)));
         match action {
             "put" => {
-                let (len, lease) = (
-                    draw.between(0, 9) as usize,
-                    draw.chance(0.5).then_some(lease),
-                );
+                let (len, lease) = (rng.between(0, 9) as usize, rng.chance(0.5).then_some(lease));
                 let expected = self.put(key, len, lease);
                 let (key, value) = (key.into(), vec![0; len].into());
                 self.apply(transact(Operation::Put { key, value, lease }), expected)
@@ -308,20 +306,24 @@ impl Model {
                 self.delete(|version| version.key >= key);
                 self.apply(transact(Operation::Delete(KeyRange::since(key))), Ok(()))
             }
-            "grant" => self.grant(draw.chance(0.6).then_some(lease)),
+            "grant" => self.grant(rng.chance(0.6).then_some(lease)),
             "revoke" => {
-                let expected = self.end(lease);
+                let expected = self.end_lease(lease);
                 self.apply(Command::Revoke(lease), expected)
             }
             "expire" => {
                 // An expiry that was proposed before the lease was granted again has no
                 // effect.
-                let grants = self.grants.saturating_sub(draw.between(0, 2));
-                let is_meant = self
+                let grants = self.grants.saturating_sub(rng.between(0, 2));
+                let is_target = self
                     .leases
                     .get(&lease)
                     .is_some_and(|grant| *grant <= grants);
-                let expected = if is_meant { self.end(lease) } else { Ok(()) };
+                let expected = if is_target {
+                    self.end_lease(lease)
+                } else {
+                    Ok(())
+                };
                 self.apply(
                     Command::Expire {
                         leases: vec![lease],
@@ -330,7 +332,7 @@ impl Model {
                     expected,
                 )
             }
-            "compact" => self.compact(draw.between(self.compacted, self.revision + 1)),
+            "compact" => self.compact(rng.between(self.compacted, self.revision + 1)),
             "skip" => {
                 self.machine.skip_revisions(3);
                 self.revision += 3;
@@ -338,19 +340,19 @@ impl Model {
                 Ok(())
             }
             "open" => self.open(),
-            "stamped" => self.stamped(draw),
-            "snapshot" => self.snapshot(draw),
+            "stamped" => self.stamped(rng),
+            "snapshot" => self.snapshot(rng),
             other => unknown(other),
         }
     }
 
-    fn compare(&self, draw: &mut Draw) -> Checked {
+    fn compare(&self, rng: &mut Rng) -> Checked {
         let machine = &self.machine;
         expect_eq!("the revision", machine.revision().0, self.revision)?;
         expect_eq!("the oldest revision", machine.compacted().0, self.compacted)?;
         let leases = Vec::from_iter(machine.leases().map(|(lease, _)| lease));
         expect_eq!("leases", leases, self.leases.keys().copied().collect())?;
-        let at = draw.between(self.compacted.max(1), self.revision);
+        let at = rng.between(self.compacted.max(1), self.revision);
         let entries = machine
             .read(&Read::new(KeyRange::all()).at(Revision(at)))?
             .entries;
@@ -362,7 +364,7 @@ impl Model {
             .into_iter()
             .map(|it| (it.key.into(), it.revision, it.lease));
         expect_eq!("entries", Vec::from_iter(found), live.collect())?;
-        let key = draw.one_of(&KEYS);
+        let key = rng.one_of(&KEYS);
         let found = machine.next_changes(&KeyRange::key(key), Revision(at));
         let next = self
             .versions
@@ -377,14 +379,14 @@ impl Model {
 }
 
 fn run(world: &World) -> Checked {
-    let mut draw = Draw::new(world.plan().seed, "limits");
+    let mut rng = Rng::new(world.plan().seed, "limits");
     let mut limits = Limits::default()
-        .history_len_max(draw.one_of(&[2, 6, 100]))
-        .bytes_max(draw.one_of(&[15, 100]))
+        .history_len_max(rng.one_of(&[2, 6, 100]))
+        .bytes_max(rng.one_of(&[15, 100]))
         .leases_max(3);
-    limits.history_bytes_max = draw.one_of(&[8, 25, 1_000]);
+    limits.history_bytes_max = rng.one_of(&[8, 25, 1_000]);
     limits.sessions_max = 3;
-    limits.session_answers_max = draw.one_of(&[2, 100]);
+    limits.session_answers_max = rng.one_of(&[2, 100]);
     let mut model = Model {
         machine: Machine::new(limits.clone()),
         limits,
@@ -396,9 +398,9 @@ fn run(world: &World) -> Checked {
         sessions: Vec::new(),
         opened: 0,
     };
-    for (action, mut draw) in operations(world) {
-        model.perform(action, &mut draw)?;
-        model.compare(&mut draw)?;
+    for (action, mut rng) in operations(world) {
+        model.perform(action, &mut rng)?;
+        model.compare(&mut rng)?;
     }
     Ok(())
 }

@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+// These types are serialized into trace notes, so their serde names are part of every digest.
+
 /// A key range. Each character of a key represents one byte.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Keys {
@@ -37,7 +39,7 @@ pub(crate) struct Row {
 
 /// The sort order of rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum By {
+pub(crate) enum SortBy {
     Key,
     Created,
     Changed,
@@ -45,12 +47,12 @@ pub(crate) enum By {
 
 /// A read request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Search {
+pub(crate) struct ReadRequest {
     pub(crate) keys: Keys,
     pub(crate) at: Option<u64>,
     pub(crate) created_until: Option<u64>,
     pub(crate) limit: Option<usize>,
-    pub(crate) by: By,
+    pub(crate) by: SortBy,
     pub(crate) descending: bool,
     /// Whether the read may be served from the local replica.
     pub(crate) local: bool,
@@ -67,7 +69,7 @@ pub(crate) struct Found {
 
 /// The operator of a comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Is {
+pub(crate) enum Operator {
     Same,
     Other,
     Less,
@@ -86,9 +88,9 @@ pub(crate) enum Property {
 
 /// A condition of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Test {
+pub(crate) struct Condition {
     pub(crate) keys: Keys,
-    pub(crate) is: Is,
+    pub(crate) is: Operator,
     pub(crate) property: Property,
 }
 
@@ -101,7 +103,7 @@ pub(crate) enum Step {
         lease: Option<u64>,
     },
     Delete(Keys),
-    Read(Search),
+    Read(ReadRequest),
 }
 
 /// The result of a step.
@@ -116,9 +118,9 @@ pub(crate) enum Done {
 /// A request to a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Call {
-    Read(Search),
+    Read(ReadRequest),
     Change {
-        tests: Vec<Test>,
+        tests: Vec<Condition>,
         then: Vec<Step>,
         otherwise: Vec<Step>,
     },
@@ -147,12 +149,12 @@ impl Call {
 
     /// Returns a linearizable read of one key, optionally at an earlier revision.
     pub(crate) const fn read(key: String, at: Option<u64>) -> Self {
-        Self::Read(Search {
+        Self::Read(ReadRequest {
             keys: Keys::One(key),
             at,
             created_until: None,
             limit: None,
-            by: By::Key,
+            by: SortBy::Key,
             descending: false,
             local: false,
         })
@@ -161,20 +163,31 @@ impl Call {
 
 /// The reason for which a store definitely rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     Invalid(String),
     NoLease(u64),
     LeaseExists(u64),
     TooManyLeases(usize),
-    Full { bytes: usize, bytes_max: usize },
-    Compacted { asked: u64, oldest: u64 },
-    Future { asked: u64, newest: u64 },
+    Full {
+        bytes: usize,
+        bytes_max: usize,
+    },
+    Compacted {
+        #[serde(rename = "asked")]
+        requested: u64,
+        oldest: u64,
+    },
+    Future {
+        #[serde(rename = "asked")]
+        requested: u64,
+        newest: u64,
+    },
     TooManyWatches(usize),
 }
 
 /// The result of a call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Told {
+pub(crate) enum Response {
     Found(Found),
     Changed {
         succeeded: bool,
@@ -187,7 +200,8 @@ pub(crate) enum Told {
         revision: u64,
     },
     /// A lease was granted to a client that keeps it alive automatically.
-    Kept(u64),
+    #[serde(rename = "Kept")]
+    KeptAlive(u64),
     Renewed(u64),
     Revoked(u64),
     Lease {
@@ -199,11 +213,13 @@ pub(crate) enum Told {
     Compacted,
     /// A watch started at this revision.
     Watching(u64),
-    Refused(Refusal),
+    #[serde(rename = "Refused")]
+    Rejected(Rejection),
     /// The limit on in-flight requests was reached.
     Busy,
     /// The store was unavailable, and the request had no effect.
-    Nothing(String),
+    #[serde(rename = "Nothing")]
+    Unavailable(String),
     /// The request is indeterminate: it may have been applied, or may be applied later.
     Unknown(String),
 }
@@ -255,12 +271,23 @@ pub(crate) enum Note {
     /// The limits of the store in this run.
     Bounds(Bounds),
     /// A call is about to be made. Call names are unique.
-    Asks { call: String, what: Call },
+    #[serde(rename = "Asks")]
+    Invoked {
+        call: String,
+        #[serde(rename = "what")]
+        request: Call,
+    },
     /// A call returned. A call without this note may have been applied.
-    Told { call: String, answer: Told },
+    #[serde(rename = "Told")]
+    Returned {
+        call: String,
+        #[serde(rename = "answer")]
+        response: Response,
+    },
     /// A watch reported the changes of a revision, the first matching ones at or after
     /// `from`.
-    Heard {
+    #[serde(rename = "Heard")]
+    Watched {
         keys: Keys,
         from: u64,
         revision: u64,
@@ -268,7 +295,8 @@ pub(crate) enum Note {
     },
     /// The watch on all keys resynchronized from these rows, because changes were
     /// compacted.
-    Anew { revision: u64, rows: Vec<Row> },
+    #[serde(rename = "Anew")]
+    Resynced { revision: u64, rows: Vec<Row> },
     /// A lease that was being kept alive ended unexpectedly.
     Lapsed(u64),
 }

@@ -1,7 +1,7 @@
 //! Checks every store response against a reference model.
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "what is not named is no answer about the past"
+    reason = "the other calls and responses do not refer to the history"
 )]
 
 use std::collections::BTreeMap;
@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
-use super::call::{Bounds, Call, Change, Done, Keys, Note, Refusal, Step, Told};
+use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
 use super::leases::Leases;
-use super::state::{Rows, bytes, bytes_with_puts, carry_out, find, holds, makes_sense};
+use super::state::{Rows, apply, bytes, bytes_with_puts, find, holds, is_valid_call};
 
 /// The note that the workload records when it stops a store process to force a restart.
 pub(crate) const RESTARTS: &str = "the store is restarted";
 
 /// Maximum delay between the acknowledgement of a revision and its delivery to a watch, in
 /// nanoseconds.
-const TOLD_WITHIN: u64 = 8_000_000_000;
+const WATCH_DELAY_MAX: u64 = 8_000_000_000;
 
 /// The result that a client receives if the store did not retain its response.
 const FORGOTTEN: &str = "Unknown(Forgotten)";
@@ -28,8 +28,8 @@ const FIRST: u64 = 1;
 
 /// A call that is in flight or indeterminate.
 #[derive(Debug, Clone)]
-struct Asked {
-    what: Call,
+struct Invocation {
+    request: Call,
     /// The time of invocation.
     at: u64,
     /// The highest revision returned to any client before the invocation.
@@ -39,7 +39,7 @@ struct Asked {
 }
 
 /// A watch event, to be checked once all revisions up to its own are known.
-struct Glance {
+struct WatchEvent {
     keys: Keys,
     from: u64,
     revision: u64,
@@ -63,10 +63,10 @@ struct Glance {
 ///
 /// Memory use is bounded by the number of revisions in the run.
 #[derive(Default)]
-pub(crate) struct StoreAnswers {
+pub(crate) struct StoreResponses {
     bounds: Option<Bounds>,
     /// The changes of each revision, and the time at which a watch first reported them.
-    told: BTreeMap<u64, (Vec<Change>, u64)>,
+    reported: BTreeMap<u64, (Vec<Change>, u64)>,
     /// The full state at each revision, without gaps since the last resync.
     rows: BTreeMap<u64, Rows>,
     known: u64,
@@ -74,21 +74,21 @@ pub(crate) struct StoreAnswers {
     kept: BTreeMap<u64, u64>,
     newest: u64,
     /// The highest requested and the highest acknowledged compaction revision.
-    compaction_asked: u64,
+    compaction_requested: u64,
     compacted: u64,
     /// The revisions that the store reported as its oldest.
-    oldest_told: Vec<u64>,
-    open: BTreeMap<String, Asked>,
-    waiting: BTreeMap<(u64, String), (Asked, Told, u64)>,
-    glances: Vec<Glance>,
+    oldest_reported: Vec<u64>,
+    open: BTreeMap<String, Invocation>,
+    waiting: BTreeMap<(u64, String), (Invocation, Response, u64)>,
+    watch_events: Vec<WatchEvent>,
     /// The call that created each revision, where known.
     causes: BTreeMap<u64, String>,
     /// The revisions that may be the end of a lease, and whether that end would be
     /// premature.
-    ends: BTreeMap<u64, bool>,
+    lease_ends: BTreeMap<u64, bool>,
     leases: Leases,
-    serves: bool,
-    disturbed: bool,
+    has_written: bool,
+    has_faults: bool,
 }
 
 fn without_before(changes: &[Change]) -> Vec<Change> {
@@ -101,22 +101,22 @@ fn without_before(changes: &[Change]) -> Vec<Change> {
 }
 
 /// Returns the revision that a response refers to.
-const fn revision_of(answer: &Told) -> Option<u64> {
-    match answer {
-        Told::Found(found) => Some(found.revision),
-        Told::Changed { revision, .. }
-        | Told::Granted { revision, .. }
-        | Told::Revoked(revision) => Some(*revision),
-        Told::Kept(_)
-        | Told::Renewed(_)
-        | Told::Lease { .. }
-        | Told::Leases(_)
-        | Told::Compacted
-        | Told::Watching(_)
-        | Told::Refused(_)
-        | Told::Busy
-        | Told::Nothing(_)
-        | Told::Unknown(_) => None,
+const fn revision_of(response: &Response) -> Option<u64> {
+    match response {
+        Response::Found(found) => Some(found.revision),
+        Response::Changed { revision, .. }
+        | Response::Granted { revision, .. }
+        | Response::Revoked(revision) => Some(*revision),
+        Response::KeptAlive(_)
+        | Response::Renewed(_)
+        | Response::Lease { .. }
+        | Response::Leases(_)
+        | Response::Compacted
+        | Response::Watching(_)
+        | Response::Rejected(_)
+        | Response::Busy
+        | Response::Unavailable(_)
+        | Response::Unknown(_) => None,
     }
 }
 
@@ -128,14 +128,14 @@ fn has_changed(done: &[Done]) -> bool {
     })
 }
 
-impl StoreAnswers {
+impl StoreResponses {
     /// The name of the checker.
     pub(crate) const NAME: &str = "store_answers";
 
-    fn asks(&mut self, call: String, what: Call, now: u64) {
-        match what {
+    fn on_invoke(&mut self, call: String, request: Call, now: u64) {
+        match request {
             Call::Compact(revision) => {
-                self.compaction_asked = self.compaction_asked.max(revision);
+                self.compaction_requested = self.compaction_requested.max(revision);
             }
             Call::Revoke(lease) => self.leases.revoke(lease),
             Call::Read(_)
@@ -146,74 +146,77 @@ impl StoreAnswers {
             | Call::Leases
             | Call::Watch(..) => {}
         }
-        let asked = Asked {
-            what,
+        let invocation = Invocation {
+            request,
             at: now,
             newest: self.newest,
             compacted: self.compacted,
         };
-        self.open.insert(call, asked);
+        self.open.insert(call, invocation);
     }
 
-    fn answered(&mut self, call: String, answer: Told, now: u64, findings: &mut Findings) {
-        let Some(asked) = self.open.remove(&call) else {
+    fn on_response(&mut self, call: String, response: Response, now: u64, findings: &mut Findings) {
+        let Some(invocation) = self.open.remove(&call) else {
             return;
         };
         let Some(bounds) = self.bounds.clone() else {
             return;
         };
-        let is_invalid = matches!(answer, Told::Refused(Refusal::Invalid(_)));
-        if makes_sense(&asked.what, &bounds).is_some_and(|sense| sense == is_invalid) {
-            let detail = format!("{:?} returned {answer:?}", asked.what);
+        let is_invalid = matches!(response, Response::Rejected(Rejection::Invalid(_)));
+        if is_valid_call(&invocation.request, &bounds)
+            .is_some_and(|is_valid| is_valid == is_invalid)
+        {
+            let detail = format!("{:?} returned {response:?}", invocation.request);
             findings.violated("limits_hold", detail);
         }
-        if let Told::Nothing(why) | Told::Unknown(why) = &answer
-            && self.serves
-            && !self.disturbed
-            && !(bounds.forgets && why == FORGOTTEN)
+        if let Response::Unavailable(reason) | Response::Unknown(reason) = &response
+            && self.has_written
+            && !self.has_faults
+            && !(bounds.forgets && reason == FORGOTTEN)
         {
-            findings.violated("a_healthy_store_answers", format!("{call}: {why}"));
+            findings.violated("a_healthy_store_answers", format!("{call}: {reason}"));
         }
-        if let Told::Unknown(_) = answer {
-            self.open.insert(call, asked);
+        if let Response::Unknown(_) = response {
+            self.open.insert(call, invocation);
             return;
         }
-        self.judge_lease(&asked, &answer, now, &bounds, findings);
-        self.judge_history(&asked, &answer, findings);
-        let Some(revision) = revision_of(&answer) else {
+        self.check_lease(&invocation, &response, now, &bounds, findings);
+        self.check_history(&invocation, &response, findings);
+        let Some(revision) = revision_of(&response) else {
             return;
         };
-        let changed = matches!(&answer, Told::Changed { done, .. } if has_changed(done));
-        let local = matches!(&asked.what, Call::Read(search) if search.local);
-        let least = asked.newest + u64::from(changed);
-        if revision < least && !local {
+        let changed = matches!(&response, Response::Changed { done, .. } if has_changed(done));
+        let local = matches!(&invocation.request, Call::Read(search) if search.local);
+        let min = invocation.newest + u64::from(changed);
+        if revision < min && !local {
             let detail = format!(
                 "{call} returned revision {revision} after revision {} was observed",
-                asked.newest
+                invocation.newest
             );
             findings.violated("nobody_sees_the_past", detail);
         }
-        self.serves |= changed;
+        self.has_written |= changed;
         self.newest = self.newest.max(revision);
         if changed && let Some(other) = self.causes.insert(revision, call.clone()) {
             let detail = format!("{call} and {other} both created revision {revision}");
             findings.violated("every_change_was_asked_for", detail);
         }
-        self.waiting.insert((revision, call), (asked, answer, now));
-        self.judge_waiting(findings);
+        self.waiting
+            .insert((revision, call), (invocation, response, now));
+        self.check_waiting(findings);
     }
 
-    fn judge_lease(
+    fn check_lease(
         &mut self,
-        asked: &Asked,
-        answer: &Told,
+        invocation: &Invocation,
+        response: &Response,
         now: u64,
         bounds: &Bounds,
         findings: &mut Findings,
     ) {
         let mut uncertain = 0;
         for other in self.open.values() {
-            if let Call::Grant { lease, ttl_ms } = &other.what {
+            if let Call::Grant { lease, ttl_ms } = &other.request {
                 uncertain += 1;
                 if let Some(lease) = lease {
                     let ttl_ms = (*ttl_ms).max(bounds.ttl_min_ms);
@@ -221,22 +224,22 @@ impl StoreAnswers {
                 }
             }
         }
-        let times = (asked.at, now);
-        let wrong = match &asked.what {
+        let times = (invocation.at, now);
+        let mismatch = match &invocation.request {
             Call::Grant { lease, ttl_ms } => {
                 let wanted = (*lease, *ttl_ms);
                 self.leases
-                    .granted(wanted, answer, times, uncertain, bounds)
+                    .granted(wanted, response, times, uncertain, bounds)
             }
             Call::Renew(lease) | Call::Revoke(lease) | Call::Lease(lease) => {
-                let changes = matches!(asked.what, Call::Revoke(_));
-                self.leases.answered(*lease, answer, times, changes)
+                let changes = matches!(invocation.request, Call::Revoke(_));
+                self.leases.check_response(*lease, response, times, changes)
             }
             Call::Leases | Call::Change { .. } => {
-                if let Told::Leases(listed) = answer {
+                if let Response::Leases(listed) = response {
                     self.leases.listed(listed, times, uncertain == 0)
-                } else if let Told::Refused(Refusal::NoLease(lease)) = answer {
-                    self.leases.answered(*lease, answer, times, true)
+                } else if let Response::Rejected(Rejection::NoLease(lease)) = response {
+                    self.leases.check_response(*lease, response, times, true)
                 } else {
                     None
                 }
@@ -246,80 +249,83 @@ impl StoreAnswers {
         // An in-flight revocation may end a lease that was granted after the revocation was
         // requested.
         for other in self.open.values() {
-            if let Call::Revoke(lease) = other.what {
+            if let Call::Revoke(lease) = other.request {
                 self.leases.revoke(lease);
             }
         }
-        if let Some(wrong) = wrong {
-            findings.violated("leases_last", wrong);
+        if let Some(mismatch) = mismatch {
+            findings.violated("leases_last", mismatch);
         }
     }
 
     /// Checks responses that concern compacted or future revisions.
-    fn judge_history(&mut self, asked: &Asked, answer: &Told, findings: &mut Findings) {
-        let wanted = match &asked.what {
+    fn check_history(
+        &mut self,
+        invocation: &Invocation,
+        response: &Response,
+        findings: &mut Findings,
+    ) {
+        let wanted = match &invocation.request {
             Call::Read(search) => search.at,
             Call::Compact(revision) | Call::Watch(_, revision) => Some(*revision),
             _ => None,
         };
         let Some(wanted) = wanted else { return };
-        let compacts = matches!(asked.what, Call::Compact(_));
-        let local = matches!(&asked.what, Call::Read(search) if search.local);
-        let fits = match answer {
-            Told::Refused(Refusal::Compacted {
-                asked: said,
-                oldest,
-            }) => {
-                self.oldest_told.push(*oldest);
-                *said == wanted && (wanted < *oldest || (compacts && wanted == *oldest))
+        let compacts = matches!(invocation.request, Call::Compact(_));
+        let local = matches!(&invocation.request, Call::Read(search) if search.local);
+        let is_valid = match response {
+            Response::Rejected(Rejection::Compacted { requested, oldest }) => {
+                self.oldest_reported.push(*oldest);
+                *requested == wanted && (wanted < *oldest || (compacts && wanted == *oldest))
             }
-            Told::Refused(Refusal::Future {
-                asked: said,
-                newest,
-            }) => *said == wanted && wanted > *newest && (local || *newest >= asked.newest),
-            Told::Compacted => {
+            Response::Rejected(Rejection::Future { requested, newest }) => {
+                *requested == wanted && wanted > *newest && (local || *newest >= invocation.newest)
+            }
+            Response::Compacted => {
                 self.compacted = self.compacted.max(wanted);
-                wanted > asked.compacted
+                wanted > invocation.compacted
             }
-            Told::Watching(from) => *from >= wanted && wanted >= asked.compacted,
-            Told::Found(found) => wanted <= found.revision && (local || wanted >= asked.compacted),
+            Response::Watching(from) => *from >= wanted && wanted >= invocation.compacted,
+            Response::Found(found) => {
+                wanted <= found.revision && (local || wanted >= invocation.compacted)
+            }
             _ => true,
         };
-        if !fits {
-            let detail = format!("{asked:?} returned {answer:?}");
+        if !is_valid {
+            let detail = format!("{invocation:?} returned {response:?}");
             findings.violated("history_is_kept", detail);
         }
     }
 
     /// Checks the pending responses whose revisions are now known.
-    fn judge_waiting(&mut self, findings: &mut Findings) {
+    fn check_waiting(&mut self, findings: &mut Findings) {
         while let Some(entry) = self.waiting.first_entry()
             && entry.key().0 <= self.known
         {
-            let ((revision, call), (asked, answer, _)) = entry.remove_entry();
-            self.judge(revision, &call, &asked, &answer, findings);
+            let ((revision, call), (invocation, response, _)) = entry.remove_entry();
+            self.check_response(revision, &call, &invocation, &response, findings);
         }
-        let (ready, rest) = std::mem::take(&mut self.glances)
+        let (ready, rest) = std::mem::take(&mut self.watch_events)
             .into_iter()
-            .partition(|glance| glance.revision <= self.known);
-        self.glances = rest;
-        let ready: Vec<Glance> = ready;
-        for glance in ready {
-            self.judge_glance(&glance, findings);
+            .partition(|event| event.revision <= self.known);
+        self.watch_events = rest;
+        let ready: Vec<WatchEvent> = ready;
+        for event in ready {
+            self.check_watch_event(&event, findings);
         }
     }
 
-    fn judge(
+    fn check_response(
         &self,
         revision: u64,
         call: &str,
-        asked: &Asked,
-        answer: &Told,
+        invocation: &Invocation,
+        response: &Response,
         findings: &mut Findings,
     ) {
         let Some(bounds) = &self.bounds else { return };
-        match (&asked.what, answer) {
-            (Call::Read(search), Told::Found(found)) => {
+        match (&invocation.request, response) {
+            (Call::Read(search), Response::Found(found)) => {
                 let at = search.at.unwrap_or(revision);
                 if self.kept.get(&revision).is_some_and(|oldest| at < *oldest) {
                     let detail = format!("{call} reads {at} at {revision}, which is compacted");
@@ -340,7 +346,7 @@ impl StoreAnswers {
                     then,
                     otherwise,
                 },
-                Told::Changed {
+                Response::Changed {
                     succeeded, done, ..
                 },
             ) => {
@@ -350,54 +356,54 @@ impl StoreAnswers {
                 };
                 let success = tests.iter().all(|test| holds(rows, test));
                 let steps = if success { then } else { otherwise };
-                let expected = carry_out(rows, steps, revision, bounds);
+                let expected = apply(rows, steps, revision, bounds);
                 if *succeeded != success || *done != expected.done {
-                    let (tells, right) = ((succeeded, done), (success, &expected.done));
+                    let (found, wanted) = ((succeeded, done), (success, &expected.done));
                     let detail = format!(
-                        "{call} {:?} returned {tells:?}, expected {right:?}",
-                        asked.what
+                        "{call} {:?} returned {found:?}, expected {wanted:?}",
+                        invocation.request
                     );
                     findings.violated("an_answer_follows_from_the_state", detail);
                 }
-                let told = self.told.get(&revision).filter(|_| before < revision);
-                let same = |(told, _): &(Vec<Change>, u64)| {
-                    without_before(told) == without_before(&expected.changes)
+                let reported = self.reported.get(&revision).filter(|_| before < revision);
+                let same = |(reported, _): &(Vec<Change>, u64)| {
+                    without_before(reported) == without_before(&expected.changes)
                 };
-                if told.is_some_and(|told| !same(told)) {
-                    let detail = format!("{call} {:?} made {told:?}", asked.what);
+                if reported.is_some_and(|reported| !same(reported)) {
+                    let detail = format!("{call} {:?} made {reported:?}", invocation.request);
                     findings.violated("every_change_was_asked_for", detail);
                 }
-                self.judge_room(call, rows, steps, asked, findings);
+                self.check_puts(call, rows, steps, invocation, findings);
             }
             _ => {}
         }
     }
 
     /// Checks that a transaction's puts respect the size limit and use no dead lease.
-    fn judge_room(
+    fn check_puts(
         &self,
         call: &str,
         rows: &Rows,
         steps: &[Step],
-        asked: &Asked,
+        invocation: &Invocation,
         findings: &mut Findings,
     ) {
-        let most = self
+        let max = self
             .bounds
             .as_ref()
             .map_or(usize::MAX, |bounds| bounds.bytes);
         let puts = bytes_with_puts(rows, steps);
-        if let Some(puts) = puts.filter(|puts| *puts > most && *puts > bytes(rows)) {
+        if let Some(puts) = puts.filter(|puts| *puts > max && *puts > bytes(rows)) {
             findings.violated(
                 "limits_hold",
-                format!("{call} grew the store to {puts} bytes, limit is {most}"),
+                format!("{call} grew the store to {puts} bytes, limit is {max}"),
             );
         }
         for step in steps {
             if let Step::Put {
                 lease: Some(lease), ..
             } = step
-                && self.leases.was_gone(*lease, asked.at)
+                && self.leases.was_gone(*lease, invocation.at)
             {
                 let detail =
                     format!("{call} attached a key to lease {lease}, which had already ended");
@@ -406,24 +412,24 @@ impl StoreAnswers {
         }
     }
 
-    fn judge_glance(&self, glance: &Glance, findings: &mut Findings) {
-        let Glance {
+    fn check_watch_event(&self, event: &WatchEvent, findings: &mut Findings) {
+        let WatchEvent {
             keys,
             from,
             revision,
             changes,
-        } = glance;
+        } = event;
         let inside = |changes: &[Change]| -> Vec<Change> {
             let inside = changes.iter().filter(|change| keys.contains(change.key()));
             inside.cloned().collect()
         };
-        let mut since = self.told.range(from..=revision);
+        let mut since = self.reported.range(from..=revision);
         let first = since.find(|(_, (changes, _))| !inside(changes).is_empty());
-        let fits = first.is_some_and(|(first, (told, _))| {
-            first == revision && without_before(&inside(told)) == without_before(changes)
+        let is_valid = first.is_some_and(|(first, (reported, _))| {
+            first == revision && without_before(&inside(reported)) == without_before(changes)
         });
         // Revisions before a resync are unknown.
-        if !fits && self.rows.contains_key(from) {
+        if !is_valid && self.rows.contains_key(from) {
             let detail = format!(
                 "the first change to {keys:?} since revision {from} is {first:?}, but the watch \
                  reported {changes:?}"
@@ -432,18 +438,18 @@ impl StoreAnswers {
         }
     }
 
-    fn heard(&mut self, glance: Glance, now: u64, findings: &mut Findings) {
-        self.newest = self.newest.max(glance.revision);
-        let (revision, changes) = (glance.revision, &glance.changes);
-        if glance.keys == Keys::Prefix(String::new()) {
-            if revision != glance.from {
+    fn on_watch_event(&mut self, event: WatchEvent, now: u64, findings: &mut Findings) {
+        self.newest = self.newest.max(event.revision);
+        let (revision, changes) = (event.revision, &event.changes);
+        if event.keys == Keys::Prefix(String::new()) {
+            if revision != event.from {
                 let detail = format!(
                     "a watch reported revision {revision}, expected {}",
-                    glance.from
+                    event.from
                 );
                 findings.violated("a_watch_misses_nothing", detail);
             }
-            let known = self.told.entry(revision);
+            let known = self.reported.entry(revision);
             let (first, _) = known.or_insert_with(|| (changes.clone(), now));
             if without_before(first) != without_before(changes) {
                 let detail = format!(
@@ -458,16 +464,16 @@ impl StoreAnswers {
             let old = self.rows.get(&(revision - 1));
             if let Some(old) = old.and_then(|rows| rows.get(change.key())) {
                 if missing {
-                    self.oldest_told.push(revision);
+                    self.oldest_reported.push(revision);
                 } else if change.before() != Some(old) {
                     let detail = format!("{change:?} in {revision}, after {old:?}");
                     findings.violated("watches_agree", detail);
                 }
             }
         }
-        self.glances.push(glance);
+        self.watch_events.push(event);
         self.advance(now, findings);
-        self.judge_waiting(findings);
+        self.check_waiting(findings);
     }
 
     /// Applies the known changes up to the first gap.
@@ -476,12 +482,12 @@ impl StoreAnswers {
             self.rows.insert(FIRST, Rows::new());
             self.known = FIRST;
         }
-        while let Some((changes, _)) = self.told.get(&(self.known + 1)) {
+        while let Some((changes, _)) = self.reported.get(&(self.known + 1)) {
             let revision = self.known + 1;
             let mut rows = self.rows.get(&self.known).cloned().unwrap_or_default();
             for change in changes {
                 let old = rows.remove(change.key());
-                let fits = match change {
+                let is_valid = match change {
                     Change::Put { row, .. } => {
                         let (created, version) = old
                             .as_ref()
@@ -491,24 +497,24 @@ impl StoreAnswers {
                     }
                     Change::Deleted { .. } => old.is_some(),
                 };
-                if !fits {
+                if !is_valid {
                     let detail = format!("{change:?} in {revision} does not follow {old:?}");
                     findings.violated("watches_agree", detail);
                 }
             }
-            self.may_be_an_end(revision, now);
+            self.detect_lease_end(revision, now);
             self.rows.insert(revision, rows);
             self.known = revision;
-            self.keep();
+            self.update_retention();
         }
     }
 
     /// Records whether a revision deletes exactly the keys of one lease.
-    fn may_be_an_end(&mut self, revision: u64, now: u64) {
+    fn detect_lease_end(&mut self, revision: u64, now: u64) {
         let Some(before) = self.rows.get(&self.known) else {
             return;
         };
-        let changes = &self.told[&revision].0;
+        let changes = &self.reported[&revision].0;
         let lease = changes
             .first()
             .and_then(|first| before.get(first.key())?.lease);
@@ -519,19 +525,19 @@ impl StoreAnswers {
             before: None,
         });
         if expected.collect::<Vec<_>>() == without_before(changes) {
-            let early = self.leases.lives(lease, now);
-            self.ends.insert(revision, early);
+            let early = self.leases.is_alive(lease, now);
+            self.lease_ends.insert(revision, early);
         }
     }
 
     /// Computes the oldest revision that the history limits retain.
-    fn keep(&mut self) {
+    fn update_retention(&mut self) {
         let Some(bounds) = &self.bounds else { return };
         let newest = self.known;
         let before = self.kept.get(&(newest - 1)).copied().unwrap_or(0);
         let mut first = before.max(FIRST + 1);
         let len = |first: u64| -> usize {
-            let changes = self.told.range(first..=newest);
+            let changes = self.reported.range(first..=newest);
             changes.map(|(_, (changes, _))| changes.len()).sum()
         };
         let is_full = |first| {
@@ -560,7 +566,7 @@ impl StoreAnswers {
         let shown = shown
             .filter(|row| row.changed < first && is_old(&row.key, row.changed))
             .map(|row| size(&row.key, &row.value));
-        let since = self.told.range(first..=self.known);
+        let since = self.reported.range(first..=self.known);
         let since = since
             .flat_map(|(_, (changes, _))| changes)
             .map(|change| match change {
@@ -581,35 +587,35 @@ impl StoreAnswers {
         };
         // Match puts first: a deletion can have several causes and must not consume the
         // only cause of a put.
-        let mut told = Vec::from_iter(&self.told);
-        told.retain(|(revision, _)| self.ends.get(revision) != Some(&false));
-        told.sort_by_key(|(_, (changes, _))| {
+        let mut reported = Vec::from_iter(&self.reported);
+        reported.retain(|(revision, _)| self.lease_ends.get(revision) != Some(&false));
+        reported.sort_by_key(|(_, (changes, _))| {
             !changes.iter().any(|it| matches!(it, Change::Put { .. }))
         });
-        for (revision, (changes, at)) in told {
+        for (revision, (changes, at)) in reported {
             let before = self.rows.get(&(revision - 1));
             let Some(before) = before.filter(|_| !self.causes.contains_key(revision)) else {
                 continue;
             };
-            let made = self.open.iter().find(|(_, asked)| {
+            let made = self.open.iter().find(|(_, invocation)| {
                 let Call::Change {
                     tests,
                     then,
                     otherwise,
-                } = &asked.what
+                } = &invocation.request
                 else {
                     return false;
                 };
                 let success = tests.iter().all(|test| holds(before, test));
                 let steps = if success { then } else { otherwise };
-                let done = carry_out(before, steps, *revision, &bounds);
-                asked.at <= *at && without_before(&done.changes) == without_before(changes)
+                let done = apply(before, steps, *revision, &bounds);
+                invocation.at <= *at && without_before(&done.changes) == without_before(changes)
             });
             if let Some(call) = made.map(|(call, _)| call.clone()) {
                 self.open.remove(&call);
                 continue;
             }
-            if self.ends.contains_key(revision) {
+            if self.lease_ends.contains_key(revision) {
                 let detail = format!("a lease ended early in {revision}: {changes:?}");
                 findings.violated("leases_last", detail);
             } else {
@@ -620,7 +626,7 @@ impl StoreAnswers {
     }
 }
 
-impl Checker for StoreAnswers {
+impl Checker for StoreResponses {
     fn name(&self) -> &'static str {
         Self::NAME
     }
@@ -631,42 +637,44 @@ impl Checker for StoreAnswers {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;
-        self.disturbed |= matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
+        self.has_faults |= matches!(record.event, TraceEvent::Fault(FaultEvent::Fired { .. }));
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             return;
         };
-        self.disturbed |= text.as_str() == RESTARTS;
+        self.has_faults |= text.as_str() == RESTARTS;
         match Note::parse(text) {
             Some(Ok(Note::Bounds(bounds))) => self.bounds = Some(bounds),
-            Some(Ok(Note::Asks { call, what })) => self.asks(call, what, now),
-            Some(Ok(Note::Told { call, answer })) => self.answered(call, answer, now, findings),
-            Some(Ok(Note::Heard {
+            Some(Ok(Note::Invoked { call, request })) => self.on_invoke(call, request, now),
+            Some(Ok(Note::Returned { call, response })) => {
+                self.on_response(call, response, now, findings);
+            }
+            Some(Ok(Note::Watched {
                 keys,
                 from,
                 revision,
                 changes,
             })) => {
-                let glance = Glance {
+                let event = WatchEvent {
                     keys,
                     from,
                     revision,
                     changes,
                 };
-                self.heard(glance, now, findings);
+                self.on_watch_event(event, now, findings);
             }
-            Some(Ok(Note::Anew { revision, rows })) if revision > self.known => {
+            Some(Ok(Note::Resynced { revision, rows })) if revision > self.known => {
                 let rows = rows.into_iter().map(|row| (row.key.clone(), row));
                 self.rows.insert(revision, rows.collect());
                 self.known = revision;
                 self.advance(now, findings);
             }
             Some(Ok(Note::Lapsed(lease)))
-                if self.serves && !self.disturbed && !self.leases.was_revoked(lease) =>
+                if self.has_written && !self.has_faults && !self.leases.was_revoked(lease) =>
             {
                 let detail = format!("lease {lease} expired although it was being renewed");
                 findings.violated("leases_last", detail);
             }
-            Some(Ok(Note::Anew { .. } | Note::Lapsed(_))) => {}
+            Some(Ok(Note::Resynced { .. } | Note::Lapsed(_))) => {}
             Some(Err(error)) => findings.violated("readable", error),
             None => {}
         }
@@ -674,20 +682,24 @@ impl Checker for StoreAnswers {
 
     fn finish(&mut self, findings: &mut Findings) {
         self.find_causes(findings);
-        let last = self.told.values().map(|(_, at)| *at).max().unwrap_or(0);
-        let untold = self.waiting.iter().next();
-        if let Some(((revision, call), (_, _, at))) = untold
-            && at + TOLD_WITHIN < last
+        let last = self.reported.values().map(|(_, at)| *at).max().unwrap_or(0);
+        let unreported = self.waiting.iter().next();
+        if let Some(((revision, call), (_, _, at))) = unreported
+            && at + WATCH_DELAY_MAX < last
         {
             let detail = format!("{call} created revision {revision}, but no watch reported it");
             findings.violated("a_watch_misses_nothing", detail);
         }
         let kept = self.kept.values().next_back().copied().unwrap_or(0);
-        let oldest = self.compaction_asked.max(kept);
-        if let Some(told) = self.oldest_told.iter().find(|told| **told > oldest) {
+        let oldest = self.compaction_requested.max(kept);
+        if let Some(reported) = self
+            .oldest_reported
+            .iter()
+            .find(|reported| **reported > oldest)
+        {
             let detail = format!(
-                "revisions before {told} were compacted, but compaction was allowed only before \
-                 {oldest}"
+                "revisions before {reported} were compacted, but compaction was allowed only \
+                 before {oldest}"
             );
             findings.violated("history_is_kept", detail);
         }

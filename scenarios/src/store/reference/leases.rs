@@ -2,16 +2,16 @@
 //! received.
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "what is not named is no answer about leases"
+    reason = "the other responses do not refer to leases"
 )]
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::call::{Bounds, Refusal, Told};
+use super::call::{Bounds, Rejection, Response};
 
 /// The fraction of a lease's TTL that is guaranteed to elapse before it expires, given the
 /// clock drift in these scenarios.
-const CERTAIN: f64 = 0.9;
+const GUARANTEED_FRACTION: f64 = 0.9;
 
 /// A granted lease.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ struct Lease {
     gone: Option<u64>,
     /// Whether the lease may have ended or been granted again without any client observing
     /// it.
-    doubtful: bool,
+    is_uncertain: bool,
     /// The TTLs with which it may have been granted again.
     others: BTreeSet<u64>,
 }
@@ -39,13 +39,13 @@ pub(super) struct Leases {
 }
 
 /// A description of what is wrong with a response, if anything.
-pub(super) type Wrong = Option<String>;
+pub(super) type Mismatch = Option<String>;
 
 impl Leases {
     /// Records a grant request whose outcome may remain unknown.
     pub(super) fn may_be_granted(&mut self, lease: u64, ttl_ms: u64) {
         if let Some(lease) = self.known.get_mut(&lease) {
-            lease.doubtful = true;
+            lease.is_uncertain = true;
             lease.others.insert(ttl_ms);
         }
     }
@@ -54,7 +54,7 @@ impl Leases {
     pub(super) fn revoke(&mut self, lease: u64) {
         self.revoked.insert(lease);
         if let Some(lease) = self.known.get_mut(&lease) {
-            lease.doubtful = true;
+            lease.is_uncertain = true;
         }
     }
 
@@ -64,20 +64,25 @@ impl Leases {
     }
 
     /// Returns whether a lease definitely exists at `now`.
-    pub(super) fn lives(&self, lease: u64, now: u64) -> bool {
-        self.known.get(&lease).is_some_and(|lease| lease.lives(now))
+    pub(super) fn is_alive(&self, lease: u64, now: u64) -> bool {
+        self.known
+            .get(&lease)
+            .is_some_and(|lease| lease.is_alive(now))
     }
 
     /// Returns whether a lease was definitely gone at time `at`.
     pub(super) fn was_gone(&self, lease: u64, at: u64) -> bool {
-        let lease = self.known.get(&lease).filter(|lease| !lease.doubtful);
+        let lease = self.known.get(&lease).filter(|lease| !lease.is_uncertain);
         lease
             .and_then(|lease| lease.gone)
             .is_some_and(|gone| gone < at)
     }
 
     fn living(&self, now: u64) -> usize {
-        self.known.values().filter(|lease| lease.lives(now)).count()
+        self.known
+            .values()
+            .filter(|lease| lease.is_alive(now))
+            .count()
     }
 
     /// Checks and records the response to a grant of `wanted` with a TTL. `uncertain` is
@@ -85,33 +90,33 @@ impl Leases {
     pub(super) fn granted(
         &mut self,
         (wanted, ttl_ms): (Option<u64>, u64),
-        answer: &Told,
-        (asked, now): (u64, u64),
+        response: &Response,
+        (invoked_at, now): (u64, u64),
         uncertain: usize,
         bounds: &Bounds,
-    ) -> Wrong {
-        match answer {
-            Told::Granted {
+    ) -> Mismatch {
+        match response {
+            Response::Granted {
                 lease, ttl_ms: ttl, ..
             } => {
-                let (lives, living) = (self.lives(*lease, now), self.living(now));
+                let (is_alive, living) = (self.is_alive(*lease, now), self.living(now));
                 let known = Lease {
                     ttl_ms: *ttl,
                     granted: now,
-                    renewed: asked,
+                    renewed: invoked_at,
                     gone: None,
-                    doubtful: false,
+                    is_uncertain: false,
                     others: BTreeSet::new(),
                 };
                 self.known.insert(*lease, known);
-                let wrong = wanted.is_some_and(|wanted| wanted != *lease);
-                let right_time = ttl_ms.max(bounds.ttl_min_ms);
-                if wrong || *ttl != right_time {
+                let is_other_id = wanted.is_some_and(|wanted| wanted != *lease);
+                let expected_ttl = ttl_ms.max(bounds.ttl_min_ms);
+                if is_other_id || *ttl != expected_ttl {
                     return Some(format!(
-                        "lease {lease} was granted for {ttl} ms, expected {right_time} ms"
+                        "lease {lease} was granted for {ttl} ms, expected {expected_ttl} ms"
                     ));
                 }
-                if lives {
+                if is_alive {
                     return Some(format!(
                         "lease {lease} was granted although it already exists"
                     ));
@@ -122,30 +127,30 @@ impl Leases {
                     )
                 })
             }
-            Told::Kept(lease) => {
+            Response::KeptAlive(lease) => {
                 let known = Lease {
                     ttl_ms,
                     granted: now,
-                    renewed: asked,
+                    renewed: invoked_at,
                     gone: None,
-                    doubtful: true,
+                    is_uncertain: true,
                     others: BTreeSet::new(),
                 };
                 self.known.insert(*lease, known);
                 None
             }
-            Told::Refused(Refusal::LeaseExists(lease)) => (wanted != Some(*lease)
-                || self.was_gone(*lease, asked))
+            Response::Rejected(Rejection::LeaseExists(lease)) => (wanted != Some(*lease)
+                || self.was_gone(*lease, invoked_at))
             .then(|| format!("the grant of {wanted:?} wrongly reported that lease {lease} exists")),
-            Told::Refused(Refusal::TooManyLeases(most)) => {
+            Response::Rejected(Rejection::TooManyLeases(max)) => {
                 let possible = self
                     .known
                     .values()
-                    .filter(|lease| lease.gone.is_none_or(|gone| gone >= asked));
+                    .filter(|lease| lease.gone.is_none_or(|gone| gone >= invoked_at));
                 let possible = possible.count() + uncertain;
-                (*most != bounds.leases || possible < *most).then(|| {
+                (*max != bounds.leases || possible < *max).then(|| {
                     format!(
-                        "a grant was rejected at a limit of {most} leases, but at \
+                        "a grant was rejected at a limit of {max} leases, but at \
                         most {possible} exist"
                     )
                 })
@@ -157,47 +162,47 @@ impl Leases {
     /// Checks and records the response to a lease query, renewal or revocation. A new
     /// leader may reset the TTL of a lease that is not being renewed, so only a write
     /// (`changes`) proves that a lease is gone.
-    pub(super) fn answered(
+    pub(super) fn check_response(
         &mut self,
         lease: u64,
-        answer: &Told,
-        (asked, now): (u64, u64),
+        response: &Response,
+        (invoked_at, now): (u64, u64),
         changes: bool,
-    ) -> Wrong {
-        let gone = self.was_gone(lease, asked);
+    ) -> Mismatch {
+        let gone = self.was_gone(lease, invoked_at);
         let known = self.known.get_mut(&lease)?;
-        if known.granted > asked {
+        if known.granted > invoked_at {
             // The response may refer to an earlier grant of this ID.
-            known.doubtful |= matches!(answer, Told::Revoked(_));
+            known.is_uncertain |= matches!(response, Response::Revoked(_));
             return None;
         }
-        match answer {
-            Told::Renewed(ttl_ms) => {
-                known.renewed = known.renewed.max(asked);
-                (gone || !known.may_last(*ttl_ms)).then(|| {
+        match response {
+            Response::Renewed(ttl_ms) => {
+                known.renewed = known.renewed.max(invoked_at);
+                (gone || !known.may_have_ttl(*ttl_ms)).then(|| {
                     format!(
                         "lease {lease} was renewed for {ttl_ms} ms, which contradicts {known:?}"
                     )
                 })
             }
 
-            Told::Lease {
+            Response::Lease {
                 ttl_ms, left_ms, ..
-            } => (gone || !known.may_last(*ttl_ms) || left_ms > ttl_ms).then(|| {
+            } => (gone || !known.may_have_ttl(*ttl_ms) || left_ms > ttl_ms).then(|| {
                 format!(
                     "lease {lease} has {left_ms} of {ttl_ms} ms left, which contradicts {known:?}"
                 )
             }),
-            Told::Revoked(_) => {
+            Response::Revoked(_) => {
                 known.gone.get_or_insert(now);
                 gone.then(|| format!("lease {lease} was revoked although it had already ended"))
             }
-            Told::Refused(Refusal::NoLease(_)) => {
-                let lives = known.lives(now);
+            Response::Rejected(Rejection::NoLease(_)) => {
+                let is_alive = known.is_alive(now);
                 if changes {
                     known.gone.get_or_insert(now);
                 }
-                lives.then(|| format!("lease {lease} expired early"))
+                is_alive.then(|| format!("lease {lease} expired early"))
             }
             _ => None,
         }
@@ -207,33 +212,32 @@ impl Leases {
     pub(super) fn listed(
         &self,
         listed: &[u64],
-        (asked, now): (u64, u64),
+        (invoked_at, now): (u64, u64),
         all_known: bool,
-    ) -> Wrong {
+    ) -> Mismatch {
         if !listed.is_sorted_by(|one, next| one < next) {
             return Some(format!("the lease list {listed:?} is not sorted"));
         }
-        let missing = self
-            .known
-            .iter()
-            .find(|(id, lease)| lease.granted < asked && lease.lives(now) && !listed.contains(id));
+        let missing = self.known.iter().find(|(id, lease)| {
+            lease.granted < invoked_at && lease.is_alive(now) && !listed.contains(id)
+        });
         if let Some((id, _)) = missing {
             return Some(format!("lease {id} is missing in {listed:?}"));
         }
-        let ghost = listed.iter().find(|lease| {
-            self.was_gone(**lease, asked) || (all_known && !self.known.contains_key(lease))
+        let extra = listed.iter().find(|lease| {
+            self.was_gone(**lease, invoked_at) || (all_known && !self.known.contains_key(lease))
         });
-        ghost.map(|lease| format!("lease {lease} is listed in {listed:?} but does not exist"))
+        extra.map(|lease| format!("lease {lease} is listed in {listed:?} but does not exist"))
     }
 }
 
 impl Lease {
-    fn may_last(&self, ttl_ms: u64) -> bool {
+    fn may_have_ttl(&self, ttl_ms: u64) -> bool {
         ttl_ms == self.ttl_ms || self.others.contains(&ttl_ms)
     }
 
-    fn lives(&self, now: u64) -> bool {
-        let certain = (self.ttl_ms as f64 * CERTAIN * 1e6) as u64;
-        !self.doubtful && self.gone.is_none() && now < self.renewed + certain
+    fn is_alive(&self, now: u64) -> bool {
+        let certain = (self.ttl_ms as f64 * GUARANTEED_FRACTION * 1e6) as u64;
+        !self.is_uncertain && self.gone.is_none() && now < self.renewed + certain
     }
 }

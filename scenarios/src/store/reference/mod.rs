@@ -11,7 +11,7 @@ mod state;
 mod tests;
 
 pub(crate) use call::{
-    Bounds, By, Call, Change, Done, Found, Is, Keys, Note, Property, Refusal, Row, Search, Step,
-    Test, Told,
+    Bounds, Call, Change, Condition, Done, Found, Keys, Note, Operator, Property, ReadRequest,
+    Rejection, Response, Row, SortBy, Step,
 };
-pub(crate) use checker::{RESTARTS, StoreAnswers};
+pub(crate) use checker::{RESTARTS, StoreResponses};

@@ -4,32 +4,33 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::call::{
-    Bounds, By, Call, Change, Done, Found, Is, Keys, Property, Row, Search, Step, Test,
+    Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Row,
+    SortBy, Step,
 };
 
 /// The full state at one revision.
 pub(super) type Rows = BTreeMap<String, Row>;
 
-fn inside<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
+fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
     rows.values().filter(|row| keys.contains(&row.key))
 }
 
 /// Returns the result of a read.
-pub(super) fn find(rows: &Rows, search: &Search, revision: u64, bounds: &Bounds) -> Found {
-    let count = inside(rows, &search.keys).count();
+pub(super) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bounds) -> Found {
+    let count = in_range(rows, &search.keys).count();
     let until = search.created_until.unwrap_or(u64::MAX);
-    let mut found: Vec<Row> = inside(rows, &search.keys)
+    let mut found: Vec<Row> = in_range(rows, &search.keys)
         .filter(|row| row.created <= until)
         .cloned()
         .collect();
     // Rows with the same revision stay in key order.
     match (search.by, search.descending) {
-        (By::Key, false) => {}
-        (By::Key, true) => found.reverse(),
-        (By::Created, false) => found.sort_by_key(|row| row.created),
-        (By::Created, true) => found.sort_by_key(|row| Reverse(row.created)),
-        (By::Changed, false) => found.sort_by_key(|row| row.changed),
-        (By::Changed, true) => found.sort_by_key(|row| Reverse(row.changed)),
+        (SortBy::Key, false) => {}
+        (SortBy::Key, true) => found.reverse(),
+        (SortBy::Created, false) => found.sort_by_key(|row| row.created),
+        (SortBy::Created, true) => found.sort_by_key(|row| Reverse(row.created)),
+        (SortBy::Changed, false) => found.sort_by_key(|row| row.changed),
+        (SortBy::Changed, true) => found.sort_by_key(|row| Reverse(row.changed)),
     }
     let limit = search.limit.unwrap_or(usize::MAX).min(bounds.rows);
     let more = found.len() > limit;
@@ -44,15 +45,15 @@ pub(super) fn find(rows: &Rows, search: &Search, revision: u64, bounds: &Bounds)
 
 /// Returns whether a condition holds for every key in its range, or for a missing key if
 /// the range is empty.
-pub(super) fn holds(rows: &Rows, test: &Test) -> bool {
-    let mut found = inside(rows, &test.keys).peekable();
+pub(super) fn holds(rows: &Rows, test: &Condition) -> bool {
+    let mut found = in_range(rows, &test.keys).peekable();
     if found.peek().is_none() {
-        return holds_of(None, test);
+        return holds_for(None, test);
     }
-    found.all(|row| holds_of(Some(row), test))
+    found.all(|row| holds_for(Some(row), test))
 }
 
-fn holds_of(row: Option<&Row>, test: &Test) -> bool {
+fn holds_for(row: Option<&Row>, test: &Condition) -> bool {
     let order = match (&test.property, row) {
         (Property::Value(_), None) => return false,
         (Property::Value(value), Some(row)) => row.value.cmp(value),
@@ -62,10 +63,10 @@ fn holds_of(row: Option<&Row>, test: &Test) -> bool {
         (Property::Lease(lease), row) => row.and_then(|row| row.lease).cmp(lease),
     };
     match test.is {
-        Is::Same => order == Ordering::Equal,
-        Is::Other => order != Ordering::Equal,
-        Is::Less => order == Ordering::Less,
-        Is::More => order == Ordering::Greater,
+        Operator::Same => order == Ordering::Equal,
+        Operator::Other => order != Ordering::Equal,
+        Operator::Less => order == Ordering::Less,
+        Operator::More => order == Ordering::Greater,
     }
 }
 
@@ -76,7 +77,7 @@ pub(super) struct Changed {
 }
 
 /// Applies the steps of a transaction. `revision` is the store's revision afterwards.
-pub(super) fn carry_out(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
+pub(super) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
     let mut rows = before.clone();
     let (mut done, mut changes) = (Vec::new(), Vec::new());
     for step in steps {
@@ -97,7 +98,7 @@ pub(super) fn carry_out(before: &Rows, steps: &[Step], revision: u64, bounds: &B
                 Done::Put(old)
             }
             Step::Delete(keys) => {
-                let gone: Vec<Row> = inside(&rows, keys).cloned().collect();
+                let gone: Vec<Row> = in_range(&rows, keys).cloned().collect();
                 for row in &gone {
                     rows.remove(&row.key);
                     let (key, before) = (row.key.clone(), Some(row.clone()));
@@ -141,10 +142,10 @@ pub(super) fn bytes_with_puts(rows: &Rows, steps: &[Step]) -> Option<usize> {
 
 /// Returns whether a call is valid, or `None` if it is too close to a limit for the model
 /// to decide.
-pub(super) fn makes_sense(call: &Call, bounds: &Bounds) -> Option<bool> {
+pub(super) fn is_valid_call(call: &Call, bounds: &Bounds) -> Option<bool> {
     match call {
-        Call::Read(search) => Some(fits(&search.keys, bounds)),
-        Call::Watch(keys, _) => Some(fits(keys, bounds)),
+        Call::Read(search) => Some(is_valid_range(&search.keys, bounds)),
+        Call::Watch(keys, _) => Some(is_valid_range(keys, bounds)),
         Call::Grant { lease, ttl_ms } => Some(
             lease.is_none_or(|lease| lease > 0 && lease <= i64::MAX as u64)
                 && (1..=bounds.ttl_max_ms).contains(ttl_ms),
@@ -156,15 +157,16 @@ pub(super) fn makes_sense(call: &Call, bounds: &Bounds) -> Option<bool> {
         } => {
             let lists = [tests.len(), then.len(), otherwise.len()];
             let sound = lists.iter().all(|len| *len <= bounds.steps)
-                && tests.iter().all(|test| fits(&test.keys, bounds))
+                && tests.iter().all(|test| is_valid_range(&test.keys, bounds))
                 && [then, otherwise].iter().all(|steps| {
-                    steps.iter().all(|step| is_sound(step, bounds)) && changes_apart(steps)
+                    steps.iter().all(|step| is_valid_step(step, bounds))
+                        && writes_are_disjoint(steps)
                 });
-            let (least, most) = size(tests, then, otherwise);
-            if !sound || least > bounds.transaction_bytes {
+            let (min, max) = size(tests, then, otherwise);
+            if !sound || min > bounds.transaction_bytes {
                 return Some(false);
             }
-            (most <= bounds.transaction_bytes).then_some(true)
+            (max <= bounds.transaction_bytes).then_some(true)
         }
         Call::Renew(_) | Call::Revoke(_) | Call::Lease(_) | Call::Leases | Call::Compact(_) => {
             Some(true)
@@ -176,7 +178,7 @@ fn len(text: &str) -> usize {
     text.chars().count()
 }
 
-fn fits(keys: &Keys, bounds: &Bounds) -> bool {
+fn is_valid_range(keys: &Keys, bounds: &Bounds) -> bool {
     match keys {
         Keys::One(key) => !key.is_empty() && len(key) <= bounds.key_len,
         Keys::Prefix(key) | Keys::Since(key) => len(key) <= bounds.key_len,
@@ -184,18 +186,18 @@ fn fits(keys: &Keys, bounds: &Bounds) -> bool {
     }
 }
 
-fn is_sound(step: &Step, bounds: &Bounds) -> bool {
+fn is_valid_step(step: &Step, bounds: &Bounds) -> bool {
     match step {
         Step::Put { key, value, .. } => {
-            fits(&Keys::One(key.clone()), bounds) && len(value) <= bounds.value_len
+            is_valid_range(&Keys::One(key.clone()), bounds) && len(value) <= bounds.value_len
         }
-        Step::Delete(keys) => fits(keys, bounds),
-        Step::Read(search) => fits(&search.keys, bounds) && search.at.is_none(),
+        Step::Delete(keys) => is_valid_range(keys, bounds),
+        Step::Read(search) => is_valid_range(&search.keys, bounds) && search.at.is_none(),
     }
 }
 
 /// Returns whether no key is put twice, or both put and deleted.
-fn changes_apart(steps: &[Step]) -> bool {
+fn writes_are_disjoint(steps: &[Step]) -> bool {
     let mut puts = BTreeSet::new();
     let once = steps.iter().all(|step| match step {
         Step::Put { key, .. } => puts.insert(key.clone()),
@@ -209,20 +211,20 @@ fn changes_apart(steps: &[Step]) -> bool {
 
 /// Returns lower and upper bounds on a transaction's size. A prefix may count once or
 /// twice.
-fn size(tests: &[Test], then: &[Step], otherwise: &[Step]) -> (usize, usize) {
+fn size(tests: &[Condition], then: &[Step], otherwise: &[Step]) -> (usize, usize) {
     let of_keys = |keys: &Keys| match keys {
         Keys::One(key) | Keys::Since(key) => (len(key), len(key)),
         Keys::Prefix(key) => (len(key), 2 * len(key)),
         Keys::Between(first, end) => (len(first) + len(end), len(first) + len(end)),
     };
     let of_tests = tests.iter().map(|test| {
-        let (least, most) = of_keys(&test.keys);
+        let (min, max) = of_keys(&test.keys);
         match &test.property {
-            Property::Value(value) => (least + len(value), most + len(value)),
+            Property::Value(value) => (min + len(value), max + len(value)),
             Property::Version(_)
             | Property::Created(_)
             | Property::Changed(_)
-            | Property::Lease(_) => (least, most),
+            | Property::Lease(_) => (min, max),
         }
     });
     let of_steps = then.iter().chain(otherwise).map(|step| match step {

@@ -3,8 +3,8 @@
 use steadfast_sim::check::{Checker as _, Findings};
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 
-use super::call::{Bounds, Call, Change, Done, Found, Keys, Note, Refusal, Row, Step, Told};
-use super::checker::StoreAnswers;
+use super::call::{Bounds, Call, Change, Done, Found, Keys, Note, Rejection, Response, Row, Step};
+use super::checker::StoreResponses;
 
 const BOUNDS: Bounds = Bounds {
     key_len: 16,
@@ -35,9 +35,9 @@ fn row(value: &str, changed: u64, version: u64, lease: Option<u64>) -> Row {
 
 /// A sequence of notes, one per millisecond, to check for invariant violations.
 #[derive(Default)]
-struct Story(Vec<(u64, Note)>, u64);
+struct History(Vec<(u64, Note)>, u64);
 
-impl Story {
+impl History {
     fn new() -> Self {
         Self::default().note(Note::Bounds(BOUNDS))
     }
@@ -53,13 +53,13 @@ impl Story {
         self
     }
 
-    fn call(self, call: &str, what: Call, answer: Told) -> Self {
-        let asks = Note::Asks {
+    fn call(self, call: &str, request: Call, response: Response) -> Self {
+        let invoked = Note::Invoked {
             call: call.to_owned(),
-            what,
+            request,
         };
         let call = call.to_owned();
-        self.note(asks).note(Note::Told { call, answer })
+        self.note(invoked).note(Note::Returned { call, response })
     }
 
     fn put(self, call: &str, new: Row, old: Option<Row>) -> Self {
@@ -69,7 +69,7 @@ impl Story {
             lease: new.lease,
         };
         let revision = new.changed;
-        let heard = Note::Heard {
+        let watched = Note::Watched {
             keys: Keys::Prefix(String::new()),
             from: revision,
             revision,
@@ -79,12 +79,12 @@ impl Story {
             }],
         };
         let change = Call::write(vec![put]);
-        let answer = Told::Changed {
+        let response = Response::Changed {
             succeeded: true,
             revision,
             done: vec![Done::Put(old)],
         };
-        self.call(call, change, answer).note(heard)
+        self.call(call, change, response).note(watched)
     }
 
     fn read(self, at: Option<u64>, revision: u64, rows: Vec<Row>) -> Self {
@@ -94,11 +94,15 @@ impl Story {
             rows,
             more: false,
         };
-        self.call("read", Call::read("a".to_owned(), at), Told::Found(found))
+        self.call(
+            "read",
+            Call::read("a".to_owned(), at),
+            Response::Found(found),
+        )
     }
 
-    fn broken(self) -> Vec<String> {
-        let (mut checker, mut findings) = (StoreAnswers::default(), Findings::new());
+    fn violations(self) -> Vec<String> {
+        let (mut checker, mut findings) = (StoreResponses::default(), Findings::new());
         for (index, (ms, note)) in self.0.into_iter().enumerate() {
             let text = note.to_string().into();
             let record = Record {
@@ -110,8 +114,8 @@ impl Story {
             checker.observe(&record, &mut findings);
         }
         checker.finish(&mut findings);
-        let broken = findings.violations().iter();
-        broken
+        let violations = findings.violations().iter();
+        violations
             .map(|violation| violation.invariant.clone())
             .collect()
     }
@@ -119,36 +123,36 @@ impl Story {
 
 const NONE: [&str; 0] = [];
 
-fn one() -> Story {
-    Story::new().put("one", row("x", 2, 1, None), None)
+fn one() -> History {
+    History::new().put("one", row("x", 2, 1, None), None)
 }
 
 #[test]
-fn answers_that_follow_from_the_state_are_right() {
+fn correct_responses_pass() {
     let second = row("y", 3, 2, None);
-    let story = one().read(None, 2, vec![row("x", 2, 1, None)]);
-    let story = story.put("two", second.clone(), Some(row("x", 2, 1, None)));
-    let story = story.read(Some(2), 3, vec![row("x", 2, 1, None)]);
-    assert_eq!(story.read(None, 3, vec![second]).broken(), NONE);
+    let history = one().read(None, 2, vec![row("x", 2, 1, None)]);
+    let history = history.put("two", second.clone(), Some(row("x", 2, 1, None)));
+    let history = history.read(Some(2), 3, vec![row("x", 2, 1, None)]);
+    assert_eq!(history.read(None, 3, vec![second]).violations(), NONE);
 }
 
 #[test]
-fn a_read_of_what_was_never_there_is_found() {
+fn wrong_or_stale_read_is_detected() {
     let wrong = one().read(None, 2, vec![row("y", 2, 1, None)]);
-    assert_eq!(wrong.broken(), ["an_answer_follows_from_the_state"]);
+    assert_eq!(wrong.violations(), ["an_answer_follows_from_the_state"]);
     let stale = one().read(None, 1, Vec::new());
-    assert_eq!(stale.broken(), ["nobody_sees_the_past"]);
+    assert_eq!(stale.violations(), ["nobody_sees_the_past"]);
 }
 
 #[test]
-fn a_version_that_does_not_count_is_found() {
+fn version_that_does_not_increase_is_detected() {
     let wrong = one().put("two", row("y", 3, 1, None), Some(row("x", 2, 1, None)));
-    assert!(wrong.broken().contains(&"watches_agree".to_owned()));
+    assert!(wrong.violations().contains(&"watches_agree".to_owned()));
 }
 
 #[test]
-fn a_change_that_nobody_asked_for_is_found() {
-    let heard = Note::Heard {
+fn change_without_a_request_is_detected() {
+    let watched = Note::Watched {
         keys: Keys::Prefix(String::new()),
         from: 3,
         revision: 3,
@@ -157,100 +161,100 @@ fn a_change_that_nobody_asked_for_is_found() {
             before: Some(row("x", 2, 1, None)),
         }],
     };
-    let gone = one().note(heard);
-    assert_eq!(gone.broken(), ["every_change_was_asked_for"]);
+    let gone = one().note(watched);
+    assert_eq!(gone.violations(), ["every_change_was_asked_for"]);
 }
 
 #[test]
-fn what_is_compacted_cannot_be_read() {
-    let mut story = one();
+fn read_of_a_compacted_revision_is_detected() {
+    let mut history = one();
     for revision in 3..8 {
         let (old, new) = (revision - 1, revision);
         let old = row("x", old, old - 1, None);
-        story = story.put(&new.to_string(), row("x", new, new - 1, None), Some(old));
+        history = history.put(&new.to_string(), row("x", new, new - 1, None), Some(old));
     }
     // Two changes are kept.
-    let kept = story.read(Some(6), 7, vec![row("x", 6, 5, None)]);
+    let kept = history.read(Some(6), 7, vec![row("x", 6, 5, None)]);
     let forgotten = kept.read(Some(5), 7, vec![row("x", 5, 4, None)]);
-    assert_eq!(forgotten.broken(), ["history_is_kept"]);
+    assert_eq!(forgotten.violations(), ["history_is_kept"]);
 }
 
 #[test]
-fn leases_have_the_time_that_was_asked_for() {
+fn wrong_ttl_or_early_expiry_is_detected() {
     let granted = |ttl_ms| {
         let (lease, wanted) = (None, 1_000);
         let grant = Call::Grant {
             lease,
             ttl_ms: wanted,
         };
-        let answer = Told::Granted {
+        let response = Response::Granted {
             lease: 5,
             ttl_ms,
             revision: 1,
         };
-        Story::new().call("grant", grant, answer)
+        History::new().call("grant", grant, response)
     };
-    assert_eq!(granted(1_000).broken(), NONE);
-    assert_eq!(granted(900).broken(), ["leases_last"]);
+    assert_eq!(granted(1_000).violations(), NONE);
+    assert_eq!(granted(900).violations(), ["leases_last"]);
     let gone = |ms| {
-        let refused = Told::Refused(Refusal::NoLease(5));
+        let rejected = Response::Rejected(Rejection::NoLease(5));
         granted(1_000)
             .after(ms)
-            .call("renew", Call::Renew(5), refused)
+            .call("renew", Call::Renew(5), rejected)
     };
-    assert_eq!(gone(1_100).broken(), NONE);
-    assert_eq!(gone(500).broken(), ["leases_last"]);
+    assert_eq!(gone(1_100).violations(), NONE);
+    assert_eq!(gone(500).violations(), ["leases_last"]);
 }
 
 #[test]
-fn an_answer_may_be_about_a_lease_that_was_there_before_or_came_unnoticed() {
+fn response_may_refer_to_an_earlier_or_indeterminate_grant() {
     let lease = 1_000;
-    let asks = |call: &str, what| Note::Asks {
+    let invoked = |call: &str, request| Note::Invoked {
         call: call.to_owned(),
-        what,
+        request,
     };
-    let told = |call: &str, answer| Note::Told {
+    let returned = |call: &str, response| Note::Returned {
         call: call.to_owned(),
-        answer,
+        response,
     };
     let grant = |ttl_ms| Call::Grant {
         lease: Some(lease),
         ttl_ms,
     };
-    let granted = |ttl_ms| Told::Granted {
+    let granted = |ttl_ms| Response::Granted {
         lease,
         ttl_ms,
         revision: 1,
     };
-    let gone = || Told::Refused(Refusal::NoLease(lease));
-    let before = Story::new()
-        .note(asks("renew", Call::Renew(lease)))
+    let gone = || Response::Rejected(Rejection::NoLease(lease));
+    let before = History::new()
+        .note(invoked("renew", Call::Renew(lease)))
         .call("grant", grant(900), granted(900))
-        .note(told("renew", gone()));
-    assert_eq!(before.broken(), NONE);
+        .note(returned("renew", gone()));
+    assert_eq!(before.violations(), NONE);
     let again = |ttl_ms| {
-        Story::new()
+        History::new()
             .call("grant", grant(900), granted(900))
-            .note(asks("unanswered", grant(500)))
-            .call("renew", Call::Renew(lease), Told::Renewed(ttl_ms))
+            .note(invoked("unanswered", grant(500)))
+            .call("renew", Call::Renew(lease), Response::Renewed(ttl_ms))
     };
-    assert_eq!(again(500).broken(), NONE);
-    assert_eq!(again(700).broken(), ["leases_last"]);
+    assert_eq!(again(500).violations(), NONE);
+    assert_eq!(again(700).violations(), ["leases_last"]);
 }
 
 #[test]
-fn limits_are_kept_and_nothing_else_is_refused() {
-    let grant = |ttl_ms, answer| {
+fn only_requests_over_a_limit_may_be_rejected() {
+    let grant = |ttl_ms, response| {
         let lease = None;
-        Story::new().call("grant", Call::Grant { lease, ttl_ms }, answer)
+        History::new().call("grant", Call::Grant { lease, ttl_ms }, response)
     };
-    let invalid = || Told::Refused(Refusal::Invalid("no".to_owned()));
-    assert_eq!(grant(5_001, invalid()).broken(), NONE);
-    assert_eq!(grant(5_000, invalid()).broken(), ["limits_hold"]);
-    let answer = Told::Granted {
+    let invalid = || Response::Rejected(Rejection::Invalid("no".to_owned()));
+    assert_eq!(grant(5_001, invalid()).violations(), NONE);
+    assert_eq!(grant(5_000, invalid()).violations(), ["limits_hold"]);
+    let response = Response::Granted {
         lease: 5,
         ttl_ms: 5_001,
         revision: 1,
     };
-    assert_eq!(grant(5_001, answer).broken(), ["limits_hold"]);
+    assert_eq!(grant(5_001, response).violations(), ["limits_hold"]);
 }

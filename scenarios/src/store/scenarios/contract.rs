@@ -18,7 +18,7 @@ const NODE: NodeId = NodeId(1);
 
 /// The port of the etcd member, and the port on which its responses arrive.
 const MEMBER: Port = Port(2_379);
-const ANSWERS: Port = Port(2_378);
+const RESPONSES: Port = Port(2_378);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Engine {
@@ -54,7 +54,7 @@ impl StoreHarness {
             .child(child);
         if engine == Engine::Etcd {
             spec = spec.child(Member::child_spec(runtime, "etcd", store, MEMBER));
-            let wire = Arc::new(MemberWire::open(runtime, [NODE], MEMBER, ANSWERS)?);
+            let wire = Arc::new(MemberWire::open(runtime, [NODE], MEMBER, RESPONSES)?);
             store = EtcdStore::over(
                 runtime.clone(),
                 wire,
@@ -131,8 +131,8 @@ async fn drive(world: World) -> Result<(), TestError> {
         &cases[seed / ENGINES.len() % cases.len()],
     );
     let harness = StoreHarness::start(world.node(NODE).ok_or("n1 is down")?, engine).await?;
-    let verdict = case.run(Arc::new(harness)).await;
-    verdict.map_err(|broken| {
+    let result = case.run(Arc::new(harness)).await;
+    result.map_err(|broken| {
         format!("{engine:?}, {}: {} But: {broken}", case.id(), case.claim()).into()
     })
 }
@@ -145,7 +145,7 @@ mod tests {
     const SCHEDULES: usize = 5;
 
     #[test]
-    fn the_local_store_keeps_the_promises_in_simulation() {
+    fn local_store_satisfies_the_contract_in_simulation() {
         let runs = 0..cases::<StoreHarness>().len() * SCHEDULES;
         crate::common::assert_passes(&*scenario(), runs.map(|run| (run * ENGINES.len()) as u64));
     }

@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{Corruption, Episode, ExtendedFault};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{
     CRASH, CUT, Cue, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted,
     shuffled_voters,
@@ -37,28 +37,28 @@ struct Round {
 
 impl Round {
     fn new(plan: &Plan, number: u32) -> Self {
-        let mut draw = Draw::new(plan.seed, &format!("round {number}"));
-        let [damaged, lagging, intact] = shuffled_voters(&mut draw);
+        let mut rng = Rng::new(plan.seed, &format!("round {number}"));
+        let [damaged, lagging, intact] = shuffled_voters(&mut rng);
         let lag = Cue::new(plan, &format!("round {number} starts"));
         let restart = Cue::new(plan, &format!("round {number} restarts a node"));
-        let mut time = |low, high| Duration::from_millis(draw.between(low, high));
+        let mut time = |low, high| Duration::from_millis(rng.between(low, high));
         let (lag_time, down_time, absence) = (time(100, 900), time(20, 300), time(900, 1_500));
         let mut episodes = vec![restart.starts(CRASH, damaged, down_time)];
-        let how = draw.one_of(Corruption::ALL);
+        let how = rng.one_of(Corruption::ALL);
         // Media errors also happen under a running node.
         let is_media = matches!(how, Corruption::FlipBit | Corruption::ZeroPage);
-        let cue = if is_media && draw.chance(0.25) {
+        let cue = if is_media && rng.chance(0.25) {
             &lag
         } else {
             &restart
         };
         episodes.push(cue.starts(ExtendedFault::Corrupt(how).into(), damaged, down_time));
-        if draw.chance(0.75) {
+        if rng.chance(0.75) {
             episodes.push(lag.starts(CUT, lagging, lag_time));
         }
         // The damaged and the lagging node are a majority, but must wait for the third.
-        if draw.chance(0.75) {
-            episodes.push(restart.starts(draw.one_of(&[CUT, CRASH]), intact, absence));
+        if rng.chance(0.75) {
+            episodes.push(restart.starts(rng.one_of(&[CUT, CRASH]), intact, absence));
         }
         Self {
             damaged,

@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{
     CUT, Cue, Load, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
     shuffled_voters,
@@ -22,7 +22,7 @@ const STEP: Duration = Duration::from_millis(1_200);
 
 /// The time for which the voter with data is unreachable. Empty voters wait two seconds for
 /// it before they may bootstrap a cluster.
-const SILENCE: Duration = Duration::from_millis(3_500);
+const PARTITION_TIME: Duration = Duration::from_millis(3_500);
 
 const LOAD: Load = Load {
     pause_max: 200,
@@ -41,18 +41,18 @@ struct Script {
 
 impl Script {
     fn new(plan: &Plan) -> Self {
-        let mut draw = Draw::new(plan.seed, "disk loss");
-        let [wiped, other, silent] = shuffled_voters(&mut draw);
+        let mut rng = Rng::new(plan.seed, "disk loss");
+        let [wiped, other, unreachable] = shuffled_voters(&mut rng);
         let [first, second] = ["first step", "second step"].map(|name| Cue::new(plan, name));
         let loses_quorum = plan.seed % 2 == 1;
-        let mut episodes = vec![second.starts(CUT, silent, SILENCE)];
+        let mut episodes = vec![second.starts(CUT, unreachable, PARTITION_TIME)];
         let leader = if loses_quorum {
             // One empty voter receives a response from the voter with data before that
             // becomes unreachable. The other one may restart too late for that.
-            let down_time = draw.one_of(&[DOWN, STEP + DOWN]);
+            let down_time = rng.one_of(&[DOWN, STEP + DOWN]);
             episodes.push(first.starts(WIPE, wiped, DOWN));
             episodes.push(first.starts(WIPE, other, down_time));
-            draw.one_of(&VOTERS)
+            rng.one_of(&VOTERS)
         } else {
             // A voter replaces an isolated leader, forgets its vote, and then reaches only
             // that former leader.
@@ -97,7 +97,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     script.cues[0].fire(&world);
     world.sleep(STEP).await;
     script.cues[1].fire(&world);
-    world.sleep(SILENCE).await;
+    world.sleep(PARTITION_TIME).await;
     let clusters = VOTERS.map(|node| replicas.status(node).ok().and_then(|it| it.cluster));
     if BTreeSet::from_iter(clusters.into_iter().flatten()).len() > 1 {
         return Err("the empty voters bootstrapped a second cluster".into());

@@ -9,7 +9,7 @@ use steadfast::store::RaftOptions;
 use steadfast_sim::fault::ExtendedFault;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{
     Acknowledged, CRASH, CUT, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, scripted,
 };
@@ -39,7 +39,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .plan(|plan| {
         plan.limits.safety = SAFETY;
         let [lag, crash] = cues(plan);
-        let bytes_per_second = Draw::new(plan.seed, "disk").between(100_000, 1_000_000);
+        let bytes_per_second = Rng::new(plan.seed, "disk").between(100_000, 1_000_000);
         let slow = ExtendedFault::DiskThroughput { bytes_per_second };
         plan.episodes = vec![
             lag.starts(CUT, LAGGING, LAG),
@@ -58,7 +58,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     let [lag, crash] = cues(world.plan());
-    let mut draw = Draw::new(world.plan().seed, "lagging");
+    let mut rng = Rng::new(world.plan().seed, "lagging");
     replicas.converge().await?;
     replicas.lead(LEADER).await?;
     replicas.converge().await?;
@@ -67,9 +67,9 @@ async fn drive(world: World) -> Result<(), TestError> {
     for _ in 0..SNAPSHOT_AFTER * 2 {
         replicas.write(500).await?;
     }
-    if draw.chance(0.5) {
+    if rng.chance(0.5) {
         // The backup may outlast the partition.
-        check_backup(&replicas, draw.time(LAG / 10, LAG * 2)).await?;
+        check_backup(&replicas, rng.time(LAG / 10, LAG * 2)).await?;
     }
     world.sleep_until(healed_at).await;
     // The log may be purged in memory before the snapshot that replaces it is durable.
@@ -77,8 +77,8 @@ async fn drive(world: World) -> Result<(), TestError> {
         let status = replicas.status(LAGGING);
         status.is_ok_and(|status| status.purged_index > status.snapshot_index)
     };
-    world.until(draw.time(LAG / 10, LAG * 3), installs).await;
-    world.sleep(draw.time(Duration::ZERO, LAG / 20)).await;
+    world.until(rng.time(LAG / 10, LAG * 3), installs).await;
+    world.sleep(rng.time(Duration::ZERO, LAG / 20)).await;
     crash.fire(&world);
     world.sleep(Duration::from_millis(10)).await;
     replicas.converge().await?;
@@ -92,7 +92,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 /// `false` if the backup times out.
 async fn check_backup(replicas: &Replicas<'_>, limit: Duration) -> Result<bool, TestError> {
     let acknowledged = replicas.0.shared_state::<Acknowledged>().revision();
-    let Ok(backup) = replicas.part(LAGGING)?.backup(limit).await else {
+    let Ok(backup) = replicas.replica(LAGGING)?.backup(limit).await else {
         return Ok(false);
     };
     match acknowledged.filter(|revision| *revision > backup.revision()) {

@@ -11,7 +11,7 @@ use steadfast_sim::fault::{ExtendedFault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use super::slow_link::ten_megabits;
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{
     CRASH, Cue, Load, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,
 };
@@ -74,9 +74,9 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 fn plan(plan: &mut Plan) {
     plan.limits.safety = SAFETY;
-    let (mut draw, cue) = (Draw::new(plan.seed, "large"), loaded(plan));
+    let (mut rng, cue) = (Rng::new(plan.seed, "large"), loaded(plan));
     let mut slow_disk = |target, low, high| {
-        let bytes_per_second = draw.between(low, high);
+        let bytes_per_second = rng.between(low, high);
         let fault = ExtendedFault::DiskThroughput { bytes_per_second };
         cue.starts_on(fault.into(), target, SAFETY)
     };
@@ -99,7 +99,7 @@ fn plan(plan: &mut Plan) {
 
 fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
     let is_replaced = node.runtime().incarnation().0 > 1;
-    let joins = is_replaced && Draw::new(plan.seed, "join").chance(0.5);
+    let joins = is_replaced && Rng::new(plan.seed, "join").chance(0.5);
     match Case::of(plan) {
         Case::Join if joins => RaftOptions::join(VOTERS),
         Case::Join | Case::Open => RaftOptions::new(VOTERS),
@@ -135,7 +135,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn overwrite(replicas: &Replicas<'_>) -> Result<(), TestError> {
-    let store = replicas.part(LEADER)?.store();
+    let store = replicas.replica(LEADER)?.store();
     for _ in 0..OVERWRITES {
         store.put("overwritten", vec![1_u8; VALUE_LEN]).await?;
     }
@@ -168,7 +168,7 @@ async fn take_snapshots(replicas: &Replicas<'_>) -> Result<(), TestError> {
         replicas.write(1).await?;
     }
     for node in VOTERS {
-        replicas.part(node)?.backup(SAFETY / 10).await?;
+        replicas.replica(node)?.backup(SAFETY / 10).await?;
     }
     let is_saved = || async {
         let is_saved = replicas.status(LEADER)?.snapshot_index > snapshot;

@@ -7,7 +7,7 @@ use steadfast::store::{LeaseError, LeaseId, RaftOptions};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{CRASH, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, scripted};
 
 /// The TTL of the abandoned lease.
@@ -29,7 +29,7 @@ fn change(plan: &Plan, number: u32) -> (Cue, bool) {
     let name = format!("leader change {number}");
     (
         Cue::new(plan, &name),
-        Draw::new(plan.seed, &name).chance(0.3),
+        Rng::new(plan.seed, &name).chance(0.3),
     )
 }
 
@@ -57,10 +57,10 @@ async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     let leader = replicas.converge().await?.leader;
     let granted_at = world.time();
-    let lease = replicas.part(leader)?.store().grant(TTL).await?.lease;
-    let mut draw = Draw::new(world.plan().seed, "churn");
+    let lease = replicas.replica(leader)?.store().grant(TTL).await?.lease;
+    let mut rng = Rng::new(world.plan().seed, "churn");
     for number in 1..=CHANGES {
-        world.sleep(draw.time(TTL * 3 / 5, TTL * 4 / 5)).await;
+        world.sleep(rng.time(TTL * 3 / 5, TTL * 4 / 5)).await;
         let exists = exists(&replicas, lease).await?;
         let age = world.time() - granted_at;
         match exists {
@@ -84,7 +84,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 
 async fn exists(replicas: &Replicas<'_>, lease: LeaseId) -> Result<bool, TestError> {
     let look_up = || async {
-        match replicas.part(VOTERS[0])?.store().lease(lease).await {
+        match replicas.replica(VOTERS[0])?.store().lease(lease).await {
             Ok(_) => Ok(true),
             Err(LeaseError::NotFound { .. }) => Ok(false),
             Err(error) => Err(error.to_string()),

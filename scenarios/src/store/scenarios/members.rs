@@ -14,56 +14,56 @@ use steadfast_sim::fault::{Episode, Start};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
+use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics};
 use crate::store::workload::{
     CHANGES, ClientBehavior, ClusterAdmin, HISTORY, register_client, with_short_history,
 };
 
 /// Total number of nodes, and number of initial voters.
 const NODES: u32 = 5;
-const FIRST: u32 = 3;
+const INITIAL_VOTERS: u32 = 3;
 
 /// Client request timeout.
-const LIMIT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Time by which all faults end. Any node may be a voter by then, so all nodes must be up
 /// for the store to be available.
-const CALM: Duration = Duration::from_millis(9_500);
+const FAULTS_END: Duration = Duration::from_millis(9_500);
 
 /// Time to watch for disruption by a removed node: several election timeouts.
-const PEACE: Duration = Duration::from_secs(3);
+const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// The configuration of a joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Newcomer {
+pub(crate) enum JoinMode {
     /// Joins the existing cluster, and becomes a voter if one is missing.
     Joins,
     /// Is configured as the only voter, and bootstraps a separate cluster.
-    Begins,
+    Bootstraps,
 }
 
-/// Truncates an episode so that it ends by [`CALM`].
-fn over_in_time(mut episode: Episode) -> Option<Episode> {
+/// Truncates an episode so that it ends by [`FAULTS_END`].
+fn truncate(mut episode: Episode) -> Option<Episode> {
     let Start::At(at) = episode.start else {
         return None;
     };
-    let left = CALM.checked_sub(at)?;
+    let left = FAULTS_END.checked_sub(at)?;
     episode.duration = Some(episode.duration.map_or(left, |duration| duration.min(left)));
     Some(episode)
 }
 
 /// Returns the Raft options for a node.
-fn options(node: NodeId, newcomer: Newcomer) -> RaftOptions {
-    match newcomer {
-        _ if node.0 <= FIRST => RaftOptions::new((1..=FIRST).map(NodeId)),
-        Newcomer::Joins => RaftOptions::join((1..=NODES).map(NodeId)),
-        Newcomer::Begins => RaftOptions::new([node]),
+fn options(node: NodeId, mode: JoinMode) -> RaftOptions {
+    match mode {
+        _ if node.0 <= INITIAL_VOTERS => RaftOptions::new((1..=INITIAL_VOTERS).map(NodeId)),
+        JoinMode::Joins => RaftOptions::join((1..=NODES).map(NodeId)),
+        JoinMode::Bootstraps => RaftOptions::new([node]),
     }
 }
 
 /// Removes a node, waits until the remaining cluster is available, and checks that its term
 /// then stays the same.
-async fn a_removed_node_disturbs_nobody(world: &World) -> Result<(), TestError> {
+async fn check_removal_causes_no_election(world: &World) -> Result<(), TestError> {
     let admin = ClusterAdmin::new(world);
     let leader = loop {
         match admin.leader() {
@@ -72,17 +72,17 @@ async fn a_removed_node_disturbs_nobody(world: &World) -> Result<(), TestError> 
         }
     };
     let nodes = (1..=NODES).map(NodeId);
-    let drawn = NodeId(1 + (world.plan().seed % u64::from(NODES)) as u32);
+    let random = NodeId(1 + (world.plan().seed % u64::from(NODES)) as u32);
     let removed = if world.plan().seed.is_multiple_of(2) {
         leader
     } else {
-        drawn
+        random
     };
     let rest: BTreeSet<NodeId> = nodes.filter(|node| *node != removed).collect();
     remove(world, removed).await;
-    let before = works(world, &rest).await;
-    world.sleep(PEACE).await;
-    let after = works(world, &rest).await;
+    let before = await_write(world, &rest).await;
+    world.sleep(QUIET_PERIOD).await;
+    let after = await_write(world, &rest).await;
     if before == after {
         Ok(())
     } else {
@@ -93,10 +93,10 @@ async fn a_removed_node_disturbs_nobody(world: &World) -> Result<(), TestError> 
 /// Removes a node, retrying on each node in turn until the removal is confirmed.
 async fn remove(world: &World, removed: NodeId) {
     for turn in 0_usize.. {
-        let parts = Handles::<RaftStore<SimRuntime>>::present(world);
-        if let Some(turn) = turn.checked_rem(parts.len()) {
-            let done = parts[turn].1.remove_node(removed, LIMIT);
-            let done = world.within(LIMIT * 2, done).await;
+        let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
+        if let Some(turn) = turn.checked_rem(replicas.len()) {
+            let done = replicas[turn].1.remove_node(removed, TIMEOUT);
+            let done = world.within(TIMEOUT * 2, done).await;
             if done.is_some_and(|done| done.is_ok()) {
                 return;
             }
@@ -106,13 +106,13 @@ async fn remove(world: &World, removed: NodeId) {
 }
 
 /// Waits until one of `voters` is the leader and a write succeeds. Returns the term.
-async fn works(world: &World, voters: &BTreeSet<NodeId>) -> u64 {
+async fn await_write(world: &World, voters: &BTreeSet<NodeId>) -> u64 {
     loop {
-        if let Some((leader, part, status)) = ClusterAdmin::new(world).leader()
+        if let Some((leader, replica, status)) = ClusterAdmin::new(world).leader()
             && voters.contains(&leader)
         {
-            let store = part.store().within(LIMIT);
-            let put = world.within(LIMIT * 2, store.put("settled", "1")).await;
+            let store = replica.store().within(TIMEOUT);
+            let put = world.within(TIMEOUT * 2, store.put("settled", "1")).await;
             if put.is_some_and(|put| put.is_ok()) {
                 return status.term;
             }
@@ -127,21 +127,21 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "store_members",
         "Raft nodes join, become voters and leave, including the leader; the history stays \
          linearizable",
-        Newcomer::Joins,
+        JoinMode::Joins,
     )
 }
 
 /// Builds the scenario or one of its specimens.
 pub(crate) fn build(
     name: &'static str,
-    story: &'static str,
-    newcomer: Newcomer,
+    description: &'static str,
+    mode: JoinMode,
 ) -> Arc<dyn Scenario> {
-    panics::builder(name, story)
+    panics::builder(name, description)
         .nodes_min(3)
         .simulated_only("its driver queries all nodes for the leader before it changes the voters")
         .plan(plan)
-        .boot(move |node, _plan| boot(node, newcomer))
+        .boot(move |node, _plan| boot(node, mode))
         .drive(drive)
         .settle(settle)
         .checker(|| Linearizable::new(HISTORY, Register))
@@ -150,21 +150,21 @@ pub(crate) fn build(
 
 fn plan(plan: &mut Plan) {
     plan.topology.nodes = NODES;
-    let episodes = fault_profiles::of_replicas(plan).into_iter();
-    plan.episodes = episodes.filter_map(over_in_time).collect();
-    let mut draw = Draw::new(plan.seed, "members");
-    let changes = draw.between(4, 16);
-    plan.operations = draw.operations(changes, CALM, NODES, &CHANGES, 1);
+    let episodes = fault_profiles::replicas(plan).into_iter();
+    plan.episodes = episodes.filter_map(truncate).collect();
+    let mut rng = Rng::new(plan.seed, "members");
+    let changes = rng.between(4, 16);
+    plan.operations = rng.operations(changes, FAULTS_END, NODES, &CHANGES, 1);
 }
 
-async fn boot(node: Node<SimRuntime>, newcomer: Newcomer) -> Result<(), TestError> {
-    let options = with_short_history(options(node.runtime().node(), newcomer));
+async fn boot(node: Node<SimRuntime>, mode: JoinMode) -> Result<(), TestError> {
+    let options = with_short_history(options(node.runtime().node(), mode));
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-    let store = raft.store().within(LIMIT);
+    let store = raft.store().within(TIMEOUT);
     let client = register_client("client", &store, ClientBehavior::Correct);
     let spec = one_for_one(100).child(child).child(client);
     Supervisor::start(&node, "top", spec).await?;
-    Handles::offer(node.runtime(), raft);
+    Handles::publish(node.runtime(), raft);
     Ok(())
 }
 
@@ -174,11 +174,11 @@ async fn drive(world: World) -> Result<(), TestError> {
         world.sleep_until(operation.at).await;
         admin.perform(operation).await;
     }
-    safety_ends(world).await
+    await_safety_end(world).await
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
     let all = (1..=NODES).map(NodeId).collect();
-    ClusterAdmin::new(&world).settle_on(&all).await;
-    a_removed_node_disturbs_nobody(&world).await
+    ClusterAdmin::new(&world).force_voters(&all).await;
+    check_removal_causes_no_election(&world).await
 }

@@ -12,18 +12,18 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Draw, Handles, fault_profiles, panics, retry_start, safety_ends};
-use crate::store::reference::{RESTARTS, StoreAnswers};
-use crate::store::workload::{Bounded, hear_everything, keeps_its_promises, use_everything};
+use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics, retry_start};
+use crate::store::reference::{RESTARTS, StoreResponses};
+use crate::store::workload::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
 
 /// Number of replicas. Single-node runs use the in-memory store.
 const NODES: u32 = 3;
 
 /// Client request timeout.
-const LIMIT: Duration = Duration::from_millis(800);
+const TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Delay before a failed node start is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Watch limit of the in-memory store: the clients' watches plus one on all keys.
 const WATCHES: usize = 3;
@@ -36,68 +36,68 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
          model",
     )
     .plan(plan)
-    .boot(|node, plan| async move { retry_start(&node, AGAIN, || start(&node, &plan)).await })
+    .boot(|node, plan| async move { retry_start(&node, RETRY_DELAY, || start(&node, &plan)).await })
     .drive(drive)
     .settle(|world| async move {
-        let works = |_, (runtime, store)| keeps_its_promises(runtime, store);
-        Handles::works_somewhere(&world, works).await;
+        let works = |_, (runtime, store)| lease_lifecycle_works(runtime, store);
+        Handles::retry_on_quorum(&world, works).await;
         Ok(())
     })
-    .checker(StoreAnswers::default)
+    .checker(StoreResponses::default)
     .build()
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "store");
-    plan.topology.nodes = if draw.chance(0.2) { 1 } else { NODES };
+    let mut rng = Rng::new(plan.seed, "store");
+    plan.topology.nodes = if rng.chance(0.2) { 1 } else { NODES };
     plan.episodes = match plan.topology.nodes {
-        1 => fault_profiles::of_clocks(plan),
-        _ => fault_profiles::of_replicas_and_disks(plan),
+        1 => fault_profiles::clocks(plan),
+        _ => fault_profiles::replicas_and_disks(plan),
     };
     if plan.topology.nodes > 1 {
-        plan.episodes.extend(windows(plan));
+        plan.episodes.extend(event_triggered_faults(plan));
     }
     // The model checks lease durations.
     fault_profiles::limit_drift(&mut plan.episodes);
-    let restarts = draw.between(0, 4).saturating_sub(1);
+    let restarts = rng.between(0, 4).saturating_sub(1);
     let until = plan.limits.safety;
-    plan.operations = draw.operations(restarts, until, plan.topology.nodes, &["restart"], 2);
+    plan.operations = rng.operations(restarts, until, plan.topology.nodes, &["restart"], 2);
 }
 
 fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
-    let bounded = Bounded::of(plan.seed);
-    let mut draw = Draw::new(plan.seed, "options");
-    bounded.tell(node.runtime(), WATCHES);
-    let limits = bounded.0;
+    let small = SmallLimits::of(plan.seed);
+    let mut rng = Rng::new(plan.seed, "options");
+    small.record(node.runtime(), WATCHES);
+    let limits = small.0;
     if plan.topology.nodes == 1 {
         let options = LocalOptions::default().limits(limits).watches_max(WATCHES);
         return LocalStore::child_spec(node.runtime(), "store", options);
     }
     let mut options = RaftOptions::new((1..=plan.topology.nodes).map(NodeId))
         .limits(limits)
-        .snapshot_after(draw.one_of(&[15, 60]), draw.one_of(&[1, 20]));
-    options.in_flight_max = draw.one_of(&[3, 512, 512]);
+        .snapshot_after(rng.one_of(&[15, 60]), rng.one_of(&[1, 20]));
+    options.in_flight_max = rng.one_of(&[3, 512, 512]);
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
     let store = raft.store();
-    Handles::offer(node.runtime(), raft);
+    Handles::publish(node.runtime(), raft);
     (child, store)
 }
 
 async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let (child, store) = store(node, plan);
-    let store = store.within(LIMIT);
+    let store = store.within(TIMEOUT);
     let mut spec = one_for_one(100).child(child);
-    let heard = store.clone();
-    let hears = move |context| hear_everything(context, heard.clone());
-    spec = spec.child(ChildSpec::worker("watcher", hears));
+    let watched = store.clone();
+    let watcher = move |context| watch_all_keys(context, watched.clone());
+    spec = spec.child(ChildSpec::worker("watcher", watcher));
     for name in ["a", "b"] {
         let store = store.clone();
-        let body = move |context| use_everything(context, name, store.clone());
+        let body = move |context| run_api_client(context, name, store.clone());
         spec = spec.child(ChildSpec::worker(name, body));
     }
     let runtime = node.runtime();
     start_top(node, spec).await?;
-    Handles::offer(runtime, (runtime.clone(), store));
+    Handles::publish(runtime, (runtime.clone(), store));
     Ok(())
 }
 
@@ -112,14 +112,14 @@ async fn drive(world: World) -> Result<(), TestError> {
         world.note(RESTARTS);
         if operation.value == 0 {
             // Restart it as an operator would.
-            drop(world.within(LIMIT, top.restart_child("store")).await);
-        } else if let Some(Ok(child)) = world.within(LIMIT, top.which_child("store")).await
+            drop(world.within(TIMEOUT, top.restart_child("store")).await);
+        } else if let Some(Ok(child)) = world.within(TIMEOUT, top.which_child("store")).await
             && let (Some(process), Some(node)) = (child.process, world.node(node))
         {
             node.kill(process);
         }
     }
-    safety_ends(world).await
+    await_safety_end(world).await
 }
 
 /// The trigger events, each with the highest occurrence count at which it may trigger a
@@ -138,9 +138,9 @@ const EVENTS: [(&str, u64); 10] = [
 ];
 
 /// Generates up to two event-triggered faults.
-fn windows(plan: &Plan) -> Vec<Episode> {
-    let mut draw = Draw::new(plan.seed, "windows");
-    let count = draw.between(0, 2);
+fn event_triggered_faults(plan: &Plan) -> Vec<Episode> {
+    let mut rng = Rng::new(plan.seed, "windows");
+    let count = rng.between(0, 2);
     let node = Target::Node(Target::EVENT_NODE);
     let faults = [
         (Fault::Crash { wipe_disk: false }, node.clone()),
@@ -149,16 +149,16 @@ fn windows(plan: &Plan) -> Vec<Episode> {
         (Fault::Hold, Target::disk(Target::EVENT_NODE)),
     ];
     let episodes = (0..count).map(|_| {
-        let (event, most) = draw.one_of(&EVENTS);
-        let (fault, target) = faults[draw.between(0, 3) as usize].clone();
+        let (event, max) = rng.one_of(&EVENTS);
+        let (fault, target) = faults[rng.between(0, 3) as usize].clone();
         Episode {
             fault,
             target,
             start: Start::On {
                 event: Trigger::event(event),
-                count: draw.between(1, most) as u32,
+                count: rng.between(1, max) as u32,
             },
-            duration: Some(Duration::from_millis(draw.between(20, 2_000))),
+            duration: Some(Duration::from_millis(rng.between(20, 2_000))),
         }
     });
     episodes.collect()

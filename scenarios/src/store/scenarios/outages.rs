@@ -10,12 +10,12 @@ use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
-use crate::common::{fault_profiles, network, panics, retry_start, safety_ends};
+use crate::common::{await_safety_end, fault_profiles, generate_latency, panics, retry_start};
 use crate::coordination::workload::{Fixture, LockClient};
 use crate::store::workload::{ClientBehavior, HISTORY, register_client};
 
 /// Delay before a failed node start is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -25,15 +25,15 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
          is lost",
     )
     .plan(|plan| {
-        network(plan);
-        plan.episodes = fault_profiles::of_outages(plan);
+        generate_latency(plan);
+        plan.episodes = fault_profiles::outages(plan);
     })
     .takes_any_nodes()
-    .boot(
-        |node, plan| async move { retry_start(&node, AGAIN, || start(node.clone(), &plan)).await },
-    )
-    .drive(safety_ends)
-    .settle(|world| async move { Fixture::settles(&world, takes_writes).await })
+    .boot(|node, plan| async move {
+        retry_start(&node, RETRY_DELAY, || start(node.clone(), &plan)).await
+    })
+    .drive(await_safety_end)
+    .settle(|world| async move { Fixture::settle(&world, accepts_writes).await })
     .checker(|| Linearizable::new(HISTORY, Register))
     .build()
 }
@@ -54,6 +54,6 @@ async fn start(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     fixture.run(clients).await
 }
 
-async fn takes_writes(coordinator: Coordinator<SimRuntime>) -> bool {
+async fn accepts_writes(coordinator: Coordinator<SimRuntime>) -> bool {
     coordinator.store().put("settled", "1").await.is_ok()
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use steadfast_sim::fault::{Delay, Episode, Fault, Start, Swarm, Target, Trigger};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{
     CRASH, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted, shuffled_voters,
 };
@@ -39,12 +39,12 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 fn plan(plan: &mut Plan) {
     plan.limits.safety = SAFETY;
-    let mut draw = Draw::new(plan.seed, "power");
+    let mut rng = Rng::new(plan.seed, "power");
     let throughout = |fault, target| Episode::during(fault, target, Duration::ZERO..SAFETY);
     plan.episodes = vec![throughout(Fault::TornTail, Target::All)];
     // Slow syncs leave unsynced data on several nodes at the same time. The slowest node
     // falls behind, and appends several entries at once.
-    for (node, millis) in shuffled_voters(&mut draw).into_iter().zip([2, 5, 40]) {
+    for (node, millis) in shuffled_voters(&mut rng).into_iter().zip([2, 5, 40]) {
         let max = Duration::from_millis(millis);
         let slow = Fault::Delay(Delay::Uniform { min: max / 2, max });
         plan.episodes.push(throughout(slow, Target::disk(node)));
@@ -56,13 +56,13 @@ fn plan(plan: &mut Plan) {
     plan.episodes.extend(stalls.draw(plan.seed, &plan.topology));
     let mut count = 0;
     for _ in 0..OUTAGES {
-        count += draw.between(20, 50) as u32;
+        count += rng.between(20, 50) as u32;
         let event = Trigger::event("disk.append store/");
         plan.episodes.push(Episode {
             fault: CRASH,
             target: Target::All,
             start: Start::On { event, count },
-            duration: Some(Duration::from_millis(draw.between(10, 100))),
+            duration: Some(Duration::from_millis(rng.between(10, 100))),
         });
     }
 }

@@ -14,7 +14,9 @@ use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, fault_profiles, network, panics, retry_start, safety_ends};
+use crate::common::{
+    Handles, await_safety_end, fault_profiles, generate_latency, panics, retry_start,
+};
 use crate::store::workload::{
     ClientBehavior, Followers, HISTORY, follow, register_client, with_short_history,
 };
@@ -23,19 +25,19 @@ use crate::store::workload::{
 const NODES: u32 = 3;
 
 /// Client request timeout.
-const LIMIT: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Delay before a failed node start is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns whether a write and a subsequent read succeed.
-async fn keeps_what_is_put(node: NodeId, store: Store) -> bool {
+async fn accepts_writes(node: NodeId, store: Store) -> bool {
     store.put("settled", node.to_string()).await.is_ok() && store.get("settled").await.is_ok()
 }
 
 /// The port of the etcd members, and the port on which their responses arrive.
 const MEMBER: Port = Port(2_379);
-const ANSWERS: Port = Port(2_378);
+const RESPONSES: Port = Port(2_378);
 
 /// Adds a planted bug to the etcd transport.
 pub(crate) trait WireWrapper: Sync {
@@ -45,7 +47,7 @@ pub(crate) trait WireWrapper: Sync {
 
 /// The way in which clients access the store.
 #[derive(Clone, Copy)]
-pub(crate) enum Way {
+pub(crate) enum Access {
     /// Through the replica on the client's node.
     Embedded,
     /// Like `Embedded`, but each node is the only voter of its own cluster.
@@ -57,19 +59,19 @@ pub(crate) enum Way {
 
 /// Returns the store handle for a node's clients and, in etcd mode, the child spec of its
 /// member.
-fn asked(
+fn client_store(
     node: &Node<SimRuntime>,
     nodes: u32,
     raft: &RaftStore<SimRuntime>,
-    way: Way,
+    access: Access,
 ) -> Result<(Store, Option<ChildSpec<SimRuntime>>), TestError> {
-    let Way::Etcd(bug) = way else {
+    let Access::Etcd(bug) = access else {
         return Ok((raft.store(), None));
     };
     let runtime = node.runtime();
     let member = Member::child_spec(runtime, "member", raft.store(), MEMBER);
     let members = (1..=nodes).map(NodeId);
-    let wire = MemberWire::open(runtime, members, MEMBER, ANSWERS)?;
+    let wire = MemberWire::open(runtime, members, MEMBER, RESPONSES)?;
     let wire: Arc<dyn Wire> = match bug {
         Some(bug) => bug.wrap(runtime.clone(), wire),
         None => Arc::new(wire),
@@ -83,16 +85,16 @@ async fn start(
     node: &Node<SimRuntime>,
     nodes: u32,
     behavior: ClientBehavior,
-    way: Way,
+    access: Access,
 ) -> Result<(), TestError> {
-    let voters = match way {
-        Way::Embedded | Way::Etcd(_) => (1..=nodes).map(NodeId).collect(),
-        Way::Alone => vec![node.runtime().node()],
+    let voters = match access {
+        Access::Embedded | Access::Etcd(_) => (1..=nodes).map(NodeId).collect(),
+        Access::Alone => vec![node.runtime().node()],
     };
     let options = with_short_history(RaftOptions::new(voters));
     let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-    let (store, member) = asked(node, nodes, &raft, way)?;
-    let store = store.within(LIMIT);
+    let (store, member) = client_store(node, nodes, &raft, access)?;
+    let store = store.within(TIMEOUT);
     let mut spec = one_for_one(100).child(child);
     if let Some(member) = member {
         let followed = store.clone();
@@ -105,8 +107,8 @@ async fn start(
         spec = spec.child(register_client(name, &store, behavior));
     }
     Supervisor::start(node, "top", spec).await?;
-    Handles::offer(node.runtime(), raft);
-    Handles::offer(node.runtime(), store);
+    Handles::publish(node.runtime(), raft);
+    Handles::publish(node.runtime(), store);
     Ok(())
 }
 
@@ -117,7 +119,7 @@ pub(crate) fn embedded() -> Arc<dyn Scenario> {
         "register workload on a Raft store under faults; the history is checked for \
          linearizability",
         ClientBehavior::Correct,
-        Way::Embedded,
+        Access::Embedded,
     )
 }
 
@@ -128,37 +130,37 @@ pub(crate) fn etcd() -> Arc<dyn Scenario> {
         "etcd members crash and are partitioned; registers are linearizable and watches miss \
          no event",
         ClientBehavior::Correct,
-        Way::Etcd(None),
+        Access::Etcd(None),
     )
 }
 
 /// Builds the scenario or one of its specimens.
 pub(crate) fn build(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     behavior: ClientBehavior,
-    way: Way,
+    access: Access,
 ) -> Arc<dyn Scenario> {
-    let scenario = panics::builder(name, story)
+    let scenario = panics::builder(name, description)
         .plan(|plan| {
-            network(plan);
-            plan.episodes = fault_profiles::of_replicas_and_disks(plan);
+            generate_latency(plan);
+            plan.episodes = fault_profiles::replicas_and_disks(plan);
         })
         .takes_any_nodes()
         .boot(move |node, plan| async move {
             let nodes = plan.topology.nodes.max(NODES);
-            retry_start(&node, AGAIN, || start(&node, nodes, behavior, way)).await
+            retry_start(&node, RETRY_DELAY, || start(&node, nodes, behavior, access)).await
         })
-        .drive(safety_ends)
+        .drive(await_safety_end)
         .settle(settle)
         .checker(|| Linearizable::new(HISTORY, Register));
-    match way {
-        Way::Embedded | Way::Alone => scenario.build(),
-        Way::Etcd(_) => scenario.checker(Followers::default).build(),
+    match access {
+        Access::Embedded | Access::Alone => scenario.build(),
+        Access::Etcd(_) => scenario.checker(Followers::default).build(),
     }
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    Handles::works_somewhere(&world, keeps_what_is_put).await;
+    Handles::retry_on_quorum(&world, accepts_writes).await;
     Ok(())
 }

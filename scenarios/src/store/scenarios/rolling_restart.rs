@@ -14,24 +14,28 @@ use steadfast_sim::check::{Leaderships, LockHolders, Observers, RequestLifecycle
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Draw, Handles, fault_profiles, panics, safety_ends};
-use crate::coordination::workload::{ElectionImpl, Fixture, LAST, LockClient, NODES, candidate};
-use crate::store::workload::{ClientBehavior, HISTORY, Service, hold_session, register_client};
+use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics};
+use crate::coordination::workload::{
+    ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, use_election,
+};
+use crate::store::workload::{
+    Availability, ClientBehavior, HISTORY, hold_session, register_client,
+};
 
 /// Duration of the workload.
 const LENGTH: Duration = Duration::from_secs(15);
 
 /// Time of the first restart.
-const FIRST: Duration = Duration::from_secs(2);
+const FIRST_RESTART: Duration = Duration::from_secs(2);
 
 /// Grace period in which a node can shut down before it is killed.
-const NOTICE: Duration = Duration::from_millis(700);
+const GRACE_PERIOD: Duration = Duration::from_millis(700);
 
 /// Timeout of a leadership transfer.
-const HANDING: Duration = Duration::from_millis(300);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Longest allowed interval without an acknowledged write: one election plus one retry.
-const GAP: Duration = Duration::from_millis(1_500);
+const GAP_MAX: Duration = Duration::from_millis(1_500);
 
 /// The plan action that shuts a node down gracefully.
 const RETIRE: &str = "retire";
@@ -40,29 +44,29 @@ const RETIRE: &str = "retire";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operator {
     /// Waits until a node is back before restarting the next one.
-    Patient,
+    Waits,
     /// Waits for a fixed time and assumes that the node is back.
-    Hasty,
+    DoesNotWait,
 }
 
 /// Adds the sequence of restarts to the plan.
 fn restarts(plan: &mut Plan, operator: Operator) {
-    let mut draw = Draw::new(plan.seed, "restarts");
-    let first = draw.between(0, u64::from(NODES) - 1) as u32;
-    let mut at = FIRST;
+    let mut rng = Rng::new(plan.seed, "restarts");
+    let first = rng.between(0, u64::from(NODES) - 1) as u32;
+    let mut at = FIRST_RESTART;
     for number in 0.. {
         let node = NodeId(1 + (first + number) % NODES);
-        let away = match operator {
-            Operator::Patient => draw.between(50, 900),
-            Operator::Hasty => draw.between(4_000, 5_000),
+        let downtime = match operator {
+            Operator::Waits => rng.between(50, 900),
+            Operator::DoesNotWait => rng.between(4_000, 5_000),
         };
-        let pause = draw.between(1_200, 2_000);
-        let gone = at + NOTICE;
-        let next = gone + Duration::from_millis(away.min(900) + pause);
+        let pause = rng.between(1_200, 2_000);
+        let gone = at + GRACE_PERIOD;
+        let next = gone + Duration::from_millis(downtime.min(900) + pause);
         if next > LENGTH {
             return;
         }
-        if draw.chance(0.5) {
+        if rng.chance(0.5) {
             plan.operations.push(Operation {
                 at,
                 node,
@@ -74,45 +78,54 @@ fn restarts(plan: &mut Plan, operator: Operator) {
             fault: Fault::Crash { wipe_disk: false },
             target: Target::Node(node),
             start: Start::At(gone),
-            duration: Some(Duration::from_millis(away)),
+            duration: Some(Duration::from_millis(downtime)),
         });
         at = next;
     }
 }
 /// Transfers leadership away from a node if it is the leader, then stops the node.
-async fn retire(world: &World, node: NodeId) {
-    let parts = Handles::<RaftStore<SimRuntime>>::present(world);
-    let part = parts.iter().find(|(other, _)| *other == node);
-    let heir = parts
+async fn shut_down(world: &World, node: NodeId) {
+    let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
+    let replica = replicas.iter().find(|(other, _)| *other == node);
+    let target = replicas
         .iter()
         .map(|(other, _)| *other)
         .find(|other| *other != node);
-    if let (Some((_, part)), Some(heir)) = (part, heir)
-        && part
+    if let (Some((_, replica)), Some(target)) = (replica, target)
+        && replica
             .status()
             .is_some_and(|status| status.leader == Some(node))
     {
         // If the transfer fails, the remaining nodes elect a leader after this one stops.
         drop(
             world
-                .within(HANDING * 2, part.transfer_lead(heir, HANDING))
+                .within(
+                    TRANSFER_TIMEOUT * 2,
+                    replica.transfer_lead(target, TRANSFER_TIMEOUT),
+                )
                 .await,
         );
     }
     if let Some(node) = world.node(node) {
-        world.within(NOTICE, node.stop(NOTICE)).await;
+        world.within(GRACE_PERIOD, node.stop(GRACE_PERIOD)).await;
     }
 }
 
 /// Returns whether a session can be opened and a lock acquired.
-async fn all_is_well(coordinator: Coordinator<SimRuntime>) -> bool {
-    let Ok(session) = coordinator.session(SessionOptions::ttl(LAST)).await else {
+async fn can_lock(coordinator: Coordinator<SimRuntime>) -> bool {
+    let Ok(session) = coordinator
+        .session(SessionOptions::ttl(FINAL_TIMEOUT))
+        .await
+    else {
         return false;
     };
-    let had = Mutex::new(&session, "last").lock(LAST).await.is_ok();
+    let locked = Mutex::new(&session, "last")
+        .lock(FINAL_TIMEOUT)
+        .await
+        .is_ok();
     // The result is ignored because the run is over.
     drop(session.close().await);
-    had
+    locked
 }
 
 /// Builds the scenario.
@@ -120,28 +133,28 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     build(
         "rolling_restart",
         "repeated rolling restarts of all nodes; writes stay available and leases do not expire",
-        Operator::Patient,
+        Operator::Waits,
     )
 }
 
 /// Builds the scenario or one of its specimens.
 pub(crate) fn build(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     operator: Operator,
 ) -> Arc<dyn Scenario> {
-    panics::builder(name, story)
+    panics::builder(name, description)
         .nodes_min(3)
         .plan(move |plan| {
             plan.limits.safety = LENGTH;
-            plan.episodes = fault_profiles::of_restarts(plan);
+            plan.episodes = fault_profiles::rolling_restarts(plan);
             restarts(plan, operator);
         })
         .simulated_only("its driver transfers leadership away from a node before restarting it")
         .boot(|node, plan| async move { boot(node, &plan).await })
         .drive(drive)
-        .settle(|world| async move { Fixture::settles(&world, all_is_well).await })
-        .checker(|| Service::new(GAP))
+        .settle(|world| async move { Fixture::settle(&world, can_lock).await })
+        .checker(|| Availability::new(GAP_MAX))
         .checker(|| Linearizable::new(HISTORY, Register))
         .checker(LockHolders::new)
         .checker(Leaderships::new)
@@ -152,7 +165,7 @@ pub(crate) fn build(
 
 async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let fixture = Fixture::new(node, plan);
-    let [keeper, locks, stands] = [(); 3].map(|()| fixture.coordinator.clone());
+    let [keeper, locks, elections] = [(); 3].map(|()| fixture.coordinator.clone());
     let clients = vec![
         ChildSpec::worker("keeper", move |context| {
             hold_session(context, keeper.clone())
@@ -161,7 +174,12 @@ async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
             LockClient::STRICT.run(context, "player", locks.clone())
         }),
         ChildSpec::worker("candidate", move |context| {
-            candidate(context, "candidate", stands.clone(), ElectionImpl::Library)
+            use_election(
+                context,
+                "candidate",
+                elections.clone(),
+                ElectionImpl::Library,
+            )
         }),
         register_client(
             "client",
@@ -175,7 +193,7 @@ async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        retire(&world, operation.node).await;
+        shut_down(&world, operation.node).await;
     }
-    safety_ends(world).await
+    await_safety_end(world).await
 }

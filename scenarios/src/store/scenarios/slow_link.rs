@@ -7,7 +7,7 @@ use steadfast::store::{Limits, Operation, RaftOptions, Transaction};
 use steadfast_sim::fault::{Episode, ExtendedFault, Target};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::store::workload::{Load, Replicas, SAFETY, VOTERS, boot_replica, scripted};
 
 /// The number of large transactions.
@@ -39,7 +39,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 /// Limits every link, or every node's uplink, to 10 Mbit/s for the whole run.
 pub(super) fn ten_megabits(plan: &Plan) -> Episode {
     let bytes_per_second = 1_250_000;
-    let fault = Draw::new(plan.seed, "bandwidth").one_of(&[
+    let fault = Rng::new(plan.seed, "bandwidth").one_of(&[
         ExtendedFault::LinkBandwidth { bytes_per_second },
         ExtendedFault::UplinkBandwidth { bytes_per_second },
     ]);
@@ -59,11 +59,11 @@ fn largest(number: u8, puts: u8) -> Transaction {
 async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     let before = replicas.converge().await?;
-    let mut draw = Draw::new(world.plan().seed, "transactions");
+    let mut rng = Rng::new(world.plan().seed, "transactions");
     for number in 1..=TRANSACTIONS {
-        let node = draw.one_of(&VOTERS);
-        let transaction = largest(number, draw.one_of(&[4, 128]));
-        let committed = replicas.part(node)?.store().transact(transaction).await;
+        let node = rng.one_of(&VOTERS);
+        let transaction = largest(number, rng.one_of(&[4, 128]));
+        let committed = replicas.replica(node)?.store().transact(transaction).await;
         replicas.check_no_election(before)?;
         committed.map_err(|error| format!("a transaction on {node} failed: {error}"))?;
     }

@@ -17,7 +17,7 @@ use crate::common::forward;
 use crate::store::scenarios::registers::WireWrapper;
 
 /// Timeout of a write under the `RepeatsWrites` bug.
-const SOON: Duration = Duration::from_millis(60);
+const WRITE_TIMEOUT: Duration = Duration::from_millis(60);
 
 /// A bug planted in the transport.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) enum WireBug {
     ReadsNearby,
     /// Starts every watch at the current revision, including one that resumes on another
     /// member.
-    ForgetsPlace,
+    ForgetsRevision,
 }
 
 /// A wrapper that adds one bug to the correct transport.
@@ -61,7 +61,7 @@ impl Wire for BrokenWire {
 
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
         match self.bug {
-            WireBug::RepeatsWrites | WireBug::ForgetsPlace => self.wire.range(endpoint, read),
+            WireBug::RepeatsWrites | WireBug::ForgetsRevision => self.wire.range(endpoint, read),
             WireBug::ReadsNearby => {
                 let near = self.runtime.node().0.saturating_sub(1) as usize;
                 self.wire.range(near, read.consistency(Consistency::Local))
@@ -70,14 +70,14 @@ impl Wire for BrokenWire {
     }
 
     fn txn(&self, endpoint: usize, transaction: Transaction) -> Call<'_, Transacted> {
-        let asked = self.wire.txn(endpoint, transaction);
+        let pending = self.wire.txn(endpoint, transaction);
         if self.bug != WireBug::RepeatsWrites {
-            return asked;
+            return pending;
         }
         Box::pin(async move {
-            match timeout(&self.runtime, SOON, asked).await {
+            match timeout(&self.runtime, WRITE_TIMEOUT, pending).await {
                 Ok(Err(WireError::Lost { reason })) => Err(WireError::NotTaken { reason }),
-                Ok(answer) => answer,
+                Ok(result) => result,
                 Err(elapsed) => Err(WireError::NotTaken {
                     reason: elapsed.to_string(),
                 }),
@@ -91,7 +91,7 @@ impl Wire for BrokenWire {
         range: KeyRange,
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>> {
-        if self.bug != WireBug::ForgetsPlace {
+        if self.bug != WireBug::ForgetsRevision {
             return self.wire.watch(endpoint, range, from);
         }
         Box::pin(async move {

@@ -4,8 +4,8 @@
 mod broken_wire;
 
 use crate::common::{specimen, violation};
-use crate::store::scenarios::members::{self, Newcomer};
-use crate::store::scenarios::registers::{Way, build};
+use crate::store::scenarios::members::{self, JoinMode};
+use crate::store::scenarios::registers::{Access, build};
 use crate::store::scenarios::rolling_restart::{self, Operator};
 use crate::store::workload::{ClientBehavior, Followers, HISTORY};
 use crate::{CaughtBy, Specimen};
@@ -17,8 +17,8 @@ pub(crate) fn all() -> Vec<Specimen> {
 }
 
 fn broken_clients() -> Vec<Specimen> {
-    let client = |name, story, behavior| {
-        let scenario = build(name, story, behavior, Way::Embedded);
+    let client = |name, description, behavior| {
+        let scenario = build(name, description, behavior, Access::Embedded);
         specimen(scenario, violation(HISTORY, "linearizable"))
     };
     vec![
@@ -30,29 +30,29 @@ fn broken_clients() -> Vec<Specimen> {
         client(
             "hopeful_write",
             "a client treats an indeterminate write as successful",
-            ClientBehavior::TakesUnknownForDone,
+            ClientBehavior::AssumesSuccess,
         ),
         client(
             "forgotten_write",
             "a client treats an indeterminate write as failed, but the write is applied later",
-            ClientBehavior::TakesUnknownForFailed,
+            ClientBehavior::AssumesFailure,
         ),
         client(
             "retry_applied_twice",
             "a client retries an indeterminate write and reports only the last result",
-            ClientBehavior::AsksAgain,
+            ClientBehavior::Retries,
         ),
         client(
             "lost_update",
             "a client implements compare-and-set as a non-atomic read followed by a write",
-            ClientBehavior::ComparesItself,
+            ClientBehavior::NonAtomicSwap,
         ),
         specimen(
             build(
                 "commit_without_quorum",
                 "each store node is configured as the only voter and commits without a quorum",
                 ClientBehavior::Correct,
-                Way::Alone,
+                Access::Alone,
             ),
             CaughtBy::Checker("raft_logs"),
         ),
@@ -65,7 +65,7 @@ fn operator_errors() -> Vec<Specimen> {
             members::build(
                 "second_beginning",
                 "a joining node is misconfigured as the only voter and bootstraps a second cluster",
-                Newcomer::Begins,
+                JoinMode::Bootstraps,
             ),
             violation("raft_logs", "logs_match"),
         ),
@@ -74,7 +74,7 @@ fn operator_errors() -> Vec<Specimen> {
                 "hasty_restarts",
                 "a rolling restart stops the next node before the previous one is back, losing \
                  the quorum",
-                Operator::Hasty,
+                Operator::DoesNotWait,
             ),
             violation("service", "writes_go_on"),
         ),
@@ -82,14 +82,14 @@ fn operator_errors() -> Vec<Specimen> {
 }
 
 fn broken_etcd_clients() -> Vec<Specimen> {
-    let engine = |name, story, bug: &'static WireBug| {
-        let way = Way::Etcd(Some(bug));
+    let engine = |name, description, bug: &'static WireBug| {
+        let access = Access::Etcd(Some(bug));
         let (checker, invariant) = match bug {
             WireBug::RepeatsWrites | WireBug::ReadsNearby => (HISTORY, "linearizable"),
-            WireBug::ForgetsPlace => (Followers::NAME, Followers::EVERY_CHANGE),
+            WireBug::ForgetsRevision => (Followers::NAME, Followers::EVERY_CHANGE),
         };
         specimen(
-            build(name, story, ClientBehavior::Correct, way),
+            build(name, description, ClientBehavior::Correct, access),
             violation(checker, invariant),
         )
     };
@@ -108,7 +108,7 @@ fn broken_etcd_clients() -> Vec<Specimen> {
         engine(
             "forgotten_etcd_place",
             "an etcd watch reconnects to another member at the current revision and skips events",
-            &WireBug::ForgetsPlace,
+            &WireBug::ForgetsRevision,
         ),
     ]
 }

@@ -10,10 +10,11 @@ use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _,
 use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
 use steadfast_sim::SimRuntime;
 
-use super::execute::{self, ask};
-use crate::common::{Draw, fail};
+use super::execute::{self, perform};
+use crate::common::{Rng, fail};
 use crate::store::reference::{
-    Bounds, By, Call, Is, Keys, Note, Property, Row, Search, Step, Test, Told,
+    Bounds, Call, Condition, Keys, Note, Operator, Property, ReadRequest, Response, Row, SortBy,
+    Step,
 };
 
 /// The key space. The last keys start with the highest byte.
@@ -22,7 +23,7 @@ const KEYS: [&str; 11] = [
 ];
 
 /// Prefixes for range requests.
-const STARTS: [&str; 7] = ["", "a", "a/", "b/", "d", "x", "\u{ff}"];
+const PREFIXES: [&str; 7] = ["", "a", "a/", "b/", "d", "x", "\u{ff}"];
 
 /// Number of leases that are requested with an explicit ID.
 const NAMED_LEASES: u64 = 3;
@@ -53,7 +54,7 @@ struct Client<'a> {
     runtime: &'a SimRuntime,
     store: Store,
     name: String,
-    draw: EntropyStream,
+    rng: EntropyStream,
     calls: u64,
     /// The last row that the client read for each key.
     seen: BTreeMap<String, Row>,
@@ -66,7 +67,7 @@ impl<'a> Client<'a> {
         Self {
             runtime,
             store,
-            draw: runtime.stream(&name),
+            rng: runtime.stream(&name),
             name,
             calls: 0,
             seen: BTreeMap::new(),
@@ -77,18 +78,18 @@ impl<'a> Client<'a> {
 }
 
 /// Makes random calls forever.
-pub(crate) async fn use_everything(context: Context<SimRuntime>, name: &'static str, store: Store) {
+pub(crate) async fn run_api_client(context: Context<SimRuntime>, name: &'static str, store: Store) {
     let runtime = context.runtime();
     let mut client = Client::new(runtime, store, format!("{}/{name}", context.id()));
     loop {
         let pause = 1 + client.below(PAUSE_MAX);
         runtime.sleep(Duration::from_millis(pause)).await;
         match client.below(24) {
-            0 => client.glance().await,
-            1 => client.keep().await,
+            0 => client.watch_briefly().await,
+            1 => client.keep_lease_alive().await,
             _ => {
                 let call = client.call();
-                client.ask(call).await;
+                client.perform(call).await;
             }
         }
     }
@@ -96,7 +97,7 @@ pub(crate) async fn use_everything(context: Context<SimRuntime>, name: &'static 
 
 impl Client<'_> {
     fn below(&mut self, end: u64) -> u64 {
-        self.draw.below(end)
+        self.rng.below(end)
     }
 
     fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
@@ -108,49 +109,50 @@ impl Client<'_> {
     }
 
     /// Records a request and returns its unique name.
-    fn invoke(&mut self, what: Call) -> String {
+    fn invoke(&mut self, request: Call) -> String {
         self.calls += 1;
         let call = format!("{}/{}", self.name, self.calls);
-        self.note(&Note::Asks {
+        self.note(&Note::Invoked {
             call: call.clone(),
-            what,
+            request,
         });
         call
     }
 
     /// Makes a call and records the request and the response. Some calls are cancelled
     /// while in flight.
-    async fn ask(&mut self, what: Call) -> Option<Told> {
-        let call = self.invoke(what.clone());
-        let dropped = matches!(what, Call::Change { .. } | Call::Read(_)) && self.below(20) == 0;
-        let patience = match dropped {
+    async fn perform(&mut self, request: Call) -> Option<Response> {
+        let call = self.invoke(request.clone());
+        let is_cancelled =
+            matches!(request, Call::Change { .. } | Call::Read(_)) && self.below(20) == 0;
+        let cancel_after = match is_cancelled {
             true => Duration::from_micros(self.below(4_000)),
             false => self.store.limit() * 3,
         };
-        let answer = timeout(self.runtime, patience, ask(&self.store, &what)).await;
-        let Ok(answer) = answer else {
-            if !dropped {
+        let response = timeout(self.runtime, cancel_after, perform(&self.store, &request)).await;
+        let Ok(response) = response else {
+            if !is_cancelled {
                 fail(self.runtime, "calls end in time", call);
             }
             return None;
         };
-        self.learn(&answer);
-        let told = answer.clone();
-        self.note(&Note::Told { call, answer });
-        Some(told)
+        self.remember(&response);
+        let delivered = response.clone();
+        self.note(&Note::Returned { call, response });
+        Some(delivered)
     }
 
-    fn learn(&mut self, answer: &Told) {
-        if let Told::Found(found) = answer {
+    fn remember(&mut self, response: &Response) {
+        if let Response::Found(found) = response {
             self.newest = self.newest.max(found.revision);
             for row in &found.rows {
                 self.seen.insert(row.key.clone(), row.clone());
             }
         }
-        if let Told::Changed { revision, .. } = answer {
+        if let Response::Changed { revision, .. } = response {
             self.newest = self.newest.max(*revision);
         }
-        if let Told::Granted { lease, .. } = answer {
+        if let Response::Granted { lease, .. } = response {
             self.leases.push(*lease);
         }
     }
@@ -167,7 +169,7 @@ impl Client<'_> {
         }
         match self.below(8) {
             0..=3 => Keys::One(self.one_of(&KEYS).to_owned()),
-            4 | 5 => Keys::Prefix(self.one_of(&STARTS).to_owned()),
+            4 | 5 => Keys::Prefix(self.one_of(&PREFIXES).to_owned()),
             6 => {
                 let (first, end) = (self.one_of(&KEYS), self.one_of(&KEYS));
                 Keys::Between(first.to_owned(), end.to_owned())
@@ -179,21 +181,21 @@ impl Client<'_> {
     /// Generates a revision near the newest one that the client knows, or an older one.
     fn revision(&mut self) -> u64 {
         match self.below(4) {
-            0 => self.newest + self.draw.below(3),
-            1 => self.newest.saturating_sub(self.draw.below(200)),
-            _ => self.newest.saturating_sub(self.draw.below(20)),
+            0 => self.newest + self.rng.below(3),
+            1 => self.newest.saturating_sub(self.rng.below(200)),
+            _ => self.newest.saturating_sub(self.rng.below(20)),
         }
     }
 
-    fn search(&mut self, inside: bool) -> Search {
-        Search {
+    fn search(&mut self, in_transaction: bool) -> ReadRequest {
+        ReadRequest {
             keys: self.keys(),
-            at: (!inside && self.below(3) == 0).then(|| self.revision()),
+            at: (!in_transaction && self.below(3) == 0).then(|| self.revision()),
             created_until: (self.below(4) == 0).then(|| self.revision()),
-            limit: (self.below(3) == 0).then(|| self.draw.below(5) as usize),
-            by: self.one_of(&[By::Key, By::Key, By::Created, By::Changed]),
+            limit: (self.below(3) == 0).then(|| self.rng.below(5) as usize),
+            by: self.one_of(&[SortBy::Key, SortBy::Key, SortBy::Created, SortBy::Changed]),
             descending: self.below(3) == 0,
-            local: !inside && self.below(4) == 0,
+            local: !in_transaction && self.below(4) == 0,
         }
     }
 
@@ -209,7 +211,7 @@ impl Client<'_> {
     }
 
     /// Generates a condition that usually holds according to the client's last reads.
-    fn test(&mut self) -> Test {
+    fn test(&mut self) -> Condition {
         let keys = self.keys();
         let row = match &keys {
             Keys::One(key) => self.seen.get(key).cloned(),
@@ -231,8 +233,15 @@ impl Client<'_> {
             3 => Property::Changed(near(self, of(|row| row.changed))),
             _ => Property::Lease(row.as_ref().and_then(|row| row.lease)),
         };
-        let is = self.one_of(&[Is::Same, Is::Same, Is::Same, Is::Other, Is::Less, Is::More]);
-        Test { keys, is, property }
+        let is = self.one_of(&[
+            Operator::Same,
+            Operator::Same,
+            Operator::Same,
+            Operator::Other,
+            Operator::Less,
+            Operator::More,
+        ]);
+        Condition { keys, is, property }
     }
 
     /// Generates transaction steps with unique values.
@@ -287,15 +296,15 @@ impl Client<'_> {
             27 => Call::Leases,
             28 => {
                 // Do not compact revisions that the watch on all keys has yet to deliver.
-                let told = self.runtime.shared_state::<Progress>().revision();
-                Call::Compact(self.revision().min(told))
+                let delivered = self.runtime.shared_state::<Progress>().revision();
+                Call::Compact(self.revision().min(delivered))
             }
-            _ => self.nonsense(),
+            _ => self.boundary_call(),
         }
     }
 
     /// Generates a call that is invalid or exactly at a limit.
-    fn nonsense(&mut self) -> Call {
+    fn boundary_call(&mut self) -> Call {
         let put = |key: String, value: usize| Step::Put {
             key,
             value: "x".repeat(value),
@@ -324,51 +333,51 @@ impl Client<'_> {
     }
 
     /// Briefly watches a key range, starting at a current or past revision.
-    async fn glance(&mut self) {
+    async fn watch_briefly(&mut self) {
         let (keys, from) = (self.keys(), self.revision().max(2));
         let call = self.invoke(Call::Watch(keys.clone(), from));
         let watch = self.store.watch_from(execute::range(&keys), Revision(from));
         let mut watch = match watch.await {
             Ok(watch) => watch,
             Err(error) => {
-                let answer = execute::watch_error(error);
-                return self.note(&Note::Told { call, answer });
+                let response = execute::watch_error(error);
+                return self.note(&Note::Returned { call, response });
             }
         };
-        let answer = Told::Watching(watch.position().0);
-        self.note(&Note::Told { call, answer });
+        let response = Response::Watching(watch.position().0);
+        self.note(&Note::Returned { call, response });
         let mut from = from;
         for _ in 0..self.below(5) {
-            let patience = Duration::from_millis(self.below(200));
-            let Ok(Ok(told)) = timeout(self.runtime, patience, watch.next()).await else {
+            let cancel_after = Duration::from_millis(self.below(200));
+            let Ok(Ok(delivered)) = timeout(self.runtime, cancel_after, watch.next()).await else {
                 return;
             };
-            self.note(&Note::Heard {
+            self.note(&Note::Watched {
                 keys: keys.clone(),
                 from,
-                revision: told.revision.0,
-                changes: execute::changes(&told),
+                revision: delivered.revision.0,
+                changes: execute::changes(&delivered),
             });
-            from = told.revision.0 + 1;
+            from = delivered.revision.0 + 1;
         }
     }
 
     /// Keeps a lease alive for a while, then closes or orphans it.
-    async fn keep(&mut self) {
+    async fn keep_lease_alive(&mut self) {
         let ttl_ms = 300 + self.below(1_000);
         let (lease, ttl) = (None, Duration::from_millis(ttl_ms));
         let call = self.invoke(Call::Grant { lease, ttl_ms });
         let keep = match KeepAlive::grant(&self.store, self.runtime.clone(), ttl).await {
             Ok(keep) => keep,
             Err(error) => {
-                let answer = execute::lease_error(error);
-                return self.note(&Note::Told { call, answer });
+                let response = execute::lease_error(error);
+                return self.note(&Note::Returned { call, response });
             }
         };
         let handle = keep.handle();
         let lease = handle.lease().0;
-        let answer = Told::Kept(lease);
-        self.note(&Note::Told { call, answer });
+        let response = Response::KeptAlive(lease);
+        self.note(&Note::Returned { call, response });
         self.leases.push(lease);
         let key = self.one_of(&KEYS).to_owned();
         let put = Step::Put {
@@ -378,7 +387,11 @@ impl Client<'_> {
         };
         let time = Duration::from_millis(self.below(2_500));
         let mut run = std::pin::pin!(keep.run());
-        let ended = timeout(self.runtime, time, self.ask_beside(put, run.as_mut()));
+        let ended = timeout(
+            self.runtime,
+            time,
+            self.perform_while_renewing(put, run.as_mut()),
+        );
         if let Ok(end) = ended.await {
             if handle.is_valid_at(self.runtime.now()) || handle.ended().await != end {
                 let detail = format!("lease {lease} ended with {end:?}, but its handle disagrees");
@@ -391,7 +404,7 @@ impl Client<'_> {
             LeaseEnd::Orphaned
         } else {
             if handle.close().await.is_ok() {
-                self.must_be_gone(key, lease).await;
+                self.check_key_removed(key, lease).await;
             }
             LeaseEnd::Closed
         };
@@ -403,16 +416,16 @@ impl Client<'_> {
     }
 
     /// Executes a step while a lease is kept alive. Returns how the keep-alive ended.
-    async fn ask_beside(
+    async fn perform_while_renewing(
         &mut self,
         step: Step,
         mut renewals: std::pin::Pin<&mut impl Future<Output = LeaseEnd>>,
     ) -> LeaseEnd {
         let step = Call::write(vec![step]);
-        let mut asking = std::pin::pin!(self.ask(step));
+        let mut pending = std::pin::pin!(self.perform(step));
         let early = std::future::poll_fn(|task| match renewals.as_mut().poll(task) {
             Poll::Ready(end) => Poll::Ready(Some(end)),
-            Poll::Pending => asking.as_mut().poll(task).map(|_| None),
+            Poll::Pending => pending.as_mut().poll(task).map(|_| None),
         });
         match early.await {
             Some(end) => end,
@@ -421,8 +434,8 @@ impl Client<'_> {
     }
 
     /// Checks that a key is not attached to a closed lease.
-    async fn must_be_gone(&mut self, key: String, lease: u64) {
-        if let Some(Told::Found(found)) = self.ask(Call::read(key, None)).await
+    async fn check_key_removed(&mut self, key: String, lease: u64) {
+        if let Some(Response::Found(found)) = self.perform(Call::read(key, None)).await
             && let Some(row) = found.rows.iter().find(|row| row.lease == Some(lease))
         {
             let detail = format!("lease {lease} was closed, but {row:?} is still attached");
@@ -432,11 +445,11 @@ impl Client<'_> {
 }
 
 /// Time limit for the final lease of a run to expire and for a watch to report the expiry.
-const LAST: Duration = Duration::from_secs(3);
+const FINAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns whether the store accepts a leased write, delivers it to a watch, and deletes it
 /// when the lease expires.
-pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> bool {
+pub(crate) async fn lease_lifecycle_works(runtime: SimRuntime, store: Store) -> bool {
     let attempt = runtime
         .shared_state::<Attempts>()
         .0
@@ -449,9 +462,10 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
 
     // Delete all keys first, because the store may be full.
     let all = Keys::Prefix(String::new());
-    client.ask(Call::write(vec![Step::Delete(all)])).await;
+    client.perform(Call::write(vec![Step::Delete(all)])).await;
     let (lease, ttl_ms) = (None, 200);
-    let Some(Told::Granted { lease, .. }) = client.ask(Call::Grant { lease, ttl_ms }).await else {
+    let Some(Response::Granted { lease, .. }) = client.perform(Call::Grant { lease, ttl_ms }).await
+    else {
         return false;
     };
     let put = Step::Put {
@@ -459,14 +473,15 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
         value: format!("last/{attempt}"),
         lease: Some(lease),
     };
-    let Some(Told::Changed { revision, .. }) = client.ask(Call::write(vec![put])).await else {
+    let Some(Response::Changed { revision, .. }) = client.perform(Call::write(vec![put])).await
+    else {
         return false;
     };
     let progress = runtime.shared_state::<Progress>();
-    let limit = runtime.now() + LAST;
+    let limit = runtime.now() + FINAL_TIMEOUT;
     while runtime.now() < limit {
-        let read = client.ask(Call::Lease(lease)).await;
-        let is_gone = matches!(read, Some(Told::Refused(_)));
+        let read = client.perform(Call::Lease(lease)).await;
+        let is_gone = matches!(read, Some(Response::Rejected(_)));
         if is_gone && progress.revision() > revision {
             return true;
         }
@@ -480,7 +495,7 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
 struct Attempts(AtomicU64);
 
 /// Watches all keys forever and records every change.
-pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) {
+pub(crate) async fn watch_all_keys(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
     let progress = runtime.shared_state::<Progress>();
     let keys = Keys::Prefix(String::new());
@@ -492,13 +507,13 @@ pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) 
                 let from = watch.position().0;
                 match watch.next().await {
                     Err(error) => break error,
-                    Ok(told) => {
-                        let revision = told.revision.0;
-                        let note = Note::Heard {
+                    Ok(delivered) => {
+                        let revision = delivered.revision.0;
+                        let note = Note::Watched {
                             keys: keys.clone(),
                             from,
                             revision,
-                            changes: execute::changes(&told),
+                            changes: execute::changes(&delivered),
                         };
                         runtime.note(note.to_string());
                         progress.reach(revision);
@@ -507,14 +522,14 @@ pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) 
             },
         };
         if matches!(error, WatchError::Compacted { .. }) && progress.revision() < next.0 {
-            begin_anew(runtime, &store, &progress).await;
+            resync(runtime, &store, &progress).await;
         }
         runtime.sleep(Duration::from_millis(20)).await;
     }
 }
 
 /// Resynchronizes after compaction by reading all keys, page by page.
-async fn begin_anew(runtime: &SimRuntime, store: &Store, progress: &Progress) {
+async fn resync(runtime: &SimRuntime, store: &Store, progress: &Progress) {
     let mut rows: Vec<Row> = Vec::new();
     let mut revision = None;
     loop {
@@ -536,7 +551,7 @@ async fn begin_anew(runtime: &SimRuntime, store: &Store, progress: &Progress) {
         }
     }
     if let Some(Revision(revision)) = revision {
-        runtime.note(Note::Anew { revision, rows }.to_string());
+        runtime.note(Note::Resynced { revision, rows }.to_string());
         progress.reach(revision);
     }
 }
@@ -546,30 +561,30 @@ const KEPT: usize = 1_024;
 
 /// Store limits that are small enough to be reached.
 #[derive(Debug, Clone)]
-pub(crate) struct Bounded(pub(crate) Limits);
+pub(crate) struct SmallLimits(pub(crate) Limits);
 
-impl Bounded {
+impl SmallLimits {
     /// Generates the limits for a seed.
     pub(crate) fn of(seed: u64) -> Self {
-        let mut draw = Draw::new(seed, "limits");
+        let mut rng = Rng::new(seed, "limits");
         let mut limits = Limits::default()
-            .history_len_max(draw.one_of(&[30, 150, 100_000]))
-            .bytes_max(draw.one_of(&[900, 1 << 30]))
-            .leases_max(draw.one_of(&[4, 100_000]));
+            .history_len_max(rng.one_of(&[30, 150, 100_000]))
+            .bytes_max(rng.one_of(&[900, 1 << 30]))
+            .leases_max(rng.one_of(&[4, 100_000]));
         limits.key_len_max = 16;
         limits.value_len_max = 100;
         limits.transaction_len_max = 8;
         limits.transaction_bytes_max = 400;
-        limits.read_len_max = draw.one_of(&[4, 10_000]);
-        limits.history_bytes_max = draw.one_of(&[1_500, usize::MAX, usize::MAX]);
+        limits.read_len_max = rng.one_of(&[4, 10_000]);
+        limits.history_bytes_max = rng.one_of(&[1_500, usize::MAX, usize::MAX]);
         limits.lease_ttl_max = Duration::from_secs(5);
-        limits.sessions_max = draw.one_of(&[3, KEPT]);
-        limits.session_answers_max = draw.one_of(&[2, KEPT]);
+        limits.sessions_max = rng.one_of(&[3, KEPT]);
+        limits.session_answers_max = rng.one_of(&[2, KEPT]);
         Self(limits)
     }
 
     /// Records the limits for the checker.
-    pub(crate) fn tell(&self, runtime: &SimRuntime, watches: usize) {
+    pub(crate) fn record(&self, runtime: &SimRuntime, watches: usize) {
         let limits = &self.0;
         let bounds = Bounds {
             key_len: limits.key_len_max,

@@ -22,18 +22,18 @@ const WROTE: &str = "wrote";
 /// | invariant | violated when |
 /// |---|---|
 /// | `writes_go_on` | no write is acknowledged for longer than the limit |
-pub(crate) struct Service {
+pub(crate) struct Availability {
     limit: Duration,
     last: Option<u64>,
 }
 
-impl Service {
+impl Availability {
     /// Creates a checker that allows at most `limit` between two writes.
     pub(crate) const fn new(limit: Duration) -> Self {
         Self { limit, last: None }
     }
 
-    fn look(&mut self, now: u64, findings: &mut Findings) {
+    fn check_gap(&mut self, now: u64, findings: &mut Findings) {
         let since = self.last.map_or(0, |last| now.saturating_sub(last));
         let since = Duration::from_nanos(since);
         if since > self.limit {
@@ -44,7 +44,7 @@ impl Service {
     }
 }
 
-impl Checker for Service {
+impl Checker for Availability {
     fn name(&self) -> &'static str {
         "service"
     }
@@ -56,7 +56,7 @@ impl Checker for Service {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         // Check at every record, not only at the next write, so that a gap is reported
         // before its consequences.
-        self.look(record.time, findings);
+        self.check_gap(record.time, findings);
         let TraceEvent::Run(event) = &record.event else {
             return;
         };
@@ -73,7 +73,7 @@ impl Checker for Service {
 const TTL: Duration = Duration::from_secs(3);
 
 /// Timeout for acquiring an uncontended lock.
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens one session, acquires one lock, and writes until the workload is closed. The
 /// session must not expire, whatever happens to other nodes.
@@ -82,19 +82,19 @@ pub(crate) async fn hold_session(
     coordinator: Coordinator<SimRuntime>,
 ) {
     let runtime = context.runtime();
-    let mut draw = runtime.stream("keeper");
-    let guards = runtime.shared_state::<FencedResources>();
+    let mut rng = runtime.stream("keeper");
+    let resources = runtime.shared_state::<FencedResources>();
     // The lock name is unique, even across restarts of this process.
-    let post = format!("post/{}/{}", context.id().node, draw.next_u64());
+    let key = format!("post/{}/{}", context.id().node, rng.next_u64());
     let session = loop {
         match coordinator.session(SessionOptions::ttl(TTL)).await {
             Ok(session) => break session,
-            Err(_) => runtime.sleep(millis(&mut draw, 100)).await,
+            Err(_) => runtime.sleep(millis(&mut rng, 100)).await,
         }
     };
-    let mutex = Mutex::new(&session, post.as_str());
-    let mut held = mutex.lock(LIMIT).await.ok();
-    while !guards.is_closing() {
+    let mutex = Mutex::new(&session, key.as_str());
+    let mut held = mutex.lock(TIMEOUT).await.ok();
+    while !resources.is_closing() {
         let lost = held.as_ref().is_some_and(|guard| !guard.is_held());
         if lost || !session.is_alive() {
             let id = session.id();
@@ -103,14 +103,14 @@ pub(crate) async fn hold_session(
             fail(runtime, "leases outlive restarts", detail);
             break;
         }
-        let write = coordinator.store().put(post.as_str(), "");
+        let write = coordinator.store().put(key.as_str(), "");
         if write.await.is_ok() {
             runtime.note(WROTE);
         }
         if held.is_none() {
-            held = mutex.lock(LIMIT).await.ok();
+            held = mutex.lock(TIMEOUT).await.ok();
         }
-        runtime.sleep(millis(&mut draw, 60)).await;
+        runtime.sleep(millis(&mut rng, 60)).await;
     }
     std::future::pending::<()>().await;
 }

@@ -11,13 +11,13 @@ use crate::common::Handles;
 
 /// Timeout of one membership change. A change that times out may still be in progress when
 /// the next one is requested.
-const LIMIT: Duration = Duration::from_millis(400);
+const TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Time by which a call may overrun its timeout.
 const SLACK: Duration = Duration::from_millis(100);
 
 /// Interval at which the leader is polled for.
-const PACE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Minimum number of voters.
 const VOTERS_MIN: usize = 2;
@@ -25,7 +25,7 @@ const VOTERS_MIN: usize = 2;
 /// The plan actions of the administrator.
 pub(crate) const CHANGES: [&str; 6] = ["follow", "decide", "decide", "leave", "abdicate", "lead"];
 
-type Part = RaftStore<SimRuntime>;
+type Replica = RaftStore<SimRuntime>;
 
 /// Changes the membership of a replicated store through its current leader.
 pub(crate) struct ClusterAdmin<'a> {
@@ -39,11 +39,11 @@ impl<'a> ClusterAdmin<'a> {
 
     /// Returns the node that considers itself leader, with its handle and status. If there
     /// are several, returns the one with the highest term.
-    pub(crate) fn leader(&self) -> Option<(NodeId, Part, RaftStatus)> {
-        let parts = Handles::<Part>::present(self.world).into_iter();
-        let known = parts.filter_map(|(node, part)| {
-            let status = part.status()?;
-            Some((node, part, status))
+    pub(crate) fn leader(&self) -> Option<(NodeId, Replica, RaftStatus)> {
+        let replicas = Handles::<Replica>::running(self.world).into_iter();
+        let known = replicas.filter_map(|(node, replica)| {
+            let status = replica.status()?;
+            Some((node, replica, status))
         });
         known
             .filter(|(node, _, status)| status.leader == Some(*node))
@@ -52,16 +52,16 @@ impl<'a> ClusterAdmin<'a> {
 
     /// Attempts one membership change from a plan. Skips it if there is no leader.
     pub(crate) async fn perform(&self, operation: &Operation) {
-        let Some((leader, part, status)) = self.leader() else {
+        let Some((leader, replica, status)) = self.leader() else {
             return;
         };
         let (node, mut voters) = (operation.node, status.voters.clone());
         match operation.action.as_str() {
-            "follow" => drop(self.lets_follow(&part, node).await),
+            "follow" => drop(self.add_learner(&replica, node).await),
             "lead" => {
-                let handed = part.transfer_lead(node, LIMIT);
+                let transfer = replica.transfer_lead(node, TIMEOUT);
                 // Any outcome of the transfer is acceptable.
-                drop(self.world.within(LIMIT + SLACK, handed).await);
+                drop(self.world.within(TIMEOUT + SLACK, transfer).await);
             }
             action => {
                 match action {
@@ -70,24 +70,24 @@ impl<'a> ClusterAdmin<'a> {
                     _ => voters.remove(&leader),
                 };
                 if voters.len() >= VOTERS_MIN {
-                    self.lets_decide(&part, &voters).await;
+                    self.change_voters(&replica, &voters).await;
                 }
             }
         }
     }
 
-    async fn lets_follow(&self, leader: &Part, node: NodeId) -> bool {
+    async fn add_learner(&self, leader: &Replica, node: NodeId) -> bool {
         let added = self
             .world
-            .within(LIMIT + SLACK, leader.add_learner(node, LIMIT));
+            .within(TIMEOUT + SLACK, leader.add_learner(node, TIMEOUT));
         added.await.is_some_and(|added| added.is_ok())
     }
 
     /// Requests that the leader change the voters to `voters`. Returns whether the change
     /// was confirmed.
-    async fn lets_decide(&self, leader: &Part, voters: &BTreeSet<NodeId>) -> bool {
-        let change = leader.change_voters(voters.iter().copied(), LIMIT);
-        let changed = self.world.within(LIMIT + SLACK, change).await;
+    async fn change_voters(&self, leader: &Replica, voters: &BTreeSet<NodeId>) -> bool {
+        let change = leader.change_voters(voters.iter().copied(), TIMEOUT);
+        let changed = self.world.within(TIMEOUT + SLACK, change).await;
         let done = changed.is_some_and(|changed| changed.is_ok());
         if done {
             let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
@@ -97,19 +97,19 @@ impl<'a> ClusterAdmin<'a> {
     }
 
     /// Changes the voters to `voters`, retrying until the change is confirmed.
-    pub(crate) async fn settle_on(&self, voters: &BTreeSet<NodeId>) {
+    pub(crate) async fn force_voters(&self, voters: &BTreeSet<NodeId>) {
         loop {
-            if let Some((_, part, status)) = self.leader() {
+            if let Some((_, replica, status)) = self.leader() {
                 for node in voters {
                     if !status.voters.contains(node) && !status.learners.contains(node) {
-                        self.lets_follow(&part, *node).await;
+                        self.add_learner(&replica, *node).await;
                     }
                 }
-                if self.lets_decide(&part, voters).await {
+                if self.change_voters(&replica, voters).await {
                     return;
                 }
             }
-            self.world.sleep(PACE).await;
+            self.world.sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Executes a [`Call`] on a store and converts the response to the model's types.
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "what is not named is told as it is"
+    reason = "all other errors are indeterminate"
 )]
 
 use std::time::Duration;
@@ -13,7 +13,8 @@ use steadfast::store::{
 };
 
 use crate::store::reference::{
-    By, Call, Change, Done, Found, Is, Keys, Property, Refusal, Row, Search, Step, Test, Told,
+    Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Rejection,
+    Response, Row, SortBy, Step,
 };
 
 fn bytes(text: &str) -> Vec<u8> {
@@ -43,11 +44,11 @@ pub(super) fn range(keys: &Keys) -> KeyRange {
     }
 }
 
-fn read(search: &Search) -> Read {
+fn read(search: &ReadRequest) -> Read {
     let mut read = Read::new(range(&search.keys)).order(match search.by {
-        By::Key => Order::Key,
-        By::Created => Order::CreateRevision,
-        By::Changed => Order::ModRevision,
+        SortBy::Key => Order::Key,
+        SortBy::Created => Order::CreateRevision,
+        SortBy::Changed => Order::ModRevision,
     });
     if search.descending {
         read = read.descending();
@@ -67,12 +68,12 @@ fn read(search: &Search) -> Read {
     }
 }
 
-fn compare(test: &Test) -> Compare {
+fn compare(test: &Condition) -> Compare {
     let relation = match test.is {
-        Is::Same => Relation::Equal,
-        Is::Other => Relation::NotEqual,
-        Is::Less => Relation::Less,
-        Is::More => Relation::Greater,
+        Operator::Same => Relation::Equal,
+        Operator::Other => Relation::NotEqual,
+        Operator::Less => Relation::Less,
+        Operator::More => Relation::Greater,
     };
     let operand = match &test.property {
         Property::Value(value) => Operand::Value(bytes(value).into()),
@@ -135,59 +136,59 @@ pub(super) fn changes(changes: &store::Changes) -> Vec<Change> {
     changes.collect()
 }
 
-fn unavailable(error: &Unavailable) -> Told {
+fn unavailable(error: &Unavailable) -> Response {
     if matches!(error, Unavailable::TooManyInFlight { .. }) {
-        Told::Busy
+        Response::Busy
     } else {
-        Told::Nothing(error.to_string())
+        Response::Unavailable(error.to_string())
     }
 }
 
-const fn too_old(Revision(asked): Revision, Revision(oldest): Revision) -> Told {
-    Told::Refused(Refusal::Compacted { asked, oldest })
+const fn too_old(Revision(requested): Revision, Revision(oldest): Revision) -> Response {
+    Response::Rejected(Rejection::Compacted { requested, oldest })
 }
 
-const fn too_new(Revision(asked): Revision, Revision(newest): Revision) -> Told {
-    Told::Refused(Refusal::Future { asked, newest })
+const fn too_new(Revision(requested): Revision, Revision(newest): Revision) -> Response {
+    Response::Rejected(Rejection::Future { requested, newest })
 }
 
-fn read_error(error: ReadError) -> Told {
+fn read_error(error: ReadError) -> Response {
     match error {
-        ReadError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        ReadError::Invalid(why) => Response::Rejected(Rejection::Invalid(why.to_string())),
         ReadError::Unavailable(why) => unavailable(&why),
         ReadError::Compacted {
             requested,
             compacted,
         } => too_old(requested, compacted),
         ReadError::Future { requested, current } => too_new(requested, current),
-        other => Told::Unknown(format!("{other:?}")),
+        other => Response::Unknown(format!("{other:?}")),
     }
 }
 
-fn transact_error(error: TransactError) -> Told {
+fn transact_error(error: TransactError) -> Response {
     match error {
-        TransactError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        TransactError::Invalid(why) => Response::Rejected(Rejection::Invalid(why.to_string())),
         TransactError::Unavailable(why) => unavailable(&why),
-        TransactError::LeaseNotFound { lease } => Told::Refused(Refusal::NoLease(lease.0)),
+        TransactError::LeaseNotFound { lease } => Response::Rejected(Rejection::NoLease(lease.0)),
         TransactError::Full { bytes, bytes_max } => {
-            Told::Refused(Refusal::Full { bytes, bytes_max })
+            Response::Rejected(Rejection::Full { bytes, bytes_max })
         }
-        other => Told::Unknown(format!("{other:?}")),
+        other => Response::Unknown(format!("{other:?}")),
     }
 }
 
-pub(super) fn lease_error(error: LeaseError) -> Told {
+pub(super) fn lease_error(error: LeaseError) -> Response {
     match error {
-        LeaseError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        LeaseError::Invalid(why) => Response::Rejected(Rejection::Invalid(why.to_string())),
         LeaseError::Unavailable(why) => unavailable(&why),
-        LeaseError::NotFound { lease } => Told::Refused(Refusal::NoLease(lease.0)),
-        LeaseError::Exists { lease } => Told::Refused(Refusal::LeaseExists(lease.0)),
-        LeaseError::TooMany { limit } => Told::Refused(Refusal::TooManyLeases(limit)),
-        other => Told::Unknown(format!("{other:?}")),
+        LeaseError::NotFound { lease } => Response::Rejected(Rejection::NoLease(lease.0)),
+        LeaseError::Exists { lease } => Response::Rejected(Rejection::LeaseExists(lease.0)),
+        LeaseError::TooMany { limit } => Response::Rejected(Rejection::TooManyLeases(limit)),
+        other => Response::Unknown(format!("{other:?}")),
     }
 }
 
-fn compact_error(error: CompactError) -> Told {
+fn compact_error(error: CompactError) -> Response {
     match error {
         CompactError::Unavailable(why) => unavailable(&why),
         CompactError::Compacted {
@@ -195,30 +196,30 @@ fn compact_error(error: CompactError) -> Told {
             compacted,
         } => too_old(requested, compacted),
         CompactError::Future { requested, current } => too_new(requested, current),
-        other => Told::Unknown(format!("{other:?}")),
+        other => Response::Unknown(format!("{other:?}")),
     }
 }
 
 /// Converts the error that terminated a watch or prevented its creation.
-pub(super) fn watch_error(error: WatchError) -> Told {
+pub(super) fn watch_error(error: WatchError) -> Response {
     match error {
-        WatchError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
+        WatchError::Invalid(why) => Response::Rejected(Rejection::Invalid(why.to_string())),
         WatchError::Unavailable(why) => unavailable(&why),
         WatchError::Compacted {
             requested,
             compacted,
         } => too_old(requested, compacted),
-        WatchError::TooMany { limit } => Told::Refused(Refusal::TooManyWatches(limit)),
-        other => Told::Unknown(format!("{other:?}")),
+        WatchError::TooMany { limit } => Response::Rejected(Rejection::TooManyWatches(limit)),
+        other => Response::Unknown(format!("{other:?}")),
     }
 }
 
-async fn change(store: &Store, tests: &[Test], then: &[Step], otherwise: &[Step]) -> Told {
+async fn change(store: &Store, tests: &[Condition], then: &[Step], otherwise: &[Step]) -> Response {
     let transaction = Transaction::when(tests.iter().map(compare))
         .then(then.iter().map(operation))
         .otherwise(otherwise.iter().map(operation));
     match store.transact(transaction).await {
-        Ok(done) => Told::Changed {
+        Ok(done) => Response::Changed {
             succeeded: done.succeeded,
             revision: done.revision.0,
             done: done
@@ -236,10 +237,10 @@ async fn change(store: &Store, tests: &[Test], then: &[Step], otherwise: &[Step]
 }
 
 /// Executes a call and returns its result. A watch is only opened, not consumed.
-pub(super) async fn ask(store: &Store, call: &Call) -> Told {
+pub(super) async fn perform(store: &Store, call: &Call) -> Response {
     match call {
         Call::Read(search) => match store.read(read(search)).await {
-            Ok(reading) => Told::Found(found(&reading)),
+            Ok(reading) => Response::Found(found(&reading)),
             Err(error) => read_error(error),
         },
         Call::Change {
@@ -253,7 +254,7 @@ pub(super) async fn ask(store: &Store, call: &Call) -> Told {
                 Some(lease) => store.grant_as(LeaseId(*lease), ttl).await,
                 None => store.grant(ttl).await,
             };
-            granted.map_or_else(lease_error, |granted| Told::Granted {
+            granted.map_or_else(lease_error, |granted| Response::Granted {
                 lease: granted.lease.0,
                 ttl_ms: millis(granted.ttl),
                 revision: granted.revision.0,
@@ -261,30 +262,30 @@ pub(super) async fn ask(store: &Store, call: &Call) -> Told {
         }
         Call::Renew(lease) => {
             let renewed = store.keep_alive(LeaseId(*lease)).await;
-            renewed.map_or_else(lease_error, |ttl| Told::Renewed(millis(ttl)))
+            renewed.map_or_else(lease_error, |ttl| Response::Renewed(millis(ttl)))
         }
         Call::Revoke(lease) => {
             let revoked = store.revoke(LeaseId(*lease)).await;
-            revoked.map_or_else(lease_error, |revoked| Told::Revoked(revoked.revision.0))
+            revoked.map_or_else(lease_error, |revoked| Response::Revoked(revoked.revision.0))
         }
         Call::Lease(lease) => {
             let info = store.lease(LeaseId(*lease)).await;
-            info.map_or_else(lease_error, |info| Told::Lease {
+            info.map_or_else(lease_error, |info| Response::Lease {
                 ttl_ms: millis(info.ttl),
                 left_ms: millis(info.remaining),
                 keys: info.keys.iter().map(|key| text(key)).collect(),
             })
         }
         Call::Leases => match store.leases().await {
-            Ok(leases) => Told::Leases(leases.into_iter().map(|lease| lease.0).collect()),
+            Ok(leases) => Response::Leases(leases.into_iter().map(|lease| lease.0).collect()),
             Err(error) => read_error(error),
         },
         Call::Compact(revision) => match store.compact(Revision(*revision)).await {
-            Ok(()) => Told::Compacted,
+            Ok(()) => Response::Compacted,
             Err(error) => compact_error(error),
         },
         Call::Watch(keys, from) => match store.watch_from(range(keys), Revision(*from)).await {
-            Ok(watch) => Told::Watching(watch.position().0),
+            Ok(watch) => Response::Watching(watch.position().0),
             Err(error) => watch_error(error),
         },
     }

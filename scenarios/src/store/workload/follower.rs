@@ -24,8 +24,8 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
     for number in 0_u64.. {
         if let Ok(mut watch) = store.watch(KeyRange::prefix(PREFIX)).await {
-            while let Ok(told) = watch.next().await {
-                for change in told.changes {
+            while let Ok(changes) = watch.next().await {
+                for change in changes.changes {
                     if let Change::Put { entry, .. } = change {
                         let (register, version) = (entry.key, entry.version);
                         let watch = format!("{}/{number}", context.id());
@@ -72,7 +72,7 @@ impl Checker for Followers {
             return;
         };
         self.was_available |= text.contains(r#""type":"ok""#);
-        let Some((of, version)) = text
+        let Some((key, version)) = text
             .strip_prefix(FOLLOWED)
             .and_then(|noted| noted.trim_start().rsplit_once(' '))
         else {
@@ -81,10 +81,10 @@ impl Checker for Followers {
         let version: u64 = version
             .parse()
             .expect("a follower note ends with a version number");
-        if let Some(before) = self.versions.insert(of.to_owned(), version)
+        if let Some(before) = self.versions.insert(key.to_owned(), version)
             && version != before + 1
         {
-            let detail = format!("{of}: received version {version} after version {before}");
+            let detail = format!("{key}: received version {version} after version {before}");
             findings.violated(Self::EVERY_CHANGE, detail);
         }
     }

@@ -15,8 +15,8 @@ mod registers;
 mod replicas;
 mod writers;
 
-pub(crate) use api_client::{Bounded, hear_everything, keeps_its_promises, use_everything};
-pub(crate) use availability::{Service, hold_session};
+pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
+pub(crate) use availability::{Availability, hold_session};
 pub(crate) use cluster_admin::{CHANGES, ClusterAdmin};
 pub(crate) use follower::{Followers, follow};
 pub(crate) use registers::{ClientBehavior, HISTORY, register_client};

@@ -28,9 +28,9 @@ struct Registers {
 }
 
 /// The result of a write.
-enum Told {
+enum Outcome {
     Done,
-    Differed,
+    Mismatch,
     Failed,
     Unknown,
 }
@@ -76,7 +76,7 @@ impl Registers {
 
     /// Writes a register if its value is still `old`, and records the result.
     async fn swap(&self, register: &str, old: &Value, new: u64, call: RecordedCall) {
-        if self.behavior == ClientBehavior::ComparesItself {
+        if self.behavior == ClientBehavior::NonAtomicSwap {
             match self.value(register).await {
                 Ok(value) if value == *old => self.write(register, new, call).await,
                 Ok(_) => call.ok(false),
@@ -95,26 +95,26 @@ impl Registers {
     }
 
     async fn change(&self, change: Transaction, call: RecordedCall) {
-        let mut told = self.ask(change.clone()).await;
-        if matches!(told, Told::Unknown) && self.behavior == ClientBehavior::AsksAgain {
-            told = self.ask(change).await;
+        let mut outcome = self.transact(change.clone()).await;
+        if matches!(outcome, Outcome::Unknown) && self.behavior == ClientBehavior::Retries {
+            outcome = self.transact(change).await;
         }
-        match (told, self.behavior) {
-            (Told::Done, _) | (Told::Unknown, ClientBehavior::TakesUnknownForDone) => call.ok(()),
-            (Told::Differed, _) => call.ok(false),
-            (Told::Failed, _) | (Told::Unknown, ClientBehavior::TakesUnknownForFailed) => {
+        match (outcome, self.behavior) {
+            (Outcome::Done, _) | (Outcome::Unknown, ClientBehavior::AssumesSuccess) => call.ok(()),
+            (Outcome::Mismatch, _) => call.ok(false),
+            (Outcome::Failed, _) | (Outcome::Unknown, ClientBehavior::AssumesFailure) => {
                 call.failed();
             }
-            (Told::Unknown, _) => call.unknown(),
+            (Outcome::Unknown, _) => call.unknown(),
         }
     }
 
-    async fn ask(&self, change: Transaction) -> Told {
+    async fn transact(&self, change: Transaction) -> Outcome {
         match self.store.transact(change).await {
-            Ok(done) if done.succeeded => Told::Done,
-            Ok(_) => Told::Differed,
-            Err(TransactError::Unknown(_)) => Told::Unknown,
-            Err(_) => Told::Failed,
+            Ok(done) if done.succeeded => Outcome::Done,
+            Ok(_) => Outcome::Mismatch,
+            Err(TransactError::Unknown(_)) => Outcome::Unknown,
+            Err(_) => Outcome::Failed,
         }
     }
 }
@@ -131,13 +131,13 @@ pub(crate) enum ClientBehavior {
     /// Reads from the local replica and treats the result as current.
     ReadsLocally,
     /// Treats an indeterminate write as successful.
-    TakesUnknownForDone,
+    AssumesSuccess,
     /// Treats an indeterminate write as failed without effect.
-    TakesUnknownForFailed,
+    AssumesFailure,
     /// Implements compare-and-set as a non-atomic read followed by a write.
-    ComparesItself,
+    NonAtomicSwap,
     /// Retries an indeterminate write and records only the second result.
-    AsksAgain,
+    Retries,
 }
 
 /// Maximum delay between two operations of a client, in milliseconds.
@@ -162,32 +162,32 @@ async fn client(context: Context<SimRuntime>, name: &'static str, registers: Reg
     let runtime = context.runtime();
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let process = format!("{}/{name}", context.id().node);
-    let mut draw = runtime.stream(&process);
+    let mut rng = runtime.stream(&process);
     let mut seen = Value::Null;
     // Values are unique and identify their writer.
-    let mut value = u64::from(context.id().node.0) * 1_000_000_000 + draw.below(900_000) * 1_000;
+    let mut value = u64::from(context.id().node.0) * 1_000_000_000 + rng.below(900_000) * 1_000;
     loop {
         runtime
-            .sleep(Duration::from_millis(1 + draw.below(PAUSE_MAX)))
+            .sleep(Duration::from_millis(1 + rng.below(PAUSE_MAX)))
             .await;
-        let register = Registers::name(draw.next_u64());
-        let asks = |op: &str, argument: Value| {
+        let register = Registers::name(rng.next_u64());
+        let invoke = |op: &str, argument: Value| {
             recorder.invoke(process.as_str(), op, Some(register.as_str()), argument)
         };
         value += 1;
-        match draw.below(5) {
+        match rng.below(5) {
             0 | 1 => {
-                let call = asks("read", Value::Null);
+                let call = invoke("read", Value::Null);
                 if let Some(value) = registers.read(&register, call).await {
                     seen = value;
                 }
             }
             2 | 3 => {
-                let call = asks("cas", (seen.clone(), Value::from(value)).into());
+                let call = invoke("cas", (seen.clone(), Value::from(value)).into());
                 registers.swap(&register, &seen, value, call).await;
             }
             _ => {
-                let call = asks("write", value.into());
+                let call = invoke("write", value.into());
                 registers.write(&register, value, call).await;
             }
         }

@@ -14,7 +14,7 @@ use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 use super::cluster_admin::ClusterAdmin;
 use super::writers::{Acknowledged, Load, PREFIX, renew_forever, write_forever};
 use crate::common::tree::one_for_one;
-use crate::common::{Draw, Handles, panics, retry_start};
+use crate::common::{Handles, Rng, panics, retry_start};
 
 /// The voters.
 pub(crate) const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -26,13 +26,13 @@ const REQUEST_MAX: Duration = Duration::from_secs(1);
 const STEP_MAX: Duration = Duration::from_secs(60);
 
 /// The interval of polls and retries.
-const PACE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-type Part = RaftStore<SimRuntime>;
+type Replica = RaftStore<SimRuntime>;
 
 /// Returns a builder for a scenario that ends with its driver.
-pub(crate) fn scripted(name: &'static str, story: &'static str) -> ScenarioBuilder {
-    panics::builder(name, story)
+pub(crate) fn scripted(name: &'static str, description: &'static str) -> ScenarioBuilder {
+    panics::builder(name, description)
         .nodes_min(3)
         .simulated_only("its driver calls every node directly and starts the faults")
         .ends_with_drive(true)
@@ -43,10 +43,10 @@ pub(crate) fn scripted(name: &'static str, story: &'static str) -> ScenarioBuild
 pub(crate) const SAFETY: Duration = Duration::from_secs(300);
 
 /// Returns the voters in a random order.
-pub(crate) fn shuffled_voters(draw: &mut Draw) -> [NodeId; 3] {
+pub(crate) fn shuffled_voters(rng: &mut Rng) -> [NodeId; 3] {
     let mut voters = VOTERS;
-    voters.swap(0, draw.between(0, 2) as usize);
-    voters.swap(1, draw.between(1, 2) as usize);
+    voters.swap(0, rng.between(0, 2) as usize);
+    voters.swap(1, rng.between(1, 2) as usize);
     voters
 }
 
@@ -60,19 +60,19 @@ pub(crate) async fn boot_replica(
 }
 
 async fn start(node: &Node<SimRuntime>, options: RaftOptions, load: Load) -> Result<(), TestError> {
-    let (child, part) = RaftStore::child_spec(node.runtime(), "store", options);
-    let store = part.store().within(REQUEST_MAX);
+    let (child, replica) = RaftStore::child_spec(node.runtime(), "store", options);
+    let store = replica.store().within(REQUEST_MAX);
     let writer = move |context| write_forever(context, store.clone(), load);
     let mut spec = one_for_one(100)
         .child(child)
         .child(ChildSpec::worker("writer", writer));
     if let Some(ttl) = load.lease {
-        let store = part.store();
+        let store = replica.store();
         let holder = move |context| renew_forever(context, store.clone(), ttl);
         spec = spec.child(ChildSpec::worker("holder", holder));
     }
     Supervisor::start(node, "top", spec).await?;
-    Handles::offer(node.runtime(), part);
+    Handles::publish(node.runtime(), replica);
     Ok(())
 }
 
@@ -88,14 +88,14 @@ pub(crate) struct Replicas<'a>(pub(crate) &'a World);
 
 impl Replicas<'_> {
     /// Returns a node's handle, or an error while the node is down or starting.
-    pub(crate) fn part(&self, node: NodeId) -> Result<Part, String> {
-        let mut parts = Handles::<Part>::present(self.0).into_iter();
-        let found = parts.find_map(|(id, part)| (id == node).then_some(part));
+    pub(crate) fn replica(&self, node: NodeId) -> Result<Replica, String> {
+        let mut replicas = Handles::<Replica>::running(self.0).into_iter();
+        let found = replicas.find_map(|(id, replica)| (id == node).then_some(replica));
         found.ok_or_else(|| format!("the store of {node} has not started"))
     }
 
     pub(crate) fn status(&self, node: NodeId) -> Result<RaftStatus, String> {
-        let status = self.part(node)?.status();
+        let status = self.replica(node)?.status();
         status.ok_or_else(|| format!("the store of {node} is not running"))
     }
 
@@ -115,11 +115,11 @@ impl Replicas<'_> {
             if self.0.time() >= deadline {
                 return Err(format!("{error} after {STEP_MAX:?}").into());
             }
-            self.0.sleep(PACE).await;
+            self.0.sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn leader(&self) -> Result<(NodeId, Part, RaftStatus), String> {
+    fn leader(&self) -> Result<(NodeId, Replica, RaftStatus), String> {
         let leader = ClusterAdmin::new(self.0).leader();
         leader.ok_or_else(|| "there is no leader".to_owned())
     }
@@ -128,8 +128,8 @@ impl Replicas<'_> {
     pub(crate) async fn write(&self, len: usize) -> Result<Leadership, TestError> {
         let acknowledged = self.0.shared_state::<Acknowledged>();
         self.eventually(|| async {
-            let (leader, part, RaftStatus { term, .. }) = self.leader()?;
-            let store = part.store().within(REQUEST_MAX);
+            let (leader, replica, RaftStatus { term, .. }) = self.leader()?;
+            let store = replica.store().within(REQUEST_MAX);
             let is_done = acknowledged.write(&store, len).await;
             let leadership = is_done.then_some(Leadership { leader, term });
             leadership.ok_or_else(|| "no write is acknowledged".to_owned())
@@ -141,7 +141,7 @@ impl Replicas<'_> {
     pub(crate) async fn converge(&self) -> Result<Leadership, TestError> {
         self.replicate().await?;
         // A node that has just been repaired must also follow the log from there on.
-        self.0.sleep(PACE * 4).await;
+        self.0.sleep(POLL_INTERVAL * 4).await;
         self.replicate().await
     }
 
@@ -214,7 +214,7 @@ impl Replicas<'_> {
 
     async fn read(&self, node: NodeId) -> Result<Reading, TestError> {
         self.eventually(|| async {
-            let store = self.part(node)?.store().within(REQUEST_MAX);
+            let store = self.replica(node)?.store().within(REQUEST_MAX);
             let reading = store.read(Read::new(KeyRange::prefix(PREFIX))).await;
             reading.map_err(|error| format!("a read on {node} fails ({error})"))
         })

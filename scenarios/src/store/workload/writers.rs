@@ -73,11 +73,11 @@ impl Load {
 pub(super) async fn write_forever(context: Context<SimRuntime>, store: Store, load: Load) {
     let runtime = context.runtime();
     let acknowledged = runtime.shared_state::<Acknowledged>();
-    let mut draw = runtime.stream("writer");
+    let mut rng = runtime.stream("writer");
     loop {
-        let pause = Duration::from_millis(1 + draw.below(load.pause_max));
+        let pause = Duration::from_millis(1 + rng.below(load.pause_max));
         runtime.sleep(pause).await;
-        let len = 1 + draw.below(load.len_max) as usize;
+        let len = 1 + rng.below(load.len_max) as usize;
         acknowledged.write(&store, len).await;
     }
 }

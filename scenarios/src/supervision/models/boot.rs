@@ -15,7 +15,7 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::supervision::{Backoff, ChildSpec};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, LONG, Workload, builder, expect_counts, expect_eq, expect_matches, ms, operations,
     unknown,
@@ -41,9 +41,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "services with random dependencies start, restart and stop; their status matches a model";
-    builder("boot_model", story, WORKLOAD, run).build()
+    builder("boot_model", description, WORKLOAD, run).build()
 }
 
 struct Graph {
@@ -59,14 +59,14 @@ struct Graph {
 }
 
 impl Graph {
-    fn draw(draw: &mut Draw) -> Self {
+    fn generate(rng: &mut Rng) -> Self {
         let mut declared = Vec::from_iter(0..NAMES.len());
         let needs = declared
             .iter()
-            .map(|it| (0..*it).filter(|_| draw.chance(0.35)).collect())
+            .map(|it| (0..*it).filter(|_| rng.chance(0.35)).collect())
             .collect();
-        declared.sort_by_cached_key(|_| draw.between(0, 99));
-        let late = draw.between(0, 5) as usize;
+        declared.sort_by_cached_key(|_| rng.between(0, 99));
+        let late = rng.between(0, 5) as usize;
         Self {
             needs,
             declared,
@@ -138,9 +138,9 @@ fn names(services: impl IntoIterator<Item = usize>) -> Vec<Label> {
 
 async fn run(world: World, context: Context) -> Checked {
     let node = context.node();
-    for (action, mut draw) in operations(&world) {
-        let mut graph = Graph::draw(&mut draw);
-        let service = draw.between(0, 4) as usize;
+    for (action, mut rng) in operations(&world) {
+        let mut graph = Graph::generate(&mut rng);
+        let service = rng.between(0, 4) as usize;
         match action {
             "cycle" => cycle(&mut graph, service)?,
             "invalid" => {
@@ -192,7 +192,7 @@ async fn run(world: World, context: Context) -> Checked {
                         );
                     }
                 }
-                end(node, &boot, draw.chance(0.5)).await?;
+                end(node, &boot, rng.chance(0.5)).await?;
             }
             "ignore" => ignore(&world, node).await?,
             other => unknown(other)?,

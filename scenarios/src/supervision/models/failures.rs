@@ -9,7 +9,7 @@ use steadfast_sim::check::{Checker as _, ErrorAccounting};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
-    Checked, Workload, builder, expect_announced, ms, operations, standard_except, unknown,
+    Checked, Workload, builder, expect_emitted, ms, operations, standard_except, unknown,
 };
 
 const ERROR: BindError = BindError::NoCapacity;
@@ -23,9 +23,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "processes settle, drop or exit with failures; each outcome emits the matching event";
-    builder("failure_model", story, WORKLOAD, run)
+    builder("failure_model", description, WORKLOAD, run)
         // This scenario drops failures deliberately.
         .checkers(|| standard_except(&[ErrorAccounting::new().name()]))
         .build()
@@ -63,7 +63,7 @@ async fn run(world: World, context: Context) -> Checked {
             "panic" | "kill" | "exit" => "settled EndedWithHolder",
             other => return unknown(other),
         };
-        expect_announced(&world, 1, event);
+        expect_emitted(&world, 1, event);
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use steadfast::process::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, Polled, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
 };
@@ -33,9 +33,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a mailbox is filled, drained, lent and closed; it matches a queue model and \
-        loses no wake-up";
-    builder("mailbox_model", story, WORKLOAD, run)
+    let description = "a mailbox is filled, drained, lent and closed; it matches a queue model \
+        and loses no wake-up";
+    builder("mailbox_model", description, WORKLOAD, run)
         .checker(Discards::default)
         .build()
 }
@@ -87,8 +87,8 @@ impl Model {
         expect_eq!("the next message", found, self.messages.pop_front())?;
         if self.closed {
             for (message, mut sending) in self.waiting.drain(..) {
-                let refused = Some(Err(DeliveryError::Closed(message)));
-                expect_eq!("a sender at a closed mailbox", sending.output(), refused)?;
+                let rejected = Some(Err(DeliveryError::Closed(message)));
+                expect_eq!("a sender at a closed mailbox", sending.output(), rejected)?;
             }
         } else if let Some((message, mut sending)) = self.waiting.pop_front() {
             self.messages.push_back(message);
@@ -111,9 +111,9 @@ impl Model {
 
 async fn run(world: World, context: Context) -> Checked {
     use FullPolicy::{DropNewest, DropOldest, Reject, Wait};
-    let mut draw = Draw::new(world.plan().seed, "mailbox");
-    let capacity = draw.between(1, 4) as usize;
-    let policy = draw.one_of(&[Wait, Wait, Reject, DropOldest, DropNewest]);
+    let mut rng = Rng::new(world.plan().seed, "mailbox");
+    let capacity = rng.between(1, 4) as usize;
+    let policy = rng.one_of(&[Wait, Wait, Reject, DropOldest, DropNewest]);
     let undelivered = Arc::new(OnceLock::new());
     let hook = undelivered.clone();
     let durable =
@@ -128,21 +128,21 @@ async fn run(world: World, context: Context) -> Checked {
         closed: false,
     };
     let mut lent = Some(durable.lend(&context)?);
-    for ((action, mut draw), message) in operations(&world).zip(0..) {
+    for ((action, mut rng), message) in operations(&world).zip(0..) {
         match (action, &mut lent) {
             ("send" | "try_send", _) => model.send(message, action == "send")?,
-            ("cancel", _) => drop(model.waiting.remove(draw.between(0, 2) as usize)),
-            ("call", _) => call(&context, &mut draw).await?,
+            ("cancel", _) => drop(model.waiting.remove(rng.between(0, 2) as usize)),
+            ("call", _) => call(&context, &mut rng).await?,
             ("last_address", _) => last_address()?,
             (_, None) => lent = Some(durable.lend(&context)?),
             ("lend", Some(_)) => {
                 expect_matches!("a second receiver", durable.lend(&context), Err(_))?;
                 lent = None;
             }
-            ("receive", Some(mailbox)) => model.receive(mailbox, message, draw.chance(0.5))?,
+            ("receive", Some(mailbox)) => model.receive(mailbox, message, rng.chance(0.5))?,
             ("try_receive", Some(mailbox)) => model.received(mailbox.try_receive())?,
             ("close", Some(mailbox)) => {
-                if draw.chance(0.1) {
+                if rng.chance(0.1) {
                     mailbox.close();
                     model.closed = true;
                 }
@@ -172,11 +172,11 @@ async fn run(world: World, context: Context) -> Checked {
 }
 
 /// Checks a call whose reply is sent, dropped or late.
-async fn call(context: &Context, draw: &mut Draw) -> Checked {
+async fn call(context: &Context, rng: &mut Rng) -> Checked {
     let (address, mut mailbox) = mailbox::<Reply<u64>>(1, FullPolicy::Wait);
     let mut call = Polled::start(address.call(context.runtime(), ms(10), |reply| reply));
     let reply = mailbox.try_receive().ok_or("a call does not arrive")?;
-    match draw.between(0, 2) {
+    match rng.between(0, 2) {
         0 => {
             reply.answer(7);
             expect_matches!("an answered call", call.output(), Some(Ok(7)))

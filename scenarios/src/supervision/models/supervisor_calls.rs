@@ -14,9 +14,9 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
-    Checked, LONG, Polled, Workload, builder, expect_announced, expect_eq, expect_matches, idle,
+    Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, idle,
     kill, ms, operations, promptly, supervise, unknown,
 };
 
@@ -48,21 +48,22 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "calls to a busy, upgrading or stopping supervisor return the expected result";
-    builder("supervisor_call_model", story, WORKLOAD, run).build()
+    let description =
+        "calls to a busy, upgrading or stopping supervisor return the expected result";
+    builder("supervisor_call_model", description, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    for (action, mut draw) in operations(&world) {
+    for (action, mut rng) in operations(&world) {
         match action {
             "upgrade" => upgrade(&context).await?,
-            "upgrade_waiting" => upgrade_waiting(&context, &mut draw).await?,
+            "upgrade_waiting" => upgrade_waiting(&context, &mut rng).await?,
             "tree" => tree(&context).await?,
             "busy" => busy(&context).await?,
             "restarting" => restarting(&context).await?,
             "pool" => pool(&world, &context).await?,
-            "stop_self" => stop_self(&world, &context, &mut draw).await?,
-            "give_up" => give_up(&context, &mut draw).await?,
+            "stop_self" => stop_self(&world, &context, &mut rng).await?,
+            "give_up" => exceed_restart_limit(&context, &mut rng).await?,
             "flood" => flood(&context).await?,
             "cancel" => cancel(&context).await?,
             "abandon_start" => abandon_start(&context).await,
@@ -100,7 +101,7 @@ async fn upgrade(context: &Context) -> Checked {
     ];
     let top =
         Supervisor::start(context.node(), "top", spec(Strategy::DependentsForOne, old)).await?;
-    for wrong in [
+    for invalid in [
         spec(Strategy::OneForAll, [idle("a"), idle("a")]),
         spec(Strategy::OneForAll, [idle("a").depends_on(["b"])]),
         spec(Strategy::OneForAll, []).intensity(1, ms(0)),
@@ -114,7 +115,7 @@ async fn upgrade(context: &Context) -> Checked {
     ] {
         expect_matches!(
             "a wrong upgrade",
-            top.upgrade(wrong).await,
+            top.upgrade(invalid).await,
             Err(ReconfigureError::Invalid(_))
         )?;
     }
@@ -146,20 +147,20 @@ async fn upgrade(context: &Context) -> Checked {
 
 /// Removes a stopped child's dependency in an upgrade. Checks that the child starts again
 /// only if it was stopped for a restart.
-async fn upgrade_waiting(context: &Context, draw: &mut Draw) -> Checked {
+async fn upgrade_waiting(context: &Context, rng: &mut Rng) -> Checked {
     let old = spec(
         Strategy::DependentsForOne,
         [idle("a"), idle("b").depends_on(["a"])],
     );
     let top = Supervisor::start(context.node(), "top", old.backoff(BACKOFF)).await?;
-    let by_caller = draw.chance(0.5);
+    let by_caller = rng.chance(0.5);
     match by_caller {
         true => top.terminate_child("b").await?,
         false => kill(context.node(), &top, "a").await?,
     }
     context.sleep(ms(5)).await;
     top.upgrade(spec(
-        draw.one_of(&[Strategy::OneForOne, Strategy::DependentsForOne]),
+        rng.one_of(&[Strategy::OneForOne, Strategy::DependentsForOne]),
         [idle("b")],
     ))
     .await?;
@@ -195,7 +196,7 @@ async fn tree(context: &Context) -> Checked {
     let tree = top.tree().await?;
     let text = tree.to_string();
     let lines = Vec::from_iter(text.lines());
-    let beginnings = [
+    let prefixes = [
         "top ",
         "├─ nested ",
         "│  ├─ tasks ",
@@ -203,7 +204,7 @@ async fn tree(context: &Context) -> Checked {
         "│  └─ a ",
         "└─ pool ",
     ];
-    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(beginnings).all(|(line, it)| line.starts_with(it)))?;
+    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(prefixes).all(|(line, it)| line.starts_with(it)))?;
     expect_eq!(
         "its first line",
         lines[0],
@@ -228,17 +229,17 @@ async fn busy(context: &Context) -> Checked {
     .await?;
     let mut terminating = Polled::start(top.terminate_child("a"));
     let (limit, mut waiting) = (ms(5), Vec::new());
-    let hasty = top.clone().with_limit(limit);
+    let short_timeout = top.clone().with_limit(limit);
     expect_eq!(
         "a call that waits too long",
-        hasty.start_child(idle("c")).await.err(),
+        short_timeout.start_child(idle("c")).await.err(),
         Some(CallError::TimedOut { limit }.into()),
     )?;
-    let refused = loop {
+    let rejected = loop {
         let mut call = Polled::start(top.delete_child("a"));
         expect_eq!(
             "a child",
-            hasty.which_child("a").await?.status,
+            short_timeout.which_child("a").await?.status,
             ChildStatus::Stopping,
         )?;
         match call.output() {
@@ -248,7 +249,7 @@ async fn busy(context: &Context) -> Checked {
     };
     expect_eq!(
         "one call too many",
-        refused,
+        rejected,
         Err(CallError::Overloaded {
             limit: waiting.len() + 1,
         }
@@ -319,7 +320,7 @@ async fn pool(world: &World, context: &Context) -> Checked {
         Err(ReconfigureError::Invalid(_))
     )?;
     pool.reconfigure(spec().backoff(BACKOFF).flags()).await?;
-    expect_announced(world, 1, "supervisor.reconfigured");
+    expect_emitted(world, 1, "supervisor.reconfigured");
     drop(Polled::start(pool.start_child(idle("abandoned"))));
     let (first, second) = (
         pool.start_child(slow("a")).await?.process,
@@ -328,7 +329,7 @@ async fn pool(world: &World, context: &Context) -> Checked {
     context.node().kill(first);
     context.sleep(ms(5)).await;
     pool.terminate_child(first).await?;
-    expect_announced(world, 1, "child.restart_cancelled");
+    expect_emitted(world, 1, "child.restart_cancelled");
     expect_eq!("children", pool.count_children().await?.specs, 1)?;
     let limit = ms(5);
     expect_eq!(
@@ -357,7 +358,7 @@ async fn pool(world: &World, context: &Context) -> Checked {
 }
 
 /// Checks that a child's call fails immediately if it would wait for that child's own exit.
-async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+async fn stop_self(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     let top = supervise(
         context.node(),
         ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new()),
@@ -365,21 +366,21 @@ async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked
     .await?;
     let pool = top.child_dynamic_supervisor("pool").await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
-    let (handles, way) = ((top.clone(), pool.clone(), address), draw.between(0, 3));
+    let (handles, variant) = ((top.clone(), pool.clone(), address), rng.between(0, 3));
     let child = ChildSpec::worker("child", move |context: Context| {
         let (top, pool, address) = handles.clone();
         async move {
             context.sleep(ms(5)).await;
-            let refusal = CallError::WouldDeadlock;
-            address.try_send(match way {
-                0 => pool.terminate_child(context.id()).await == Err(refusal.into()),
-                1 => top.terminate_child("child").await == Err(refusal.into()),
-                2 => top.restart_group("child").await == Err(refusal.into()),
+            let rejection = CallError::WouldDeadlock;
+            address.try_send(match variant {
+                0 => pool.terminate_child(context.id()).await == Err(rejection.into()),
+                1 => top.terminate_child("child").await == Err(rejection.into()),
+                2 => top.restart_group("child").await == Err(rejection.into()),
                 _ => top.stop(LONG).await == Err(StopError::WouldDeadlock),
             })
         }
     });
-    match way {
+    match variant {
         0 => pool.start_child(child.trap_exit(true)).await?,
         _ => top.start_child(child.trap_exit(true)).await?,
     };
@@ -397,12 +398,12 @@ async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked
 
 /// Checks that a child that exceeds its own restart limit stays stopped, which may shut
 /// down its supervisor.
-async fn give_up(context: &Context, draw: &mut Draw) -> Checked {
+async fn exceed_restart_limit(context: &Context, rng: &mut Rng) -> Checked {
     let child = idle("a").restart(Restart::Transient).limit(RestartLimit {
         intensity: 1,
         period: LONG,
     });
-    let spec = match draw.chance(0.5) {
+    let spec = match rng.chance(0.5) {
         true => spec(Strategy::OneForOne, [child]).stop_when_all_ended(),
         false => spec(Strategy::OneForOne, [child.significant(true), idle("b")])
             .auto_shutdown(AutoShutdown::AnySignificant),
@@ -427,10 +428,10 @@ async fn flood(context: &Context) -> Checked {
         DynamicSupervisor::start(context.node(), "pool", DynamicSupervisorSpec::new()).await?;
     let process = pool.start_child(idle("a")).await?.process;
     context.node().kill(process);
-    let refused = (0..100_000)
+    let rejected = (0..100_000)
         .find_map(|count| Some((count, Polled::start(pool.count_children()).output()?)));
     expect_matches!("calls before, \
-        result", refused, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
+        result", rejected, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
     context.sleep(ms(5)).await;
     expect_eq!(
         "an earlier process",

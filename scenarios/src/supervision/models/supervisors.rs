@@ -17,7 +17,7 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, idle, kill, ms,
     operations, promptly, supervise, unknown,
@@ -44,25 +44,25 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story =
+    let description =
         "supervisors apply backoff and timeouts, enforce limits and report which child failed";
-    builder("supervision_model", story, WORKLOAD, run).build()
+    builder("supervision_model", description, WORKLOAD, run).build()
 }
 
 async fn run(world: World, context: Context) -> Checked {
     context.trap_exit(true);
-    for (action, mut draw) in operations(&world) {
-        let draw = &mut draw;
+    for (action, mut rng) in operations(&world) {
+        let rng = &mut rng;
         match action {
-            "back_off" => back_off(&world, &context, draw).await?,
-            "fail_start" => fail_start(&context, draw).await?,
+            "back_off" => backoff_delays(&world, &context, rng).await?,
+            "fail_start" => fail_start(&context, rng).await?,
             "peers" => peers(&world, &context).await?,
             "kind" => kind(&world, &context).await?,
-            "call_up" => call_up(&world, &context, draw).await?,
-            "pool" => pool(&world, &context, draw).await?,
-            "task_limit" => task_limit(&context, draw).await?,
-            "task_link" => task_link(&context, draw).await?,
-            "task_shutdown" => task_shutdown(&world, &context, draw).await?,
+            "call_up" => call_parent(&world, &context, rng).await?,
+            "pool" => pool(&world, &context, rng).await?,
+            "task_limit" => task_limit(&context, rng).await?,
+            "task_link" => task_link(&context, rng).await?,
+            "task_shutdown" => task_shutdown(&world, &context, rng).await?,
             "signals" => signals(&context).await?,
             "ended_parent" => ended_parent(&context).await?,
             "busy_mailbox" => busy_mailbox(&context).await?,
@@ -77,8 +77,8 @@ async fn run(world: World, context: Context) -> Checked {
 
 /// Checks that restart delays double up to the cap, reset after a stable period, and vary
 /// with jitter.
-async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked {
-    let jitter = draw.one_of(&[0.0, 0.5]);
+async fn backoff_delays(world: &World, context: &Context, rng: &mut Rng) -> Checked {
+    let jitter = rng.one_of(&[0.0, 0.5]);
     let backoff = Backoff {
         base: ms(200),
         factor: 2.0,
@@ -118,12 +118,12 @@ async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked 
             Err(DeleteChildError::Restarting),
         )?;
         promptly(world, "a restart", ceiling, starts.receive()).await?;
-        let (delay, least) = (world.time() - killed + ms(1), ceiling.mul_f64(1.0 - jitter));
-        expect_matches!("delay, least", (delay, least), (delay, least) if delay >= least)?;
+        let (delay, min) = (world.time() - killed + ms(1), ceiling.mul_f64(1.0 - jitter));
+        expect_matches!("delay, least", (delay, min), (delay, min) if delay >= min)?;
         shortened.insert(delay < ceiling);
         expect_eq!("starts", top.which_child("child").await?.starts, count)?;
         ceiling = backoff.cap.min(ceiling * 2);
-        if draw.chance(0.25) {
+        if rng.chance(0.25) {
             context.sleep(backoff.reset_after + ms(5)).await;
             ceiling = backoff.base;
         }
@@ -137,11 +137,11 @@ async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked 
 }
 
 /// Checks that a failed start returns the failing child and its exit reason.
-async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
+async fn fail_start(context: &Context, rng: &mut Rng) -> Checked {
     let reason = ExitReason::failed("broken");
     let broken =
         ChildSpec::worker("broken", |_| async { ExitReason::failed("broken") }).acknowledged(LONG);
-    let strategy = draw.one_of(&[
+    let strategy = rng.one_of(&[
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
@@ -196,9 +196,9 @@ async fn kind(world: &World, context: &Context) -> Checked {
     });
     let top = supervise(context.node(), slow.kind(ChildKind::Supervisor)).await?;
     expect_eq!("supervisors", top.count_children().await?.supervisors, 1)?;
-    let begun = world.time();
+    let started_at = world.time();
     drop(top.stop(LONG).await?);
-    expect_eq!("seconds to stop", (world.time() - begun).as_secs(), 20)
+    expect_eq!("seconds to stop", (world.time() - started_at).as_secs(), 20)
 }
 
 /// Checks that a child receives the identity and exit reason of a peer that exits.
@@ -228,23 +228,23 @@ async fn peers(world: &World, context: &Context) -> Checked {
 
 /// Checks that a child's mutating call to its supervisor is rejected only while the
 /// supervisor awaits that child's start.
-async fn call_up(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+async fn call_parent(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     let top = supervise(context.node(), idle("first")).await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::Reject);
-    let (above, is_ready) = (top.clone(), draw.chance(0.5));
+    let (parent, is_ready) = (top.clone(), rng.chance(0.5));
     let caller = ChildSpec::worker("caller", move |context: Context| {
-        let (above, address) = (above.clone(), address.clone());
+        let (parent, address) = (parent.clone(), address.clone());
         async move {
             if is_ready {
                 context.ready();
             }
-            address.try_send(above.start_child(idle("added")).await.map(drop))?;
+            address.try_send(parent.start_child(idle("added")).await.map(drop))?;
             context.ready();
             pending::<Result<(), ExitReason>>().await
         }
     });
     let mut child = caller.acknowledged(LONG);
-    if draw.chance(0.5) {
+    if rng.chance(0.5) {
         child = ChildSpec::supervisor(
             "nested",
             SupervisorSpec::new(Strategy::OneForOne).child(child),
@@ -263,8 +263,8 @@ async fn call_up(world: &World, context: &Context, draw: &mut Draw) -> Checked {
 
 /// Checks that a dynamic supervisor enforces its child limit and stops its children
 /// concurrently.
-async fn pool(world: &World, context: &Context, draw: &mut Draw) -> Checked {
-    let limit = draw.between(1, 4) as usize;
+async fn pool(world: &World, context: &Context, rng: &mut Rng) -> Checked {
+    let limit = rng.between(1, 4) as usize;
     let spec = DynamicSupervisorSpec::new().max_children(limit);
     let pool = DynamicSupervisor::start(context.node(), "pool", spec).await?;
     for tied in [
@@ -278,31 +278,31 @@ async fn pool(world: &World, context: &Context, draw: &mut Draw) -> Checked {
             Err(StartChildError::Invalid(_))
         )?;
     }
-    let deaf = || {
+    let ignore_exit = || {
         idle("job")
             .trap_exit(true)
             .shutdown(ShutdownPolicy::Timeout(ms(50)))
     };
     let mut last = None;
     for _ in 0..limit {
-        last = Some(pool.start_child(deaf()).await?.process);
+        last = Some(pool.start_child(ignore_exit()).await?.process);
     }
-    let refused = pool.start_child(deaf()).await.err();
+    let rejected = pool.start_child(ignore_exit()).await.err();
     expect_eq!(
         "one child too many",
-        refused,
+        rejected,
         Some(StartChildError::MaxChildren { limit }),
     )?;
     let terminated = pool.terminate_child(last.ok_or("no child has started")?);
     promptly(world, "the end of a child", ms(55), terminated).await??;
-    let mut starting = Polled::start(pool.start_child(deaf().acknowledged(ms(20))));
+    let mut starting = Polled::start(pool.start_child(ignore_exit().acknowledged(ms(20))));
     context.sleep(ms(5)).await;
     drop(promptly(world, "the end of a pool", ms(80), pool.stop(LONG)).await??);
     expect_matches!("a start that is cut short", starting.output(), Some(Err(_)))
 }
 
-async fn task_limit(context: &Context, draw: &mut Draw) -> Checked {
-    let limit = draw.between(1, 4) as usize;
+async fn task_limit(context: &Context, rng: &mut Rng) -> Checked {
+    let limit = rng.between(1, 4) as usize;
     let options = TaskSupervisorOptions::default().max_children(limit);
     let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
     let start = || tasks.start_child(context, "task", |it| async move { it.sleep(ms(10)).await });
@@ -329,9 +329,9 @@ async fn task_limit(context: &Context, draw: &mut Draw) -> Checked {
 
 /// Checks that the caller of a linked task receives one exit signal if the task fails,
 /// whether or not it awaits the task.
-async fn task_link(context: &Context, draw: &mut Draw) -> Checked {
+async fn task_link(context: &Context, rng: &mut Rng) -> Checked {
     let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
-    let is_linked = draw.chance(0.7);
+    let is_linked = rng.chance(0.7);
     let work = |_| pending::<()>();
     let task = match is_linked {
         true => tasks.spawn_async(context, "task", work)?,
@@ -365,14 +365,14 @@ async fn task_link(context: &Context, draw: &mut Draw) -> Checked {
 
 /// Checks that a task that ignores an exit request is killed after its shutdown timeout,
 /// however the shutdown was triggered.
-async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+async fn task_shutdown(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     let policy = ShutdownPolicy::Timeout(ms(50));
     let options = TaskSupervisorOptions::default().shutdown(policy);
     let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
-    let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
+    let task = tasks.spawn_async_nolink(context, "deaf", ignore_exit)?;
     context.sleep(ms(5)).await;
-    let (process, begun) = (task.id(), world.time());
-    match draw.between(0, 2) {
+    let (process, started_at) = (task.id(), world.time());
+    match rng.between(0, 2) {
         0 => drop(task.shutdown(policy).await),
         1 => drop(task),
         _ => tasks.stop().await,
@@ -380,7 +380,7 @@ async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Che
     drop(context.node().exited(process).await);
     expect_matches!(
         "ms until it is killed",
-        (world.time() - begun).as_millis(),
+        (world.time() - started_at).as_millis(),
         50..55
     )?;
     tasks.stop().await;
@@ -487,7 +487,7 @@ async fn busy_mailbox(context: &Context) -> Checked {
 /// Checks that a task can be killed before its shutdown timeout expires.
 async fn task_kill(world: &World, context: &Context) -> Checked {
     let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
-    let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
+    let task = tasks.spawn_async_nolink(context, "deaf", ignore_exit)?;
     context.sleep(ms(5)).await;
     let mut stopping = Polled::start(tasks.stop());
     context.sleep(ms(5)).await;
@@ -496,7 +496,7 @@ async fn task_kill(world: &World, context: &Context) -> Checked {
 }
 
 /// Runs a task that ignores exit requests.
-async fn deaf(context: Context) {
+async fn ignore_exit(context: Context) {
     context.trap_exit(true);
     pending::<()>().await;
 }

@@ -9,7 +9,7 @@ use steadfast::supervision::tasks::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::model::{
     Checked, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
 };
@@ -24,9 +24,9 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
-    let story = "task streams and `wait_many` return results in the order and at the times their \
-        options specify";
-    builder("task_stream_model", story, WORKLOAD, run).build()
+    let description = "task streams and `wait_many` return results in the order and at the times \
+        their options specify";
+    builder("task_stream_model", description, WORKLOAD, run).build()
 }
 
 async fn work(context: Context, seconds: u64) -> u64 {
@@ -42,8 +42,8 @@ struct Model<'a> {
 }
 
 impl Model<'_> {
-    async fn stream(&self, draw: &mut Draw) -> Checked {
-        let (mut free_at, is_ordered) = (vec![0; draw.between(1, 4) as usize], draw.chance(0.5));
+    async fn stream(&self, rng: &mut Rng) -> Checked {
+        let (mut free_at, is_ordered) = (vec![0; rng.between(1, 4) as usize], rng.chance(0.5));
         let mut expected = self.inputs.map(|seconds| {
             free_at.sort_unstable();
             free_at[0] += seconds;
@@ -58,13 +58,13 @@ impl Model<'_> {
         let mut stream = self
             .tasks
             .stream(self.context, self.inputs, options, work)?;
-        let (begun, mut due) = (self.world.time(), 0);
+        let (started_at, mut due) = (self.world.time(), 0);
         for (end, seconds) in expected {
             due = end.max(due);
             let result = stream.next().await.transpose()?;
             expect_eq!(
                 "result, second",
-                (result, (self.world.time() - begun).as_secs()),
+                (result, (self.world.time() - started_at).as_secs()),
                 (Some(seconds), due),
             )?;
         }
@@ -73,8 +73,8 @@ impl Model<'_> {
 
     /// Checks that a task that times out is killed, or terminates the stream and its
     /// caller.
-    async fn late(&self, draw: &mut Draw) -> Checked {
-        let on_timeout = draw.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
+    async fn late(&self, rng: &mut Rng) -> Checked {
+        let on_timeout = rng.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
         let options = || {
             StreamOptions::new(1)
                 .timeout(ms(5_000), on_timeout)
@@ -84,16 +84,16 @@ impl Model<'_> {
             self.tasks
                 .stream_nolink(self.context, self.inputs, options, work)
         };
-        for wrong in [
+        for invalid in [
             StreamOptions::new(0),
             options().waiting_max(0),
             options().timeout(ms(0), on_timeout),
         ] {
-            expect_matches!("wrong options", stream(wrong), Err(_))?;
+            expect_matches!("wrong options", stream(invalid), Err(_))?;
         }
         let mut stream = stream(options())?;
         for seconds in self.inputs {
-            let begun = self.world.time();
+            let started_at = self.world.time();
             let result = stream
                 .next()
                 .await
@@ -109,7 +109,7 @@ impl Model<'_> {
             )?;
             expect_eq!(
                 "its seconds",
-                (self.world.time() - begun).as_secs(),
+                (self.world.time() - started_at).as_secs(),
                 seconds.min(5),
             )?;
             if seconds > 5 && on_timeout == OnTimeout::Exit {
@@ -126,9 +126,9 @@ impl Model<'_> {
         expect_eq!("tasks after the end", self.tasks.task_count(), 0)
     }
 
-    async fn wait_many(&self, draw: &mut Draw) -> Checked {
-        let count = draw.between(1, 5) as usize;
-        let late = draw.one_of(&[LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill]);
+    async fn wait_many(&self, rng: &mut Rng) -> Checked {
+        let count = rng.between(1, 5) as usize;
+        let late = rng.one_of(&[LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill]);
         let spawn = |seconds| {
             self.tasks
                 .spawn_async_nolink(self.context, "task", move |it| work(it, seconds))
@@ -138,9 +138,13 @@ impl Model<'_> {
             .into_iter()
             .map(spawn)
             .collect::<Result<_, _>>()?;
-        let (begun, end) = (self.world.time(), SECONDS[count - 1].min(5));
+        let (started_at, end) = (self.world.time(), SECONDS[count - 1].min(5));
         let waited = wait_many(tasks, WaitMany::new(ms(5_000)).count(count).late(late)).await;
-        expect_eq!("seconds waited", (self.world.time() - begun).as_secs(), end)?;
+        expect_eq!(
+            "seconds waited",
+            (self.world.time() - started_at).as_secs(),
+            end
+        )?;
         let late = if end < 5 { LateTasks::Keep } else { late };
         for (seconds, waited) in self.inputs.into_iter().zip(&waited) {
             expect_matches!(
@@ -162,9 +166,9 @@ impl Model<'_> {
 
 async fn run(world: World, context: Context) -> Checked {
     context.trap_exit(true);
-    for (action, mut draw) in operations(&world) {
+    for (action, mut rng) in operations(&world) {
         let mut inputs = SECONDS;
-        inputs.sort_by_cached_key(|_| draw.between(0, 99));
+        inputs.sort_by_cached_key(|_| rng.between(0, 99));
         let tasks =
             TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
         let model = Model {
@@ -174,9 +178,9 @@ async fn run(world: World, context: Context) -> Checked {
             inputs,
         };
         match action {
-            "stream" => model.stream(&mut draw).await?,
-            "late" => model.late(&mut draw).await?,
-            "wait_many" => model.wait_many(&mut draw).await?,
+            "stream" => model.stream(&mut rng).await?,
+            "late" => model.late(&mut rng).await?,
+            "wait_many" => model.wait_many(&mut rng).await?,
             other => unknown(other)?,
         }
         model.tasks.stop().await;

@@ -17,7 +17,7 @@ use steadfast_sim::check::{BootNote, Boots, ChildFailures, ServiceRules};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Draw, Mutex, fault_profiles, panics};
+use crate::common::{Mutex, Rng, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
@@ -57,22 +57,27 @@ enum Condition {
 struct State {
     conditions: BTreeMap<(NodeId, Label), Condition>,
     /// Number of upcoming starts that fail, per service.
-    refusals: BTreeMap<(NodeId, Label), u64>,
+    start_failures: BTreeMap<(NodeId, Label), u64>,
     boots: BTreeMap<NodeId, BootRef<SimRuntime>>,
 }
 
 /// The service state that the plan has injected, for all nodes.
 #[derive(Default)]
-struct Settings(Mutex<State>);
+struct Injected(Mutex<State>);
 
-impl Settings {
+impl Injected {
     fn with<T>(&self, action: impl FnOnce(&mut State) -> T) -> T {
         action(&mut self.0.lock())
     }
 
     /// Consumes one injected start failure. Returns `false` if none is left.
-    fn refuses(&self, node: NodeId, service: &Label) -> bool {
-        match self.0.lock().refusals.get_mut(&(node, service.clone())) {
+    fn take_start_failure(&self, node: NodeId, service: &Label) -> bool {
+        match self
+            .0
+            .lock()
+            .start_failures
+            .get_mut(&(node, service.clone()))
+        {
             Some(left) if *left > 0 => {
                 *left -= 1;
                 true
@@ -83,8 +88,8 @@ impl Settings {
 }
 
 async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
-    let settings = context.runtime().shared_state::<Settings>();
-    if settings.refuses(context.id().node, &service) {
+    let injected = context.runtime().shared_state::<Injected>();
+    if injected.take_start_failure(context.id().node, &service) {
         return ExitReason::failed("told not to start");
     }
     if &*service == WARMUP && context.id().local.is_multiple_of(2) {
@@ -107,14 +112,14 @@ async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
     .await
 }
 
-async fn examine(
+async fn check_health(
     context: Context<SimRuntime>,
     process: ProcessId,
     service: Label,
 ) -> Result<Health, ExitReason> {
-    let settings = context.runtime().shared_state::<Settings>();
+    let injected = context.runtime().shared_state::<Injected>();
     let here = (context.id().node, service.clone());
-    let condition = settings.with(|state| state.conditions.get(&here).copied());
+    let condition = injected.with(|state| state.conditions.get(&here).copied());
     let condition = condition.unwrap_or_default();
     let checked = BootNote::Checked {
         service,
@@ -150,7 +155,7 @@ fn spec() -> BootSpec<SimRuntime> {
     // Declared in reverse, so that the declaration order is not a valid start order.
     for (name, phase, dependencies) in SERVICES.into_iter().rev() {
         let service = Label::from(name);
-        let examined = service.clone();
+        let checked = service.clone();
         let child = ChildSpec::worker(name, move |context| serve(context, service.clone()))
             .trap_exit(true)
             .restart(if name == MIGRATION {
@@ -160,7 +165,7 @@ fn spec() -> BootSpec<SimRuntime> {
             })
             .acknowledged(Duration::from_secs(1));
         let check = HealthCheck::new(Duration::from_millis(100), move |context, process| {
-            examine(context, process, examined.clone())
+            check_health(context, process, checked.clone())
         })
         .limit(Duration::from_millis(50))
         .failures_to_unhealthy(THRESHOLDS.0)
@@ -189,7 +194,7 @@ fn rules() -> Vec<ServiceRules> {
 }
 
 /// Checks that each invalid boot spec is rejected with the expected error.
-async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
+async fn check_invalid_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
     let service = |phase, name, needs: &[&str]| {
         let child = ChildSpec::worker(name, |_| std::future::pending::<()>());
         ServiceSpec::new(phase, child).depends_on(needs.iter().copied())
@@ -204,7 +209,7 @@ async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
     let spec = || BootSpec::new(["first", "second"]);
     let one = |service| spec().service(service);
     let temporary = ChildSpec::worker("a", |_| async {}).restart(Restart::Temporary);
-    let wrong = [
+    let invalid = [
         (
             BootSpec::new(["first", "first"]),
             "phase `first` is declared twice",
@@ -237,11 +242,16 @@ async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
             "threshold is zero",
         ),
     ];
-    for (spec, why) in wrong {
+    for (spec, expected) in invalid {
         let started = Services::start(node, "wrong", spec).await;
-        let told = started.map_err(|error| ExitReason::error(&error).to_string());
-        if !told.as_ref().is_err_and(|told| told.contains(why)) {
-            return Err(format!("expected a boot error containing `{why}`, got {told:?}").into());
+        let message = started.map_err(|error| ExitReason::error(&error).to_string());
+        if !message
+            .as_ref()
+            .is_err_and(|message| message.contains(expected))
+        {
+            return Err(
+                format!("expected a boot error containing `{expected}`, got {message:?}").into(),
+            );
         }
     }
     Ok(())
@@ -264,9 +274,9 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "boot");
-    plan.topology.nodes = draw.between(1, 2) as u32;
-    let count = draw.between(3, 25);
+    let mut rng = Rng::new(plan.seed, "boot");
+    plan.topology.nodes = rng.between(1, 2) as u32;
+    let count = rng.between(3, 25);
     let actions = [
         "panic",
         "fail",
@@ -281,15 +291,15 @@ fn plan(plan: &mut Plan) {
     ];
     let services = SERVICES.len() as u64;
     let nodes = plan.topology.nodes;
-    plan.operations = draw.operations(count, Duration::from_secs(9), nodes, &actions, services);
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.operations = rng.operations(count, Duration::from_secs(9), nodes, &actions, services);
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let settings = runtime.shared_state::<Settings>();
+    let injected = runtime.shared_state::<Injected>();
     let id = runtime.node();
-    let (nested, mut draw) = first_boot(plan.seed);
+    let (nested, mut rng) = first_boot(plan.seed);
     let path = if nested {
         "top/services/services"
     } else {
@@ -302,11 +312,15 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     };
     runtime.note(declared.to_string());
     if runtime.incarnation().0 == 1 {
-        refuses_wrong_specs(&node).await?;
+        check_invalid_specs(&node).await?;
         // The first boot may fail a few times before it succeeds.
-        let (name, ..) = SERVICES[draw.between(0, SERVICES.len() as u64 - 1) as usize];
-        let refusals = draw.between(0, 3);
-        settings.with(|state| state.refusals.insert((id, name.into()), refusals));
+        let (name, ..) = SERVICES[rng.between(0, SERVICES.len() as u64 - 1) as usize];
+        let start_failures = rng.between(0, 3);
+        injected.with(|state| {
+            state
+                .start_failures
+                .insert((id, name.into()), start_failures)
+        });
     }
     loop {
         let started = if nested {
@@ -316,7 +330,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
             started.map_err(TestError::from)
         };
         if let Ok(boot) = started {
-            settings.with(|state| state.boots.insert(id, boot));
+            injected.with(|state| state.boots.insert(id, boot));
             return Ok(());
         }
         // A failed boot leaves nothing running and can be retried.
@@ -326,9 +340,9 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 
 /// Returns whether the services run under another supervisor, which restarts them, instead
 /// of at the top level of the node, and the generator for the rest of the first boot.
-fn first_boot(seed: u64) -> (bool, Draw) {
-    let mut draw = Draw::new(seed, "first boot");
-    (draw.chance(0.4), draw)
+fn first_boot(seed: u64) -> (bool, Rng) {
+    let mut rng = Rng::new(seed, "first boot");
+    (rng.chance(0.4), rng)
 }
 
 async fn start_nested(node: &Node<SimRuntime>) -> Result<BootRef<SimRuntime>, TestError> {
@@ -386,9 +400,9 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     names.insert(0, name.into());
     // A service that declines to start is not restarted.
     names.retain(|name| &**name != WARMUP);
-    let (begun, before) = (boot.status().state, starts(&names));
+    let (state, before) = (boot.status().state, starts(&names));
     // The call may fail because a restart is already in progress, which is a valid result.
-    let answer = boot.restart_service(name, Duration::from_secs(2)).await;
+    let result = boot.restart_service(name, Duration::from_secs(2)).await;
     let after = starts(&names);
     // A service that is waiting for another service's restart starts together with that
     // service.
@@ -398,7 +412,7 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     };
     let mut all = before.iter().zip(&after).zip(&names);
     let restarted = all.all(|((before, after), name)| after > before || !runs(name));
-    if answer.is_ok() && begun == BootState::Running && !restarted {
+    if result.is_ok() && state == BootState::Running && !restarted {
         return Err(format!(
             "restart of {name} missed a service: {names:?} had start counts \
             {before:?}, then {after:?}"
@@ -415,19 +429,19 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let settings = world.shared_state::<Settings>();
+    let injected = world.shared_state::<Injected>();
     let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let (name, ..) = SERVICES[operation.value as usize % SERVICES.len()];
         let here = (operation.node, Label::from(name));
-        let boot = settings.with(|state| state.boots.get(&operation.node).cloned());
+        let boot = injected.with(|state| state.boots.get(&operation.node).cloned());
         if let Some(boot) = &boot {
             note_status(&world, operation.node, boot);
         }
         let condition = match &*operation.action {
             "refuse" => {
-                settings.with(|state| state.refusals.insert(here, 1 + operation.value));
+                injected.with(|state| state.start_failures.insert(here, 1 + operation.value));
                 workers.send(operation.node, name, Command::Panic);
                 continue;
             }
@@ -462,26 +476,26 @@ async fn drive(world: World) -> Result<(), TestError> {
                 continue;
             }
         };
-        settings.with(|state| state.conditions.insert(here, condition));
+        injected.with(|state| state.conditions.insert(here, condition));
     }
     Ok(())
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let settings = world.shared_state::<Settings>();
-    settings.with(|state| {
+    let injected = world.shared_state::<Injected>();
+    injected.with(|state| {
         state.conditions.clear();
-        state.refusals.clear();
+        state.start_failures.clear();
     });
     let healthy = |node: &NodeId| {
-        let boot = settings.with(|state| state.boots.get(node).cloned());
+        let boot = injected.with(|state| state.boots.get(node).cloned());
         boot.is_some_and(|boot| boot.status().overall() == HealthStatus::Healthy)
     };
     while !world.core().iter().all(healthy) {
         world.sleep(Duration::from_millis(100)).await;
     }
     for node in world.core() {
-        if let Some(boot) = settings.with(|state| state.boots.get(&node).cloned()) {
+        if let Some(boot) = injected.with(|state| state.boots.get(&node).cloned()) {
             note_status(&world, node, &boot);
         }
     }

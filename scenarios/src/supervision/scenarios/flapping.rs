@@ -14,7 +14,7 @@ use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::{Rng, fault_profiles, panics};
 use crate::supervision::workload::{StopBehavior, run_worker, send_commands};
 
 /// Number of agents under one supervisor.
@@ -43,8 +43,12 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 /// Builds the scenario or one of its specimens.
-pub(crate) fn build(name: &'static str, story: &'static str, limits: Limits) -> Arc<dyn Scenario> {
-    panics::builder(name, story)
+pub(crate) fn build(
+    name: &'static str,
+    description: &'static str,
+    limits: Limits,
+) -> Arc<dyn Scenario> {
+    panics::builder(name, description)
         .plan(plan)
         .boot(move |node, _plan| boot(node, limits))
         .drive(|world| send_commands(world, agent))
@@ -53,15 +57,15 @@ pub(crate) fn build(name: &'static str, story: &'static str, limits: Limits) -> 
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "flapping");
+    let mut rng = Rng::new(plan.seed, "flapping");
     plan.topology.nodes = 1;
-    let flapper = draw.between(0, AGENTS - 1);
-    let count = draw.between(5, 30);
-    plan.operations = draw.operations(count, Duration::from_secs(8), 1, &["panic", "fail"], 1);
+    let flapper = rng.between(0, AGENTS - 1);
+    let count = rng.between(5, 30);
+    plan.operations = rng.operations(count, Duration::from_secs(8), 1, &["panic", "fail"], 1);
     for operation in &mut plan.operations {
         operation.value = flapper;
     }
-    plan.episodes = fault_profiles::of_clocks(plan);
+    plan.episodes = fault_profiles::clocks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {

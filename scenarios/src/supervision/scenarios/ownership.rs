@@ -1,6 +1,6 @@
 //! Starts work in every way that the library offers, and abandons it at random points. The
 //! work fails, panics in destructors and panics while it is being stopped. Only the standard
-//! checkers judge the run; see `docs/guarantees.md`.
+//! checkers apply; see `docs/guarantees.md`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use steadfast_sim::{Scenario, SimRuntime, TestError};
 
 use crate::common::panics::{self, PanicOnDrop};
 use crate::common::tree::{local_top_supervisor, one_for_one, start_top};
-use crate::common::{fault_profiles, safety_ends};
+use crate::common::{await_safety_end, fault_profiles};
 
 /// The lifetime of work that nothing stops. Far longer than the grace period of an orphan.
 const LONG: Duration = Duration::from_millis(700);
@@ -44,10 +44,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(|plan| {
         plan.topology.nodes = 2;
-        plan.episodes = fault_profiles::of_nodes(plan);
+        plan.episodes = fault_profiles::nodes(plan);
     })
     .boot(|node, _plan| boot(node))
-    .drive(safety_ends)
+    .drive(await_safety_end)
     .build()
 }
 
@@ -75,25 +75,25 @@ async fn run(
     tasks: TaskSupervisorRef<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
 ) -> Outcome {
-    let mut draw = context.runtime().stream("owner");
+    let mut rng = context.runtime().stream("owner");
     for _ in 0..ACTIONS {
         let (tasks, coordinator) = (tasks.clone(), coordinator.clone());
-        let spec = ProcessSpec::new("action").trap_exit(draw.chance(0.5));
+        let spec = ProcessSpec::new("action").trap_exit(rng.chance(0.5));
         let started = context.spawn_child(spec, |context| {
-            let draw = context
+            let rng = context
                 .runtime()
                 .stream(&format!("action {}", context.id()));
             let action = Action {
                 context,
                 tasks,
                 coordinator,
-                draw,
+                rng,
             };
             action.run()
         });
         let action = context.track_failure(started)?;
-        context.sleep(Duration::from_millis(draw.below(80))).await;
-        if draw.chance(0.2) {
+        context.sleep(Duration::from_millis(rng.below(80))).await;
+        if rng.chance(0.2) {
             context.node().kill(action);
         }
         while context.try_signal().is_some() {}
@@ -101,13 +101,13 @@ async fn run(
     std::future::pending().await
 }
 
-/// Runs work with a random fate.
+/// Runs work with a random behaviour.
 async fn work(context: Context<SimRuntime>) {
-    let mut draw = context.runtime().stream(&format!("work {}", context.id()));
-    let fate = draw.below(6);
-    let mut destructor = PanicOnDrop::armed_if(fate == 0);
-    context.sleep(Duration::from_millis(draw.below(40))).await;
-    match fate {
+    let mut rng = context.runtime().stream(&format!("work {}", context.id()));
+    let behavior = rng.below(6);
+    let mut destructor = PanicOnDrop::armed_if(behavior == 0);
+    context.sleep(Duration::from_millis(rng.below(40))).await;
+    match behavior {
         0 | 1 => context.sleep(LONG).await,
         2 => {
             context.trap_exit(true);
@@ -130,12 +130,12 @@ struct Action {
     context: Context<SimRuntime>,
     tasks: TaskSupervisorRef<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
-    draw: EntropyStream,
+    rng: EntropyStream,
 }
 
 impl Action {
     async fn run(mut self) -> Outcome {
-        match self.draw.below(12) {
+        match self.rng.below(12) {
             0 | 1 => self.use_handle().await?,
             2 => self.wait_for_many().await?,
             3 | 4 => self.stream().await?,
@@ -152,23 +152,23 @@ impl Action {
         Ok(())
     }
 
-    fn moment(&mut self) -> Duration {
-        Duration::from_millis(1 + self.draw.below(50))
+    fn short_delay(&mut self) -> Duration {
+        Duration::from_millis(1 + self.rng.below(50))
     }
 
     async fn pause(&mut self) {
-        let moment = self.moment();
-        self.context.sleep(moment).await;
+        let short_delay = self.short_delay();
+        self.context.sleep(short_delay).await;
     }
 
     /// Drops the future if it does not complete soon.
     async fn abandon(&mut self, future: impl Future + Send) {
-        let moment = self.moment();
-        drop(timeout(self.context.runtime(), moment, future).await);
+        let short_delay = self.short_delay();
+        drop(timeout(self.context.runtime(), short_delay, future).await);
     }
 
     fn spawn(&mut self) -> Result<Task<SimRuntime>, ExitReason> {
-        let started = if self.draw.chance(0.5) {
+        let started = if self.rng.chance(0.5) {
             self.tasks.spawn_async(&self.context, "linked", work)
         } else {
             self.tasks.spawn_async_nolink(&self.context, "task", work)
@@ -178,45 +178,45 @@ impl Action {
 
     async fn use_handle(&mut self) -> Outcome {
         let task = self.spawn()?;
-        if self.draw.chance(0.2) {
+        if self.rng.chance(0.2) {
             self.context.unlink(task.id());
         }
         self.pause().await;
-        match self.draw.below(5) {
+        match self.rng.below(5) {
             0 => drop(task),
             1 => task.ignore(),
             2 => self.abandon(task.shutdown(SHUTDOWN)).await,
             3 => self.abandon(task.wait(LONG)).await,
-            _ => drop(task.wait(self.moment()).await),
+            _ => drop(task.wait(self.short_delay()).await),
         }
         Ok(())
     }
 
     async fn wait_for_many(&mut self) -> Outcome {
         let tasks = vec![self.spawn()?, self.spawn()?, self.spawn()?];
-        let options = WaitMany::new(self.moment()).late(LateTasks::Kill);
+        let options = WaitMany::new(self.short_delay()).late(LateTasks::Kill);
         self.abandon(wait_many(tasks, options)).await;
         Ok(())
     }
 
     async fn stream(&mut self) -> Outcome {
-        let on_timeout = [OnTimeout::Kill, OnTimeout::Exit][self.draw.below(2) as usize];
-        let options = StreamOptions::new(3).timeout(self.moment(), on_timeout);
+        let on_timeout = [OnTimeout::Kill, OnTimeout::Exit][self.rng.below(2) as usize];
+        let options = StreamOptions::new(3).timeout(self.short_delay(), on_timeout);
         let (context, step) = (&self.context, |context, _: u32| work(context));
-        let stream = if self.draw.chance(0.3) {
+        let stream = if self.rng.chance(0.3) {
             self.tasks.stream(context, 0..6, options, step)
         } else {
             self.tasks.stream_nolink(context, 0..6, options, step)
         };
         let mut stream = context.track_failure(stream)?;
-        for _ in 0..=self.draw.below(3) {
+        for _ in 0..=self.rng.below(3) {
             drop(stream.next().await);
         }
         Ok(())
     }
 
     async fn start_supervisor(&mut self) {
-        let spec = SupervisorSpec::new(Strategy::OneForOne).child(unready(self.moment() * 8));
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(unready(self.short_delay() * 8));
         let node = self.context.node().clone();
         self.abandon(Supervisor::start(&node, "starting", spec))
             .await;
@@ -226,8 +226,8 @@ impl Action {
         let Some(top) = local_top_supervisor(self.context.runtime()) else {
             return;
         };
-        let child = unready(self.moment());
-        if self.draw.chance(0.5) {
+        let child = unready(self.short_delay());
+        if self.rng.chance(0.5) {
             self.abandon(top.start_child(child)).await;
         } else if let Ok(pool) = top.child_dynamic_supervisor("pool").await {
             self.abandon(pool.start_child(child)).await;
@@ -254,7 +254,7 @@ impl Action {
         let held = self.context.track_failure(Err::<(), _>(ERROR));
         self.pause().await;
         match held {
-            Err(failure) if self.draw.chance(0.5) => failure.report(Severity::Warning),
+            Err(failure) if self.rng.chance(0.5) => failure.report(Severity::Warning),
             held => held?,
         }
         Ok(())
@@ -267,7 +267,7 @@ impl Action {
         let task = self.tasks.start_child(&self.context, "detached", work);
         self.context.track_failure(task)?;
         self.pause().await;
-        if let Some(supervisor) = self.tasks.id().filter(|_| self.draw.chance(0.3)) {
+        if let Some(supervisor) = self.tasks.id().filter(|_| self.rng.chance(0.3)) {
             self.context.node().kill(supervisor);
         }
         Ok(())
@@ -276,14 +276,14 @@ impl Action {
     /// Drops the handle of a task at about the time at which the task returns a value whose
     /// destructor panics.
     async fn return_bad_value(&mut self) -> Outcome {
-        let moment = self.moment();
+        let short_delay = self.short_delay();
         let bad = async move |context: Context<SimRuntime>| {
-            context.sleep(moment).await;
+            context.sleep(short_delay).await;
             PanicOnDrop::armed_if(true)
         };
         let task = self.tasks.spawn_async(&self.context, "value", bad);
         let _task = self.context.track_failure(task)?;
-        self.context.sleep(moment).await;
+        self.context.sleep(short_delay).await;
         Ok(())
     }
 }

@@ -14,10 +14,10 @@ use steadfast_sim::check::{SignalNote, Signals};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Draw, Mutex, fault_profiles, panics};
+use crate::common::{Mutex, Rng, fault_profiles, panics};
 use crate::supervision::workload::discards::Discards;
 use crate::supervision::workload::{
-    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
+    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, SendMethod,
 };
 
 /// Number of actor processes, excluding their children.
@@ -34,39 +34,39 @@ const POLICIES: [FullPolicy; 4] = [
 
 /// A command for an actor. The number selects the target or the variant.
 #[derive(Debug, Clone, Copy)]
-struct Task(&'static str, u64);
+struct Command(&'static str, u64);
 
-type Known = (ProcessId, CheckedAddress<Task>);
+type ActorHandle = (ProcessId, CheckedAddress<Command>);
 
 /// The actor processes of a run.
 #[derive(Default)]
 struct Actors {
-    known: Mutex<BTreeMap<u64, Known>>,
+    known: Mutex<BTreeMap<u64, ActorHandle>>,
     /// The durable mailbox of the first actor.
-    durable: Mutex<Option<CheckedDurableMailbox<Task>>>,
-    letters: AtomicU64,
+    durable: Mutex<Option<CheckedDurableMailbox<Command>>>,
+    envelopes: AtomicU64,
 }
 
 impl Actors {
-    fn get(&self, value: u64) -> Option<Known> {
+    fn get(&self, value: u64) -> Option<ActorHandle> {
         self.known.lock().get(&(value % ACTORS)).cloned()
     }
 
-    fn next_letter(&self) -> u64 {
-        self.letters.fetch_add(1, Ordering::Relaxed)
+    fn next_message_id(&self) -> u64 {
+        self.envelopes.fetch_add(1, Ordering::Relaxed)
     }
 }
 
 struct Actor {
     context: Context<SimRuntime>,
     actors: Arc<Actors>,
-    mailbox: CheckedMailbox<Task>,
-    draw: EntropyStream,
+    mailbox: CheckedMailbox<Command>,
+    rng: EntropyStream,
     traps: bool,
     monitors: Vec<MonitorRef>,
     children: Vec<ProcessId>,
     /// Whether the actor has triggered its own termination through a signal.
-    is_ending: bool,
+    is_exiting: bool,
     /// Whether the actor drains pending signals first, instead of receiving signals and
     /// messages in a single order.
     signals_first: bool,
@@ -77,7 +77,7 @@ fn note(context: &Context<SimRuntime>, note: &SignalNote) {
 }
 
 /// Records the reason with which a process is about to exit, and returns it.
-fn ending(context: &Context<SimRuntime>, reason: ExitReason) -> ExitReason {
+fn record_exit(context: &Context<SimRuntime>, reason: ExitReason) -> ExitReason {
     let ends = SignalNote::Ends {
         process: context.id(),
         reason: reason.clone(),
@@ -95,39 +95,39 @@ fn reason(value: u64) -> ExitReason {
     }
 }
 
-async fn act(context: Context<SimRuntime>, index: u64) -> ExitReason {
+async fn run_actor(context: Context<SimRuntime>, index: u64) -> ExitReason {
     let runtime = context.runtime().clone();
-    let mut draw = runtime.stream(&format!("actor {}", context.id()));
+    let mut rng = runtime.stream(&format!("actor {}", context.id()));
     let process = context.id();
-    let traps = draw.chance(0.6);
+    let traps = rng.chance(0.6);
     context.trap_exit(traps);
     note(&context, &SignalNote::Begins { process, traps });
     let actors = runtime.shared_state::<Actors>();
     let (address, mailbox) = {
         let durable = actors.durable.lock();
         let lent = durable.as_ref();
-        match lent.filter(|durable| index == 0 && !durable.is_over()) {
+        match lent.filter(|durable| index == 0 && !durable.is_drained()) {
             Some(durable) => match durable.lend(&context) {
                 Some(mailbox) => (durable.address(), mailbox),
-                None => return ending(&context, ExitReason::failed("the mailbox is lent")),
+                None => return record_exit(&context, ExitReason::failed("the mailbox is lent")),
             },
             None => {
-                let policy = POLICIES[draw.below(4) as usize];
-                CheckedMailbox::open(&context, 1 + draw.below(4) as usize, policy)
+                let policy = POLICIES[rng.below(4) as usize];
+                CheckedMailbox::open(&context, 1 + rng.below(4) as usize, policy)
             }
         }
     };
     actors.known.lock().insert(index, (process, address));
-    let signals_first = draw.chance(0.3);
+    let signals_first = rng.chance(0.3);
     let actor = Actor {
         context,
         actors,
         mailbox,
-        draw,
+        rng,
         traps,
         monitors: Vec::new(),
         children: Vec::new(),
-        is_ending: false,
+        is_exiting: false,
         signals_first,
     };
     actor.run().await
@@ -146,25 +146,25 @@ impl Actor {
         loop {
             if self.signals_first {
                 while let Some(signal) = self.context.try_signal() {
-                    if let Some(reason) = self.told(signal, false) {
-                        return ending(&self.context, reason);
+                    if let Some(reason) = self.handle_signal(signal, false) {
+                        return record_exit(&self.context, reason);
                     }
                 }
             }
-            let end = match self.mailbox.next(&self.context, self.is_ending).await {
-                Next::Signal(signal) => self.told(signal, true),
-                Next::Message(letter) => self.handle(letter).await,
+            let end = match self.mailbox.next(&self.context, self.is_exiting).await {
+                Next::Signal(signal) => self.handle_signal(signal, true),
+                Next::Message(envelope) => self.handle(envelope).await,
                 Next::Closed => Some(ExitReason::Normal),
             };
             if let Some(reason) = end {
-                return ending(&self.context, reason);
+                return record_exit(&self.context, reason);
             }
         }
     }
 
     /// Handles a signal. Returns an exit reason if the actor should exit, as it does when
     /// its supervisor requests it.
-    fn told(&mut self, signal: Signal, urgent_first: bool) -> Option<ExitReason> {
+    fn handle_signal(&mut self, signal: Signal, urgent_first: bool) -> Option<ExitReason> {
         self.note(&SignalNote::Told {
             process: self.id(),
             signal: signal.clone().into(),
@@ -176,7 +176,7 @@ impl Actor {
                 linked: false,
                 ..
             } => Some(reason),
-            Signal::Exit { reason, .. } => self.draw.chance(0.3).then_some(reason),
+            Signal::Exit { reason, .. } => self.rng.chance(0.3).then_some(reason),
             Signal::Down { monitor, .. } => {
                 self.monitors.retain(|known| *known != monitor);
                 None
@@ -188,22 +188,22 @@ impl Actor {
         }
     }
 
-    async fn handle(&mut self, mut letter: Letter<Task>) -> Option<ExitReason> {
-        if self.draw.chance(0.9) {
-            self.mailbox.answer(&mut letter);
+    async fn handle(&mut self, mut envelope: Envelope<Command>) -> Option<ExitReason> {
+        if self.rng.chance(0.9) {
+            self.mailbox.reply(&mut envelope);
         }
-        drop(letter.reply.take());
-        let Task(task, value) = letter.content;
+        drop(envelope.reply.take());
+        let Command(action, value) = envelope.content;
         let process = self.id();
         let other = self.actors.get(value);
-        match (task, other) {
+        match (action, other) {
             ("link" | "unlink" | "monitor" | "demonitor", Some((other, _))) => {
-                self.tie(task, other);
+                self.link_or_monitor(action, other);
             }
             ("exit", Some((other, _))) => {
                 let reason = reason(value / ACTORS);
                 self.context.exit(other, &reason);
-                self.is_ending |= other == process && !self.traps && reason != ExitReason::Normal;
+                self.is_exiting |= other == process && !self.traps && reason != ExitReason::Normal;
                 let from = Some(process);
                 self.note(&SignalNote::Asked {
                     from,
@@ -213,7 +213,7 @@ impl Actor {
             }
             ("kill", Some((other, _))) => {
                 self.context.node().kill(other);
-                self.is_ending |= other == process;
+                self.is_exiting |= other == process;
                 self.note(&SignalNote::Killed { process: other });
             }
             ("trap", _) => {
@@ -243,7 +243,7 @@ impl Actor {
             ("close", _) if value.is_multiple_of(3) => self.mailbox.close(),
             ("return", _) => return Some(reason(value)),
             ("panic", _) => {
-                ending(&self.context, ExitReason::Panic("told to panic".into()));
+                record_exit(&self.context, ExitReason::Panic("told to panic".into()));
                 panic!("told to panic");
             }
             _ => {}
@@ -252,13 +252,13 @@ impl Actor {
     }
 
     /// Adds or removes a link or a monitor.
-    fn tie(&mut self, how: &str, other: ProcessId) {
+    fn link_or_monitor(&mut self, how: &str, other: ProcessId) {
         let process = self.id();
         match how {
             "link" => {
                 self.context.link(other);
                 // Linking to a dead process produces an exit signal.
-                self.is_ending |= !self.traps && !self.context.node().is_alive(other);
+                self.is_exiting |= !self.traps && !self.context.node().is_alive(other);
                 self.note(&SignalNote::Links { process, other });
             }
             "unlink" => {
@@ -322,18 +322,18 @@ impl Actor {
     }
 
     /// Sends a few messages, all with the same send method.
-    async fn write(&self, address: &CheckedAddress<Task>, value: u64) {
+    async fn write(&self, address: &CheckedAddress<Command>, value: u64) {
         let runtime = self.context.runtime();
         let limit = Duration::from_millis(value % 60);
-        let way = match value % 5 {
-            0 => Way::Try,
-            1 | 2 => Way::Within(limit),
-            _ => Way::Call(limit),
+        let method = match value % 5 {
+            0 => SendMethod::Try,
+            1 | 2 => SendMethod::Within(limit),
+            _ => SendMethod::Call(limit),
         };
-        for letter in 0..1 + value % 5 {
-            let number = self.actors.next_letter();
-            let task = Task("sleep", letter * 7);
-            address.send(runtime, number, task, way).await;
+        for envelope in 0..1 + value % 5 {
+            let number = self.actors.next_message_id();
+            let action = Command("sleep", envelope * 7);
+            address.send(runtime, number, action, method).await;
         }
     }
 }
@@ -344,7 +344,7 @@ async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> Exi
     note(&context, &SignalNote::Begins { process, traps });
     if value.is_multiple_of(3) {
         context.sleep(Duration::from_millis(value)).await;
-        return ending(&context, reason(value));
+        return record_exit(&context, reason(value));
     }
     loop {
         let signal = context.signal().await;
@@ -357,7 +357,7 @@ async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> Exi
             },
         );
         if let Signal::Exit { reason, .. } = signal {
-            return ending(&context, reason);
+            return record_exit(&context, reason);
         }
     }
 }
@@ -379,7 +379,7 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-const TASKS: [&str; 25] = [
+const ACTIONS: [&str; 25] = [
     "link",
     "link",
     "link",
@@ -408,23 +408,23 @@ const TASKS: [&str; 25] = [
 ];
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "processes");
+    let mut rng = Rng::new(plan.seed, "processes");
     plan.topology.nodes = 1;
-    let count = draw.between(30, 150);
-    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &TASKS, 1_000);
-    plan.episodes = fault_profiles::of_clocks(plan);
+    let count = rng.between(30, 150);
+    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &ACTIONS, 1_000);
+    plan.episodes = fault_profiles::clocks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, seed: u64) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let mut draw = Draw::new(seed, "durable");
-    let capacity = draw.between(1, 5) as usize;
-    let durable = CheckedDurableMailbox::new(runtime, capacity, draw.one_of(&POLICIES));
+    let mut rng = Rng::new(seed, "durable");
+    let capacity = rng.between(1, 5) as usize;
+    let durable = CheckedDurableMailbox::new(runtime, capacity, rng.one_of(&POLICIES));
     *runtime.shared_state::<Actors>().durable.lock() = Some(durable);
     let mut group = one_for_one(1_000);
     for index in 0..ACTORS {
         let name = format!("actor{index}");
-        let actor = ChildSpec::worker(name, move |context| act(context, index));
+        let actor = ChildSpec::worker(name, move |context| run_actor(context, index));
         group = group.child(actor.shutdown(ShutdownPolicy::Timeout(Duration::from_secs(1))));
     }
     start_top(&node, group).await
@@ -437,21 +437,21 @@ async fn drive(world: World) -> Result<(), TestError> {
         let (Some(node), value) = (world.node(operation.node), operation.value) else {
             continue;
         };
-        let task = TASKS.iter().find(|task| **task == &*operation.action);
-        let (Some(task), Some((process, address))) = (task, actors.get(value / 7)) else {
+        let action = ACTIONS.iter().find(|action| **action == &*operation.action);
+        let (Some(action), Some((process, address))) = (action, actors.get(value / 7)) else {
             continue;
         };
-        if *task == "watch" {
+        if *action == "watch" {
             watch(&world, &node, process, value).await;
             continue;
         }
-        let number = actors.next_letter();
-        let way = match value % 4 {
-            0 => Way::Send,
-            1 => Way::Within(Duration::from_millis(value % 50)),
-            _ => Way::Try,
+        let number = actors.next_message_id();
+        let method = match value % 4 {
+            0 => SendMethod::Send,
+            1 => SendMethod::Within(Duration::from_millis(value % 50)),
+            _ => SendMethod::Try,
         };
-        let sending = address.send(node.runtime(), number, Task(task, value), way);
+        let sending = address.send(node.runtime(), number, Command(action, value), method);
         world.within(Duration::from_millis(200), sending).await;
     }
     Ok(())
@@ -467,12 +467,12 @@ async fn watch(world: &World, node: &Node<SimRuntime>, process: ProcessId, value
         let reason = reason(value);
         node.exit(process, &reason);
         let from = None;
-        let asked = SignalNote::Asked {
+        let note = SignalNote::Asked {
             from,
             process,
             reason,
         };
-        world.note(asked.to_string());
+        world.note(note.to_string());
     }
     let ended = world
         .within(Duration::from_millis(300), node.exited(process))

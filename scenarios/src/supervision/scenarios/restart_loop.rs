@@ -11,14 +11,14 @@ use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorCallError, 
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
-use crate::common::{Draw, Mutex, fault_profiles, panics};
+use crate::common::{Mutex, Rng, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 /// Number of upcoming starts that fail, per node.
 #[derive(Default)]
-struct Stubbornness(Mutex<BTreeMap<NodeId, Arc<AtomicU64>>>);
+struct StartFailures(Mutex<BTreeMap<NodeId, Arc<AtomicU64>>>);
 
-impl Stubbornness {
+impl StartFailures {
     fn of(&self, node: NodeId) -> Arc<AtomicU64> {
         let mut nodes = self.0.lock();
         nodes.entry(node).or_default().clone()
@@ -26,19 +26,19 @@ impl Stubbornness {
 }
 
 /// Runs a worker whose start fails the configured number of times, in varying ways.
-async fn stubborn(context: Context<SimRuntime>) -> ExitReason {
+async fn failing_worker(context: Context<SimRuntime>) -> ExitReason {
     let left = context
         .runtime()
-        .shared_state::<Stubbornness>()
+        .shared_state::<StartFailures>()
         .of(context.id().node);
-    let refusals = left.load(Ordering::Relaxed);
-    if refusals > 0 {
-        left.store(refusals - 1, Ordering::Relaxed);
+    let failures = left.load(Ordering::Relaxed);
+    if failures > 0 {
+        left.store(failures - 1, Ordering::Relaxed);
         context
             .runtime()
-            .sleep(Duration::from_millis(refusals % 7))
+            .sleep(Duration::from_millis(failures % 7))
             .await;
-        match refusals % 4 {
+        match failures % 4 {
             0 => panic!("told not to start"),
             1 => return ExitReason::failed("told not to start"),
             2 => return ExitReason::Normal,
@@ -51,7 +51,7 @@ async fn stubborn(context: Context<SimRuntime>) -> ExitReason {
 
 /// Fails if a call to the group's supervisor times out. Other errors are accepted, because
 /// the supervisor may just have exceeded its restart limit and exited.
-async fn answers(world: &World, node: NodeId) -> Result<(), String> {
+async fn check_responsive(world: &World, node: NodeId) -> Result<(), String> {
     let Some(group) = tree::group(world, node, "group").await else {
         return Ok(());
     };
@@ -72,32 +72,32 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .plan(plan)
     .boot(boot)
     .drive(drive)
-    .settle(|world| tree::every_child_runs(world, &["group"]))
+    .settle(|world| tree::await_children(world, &["group"]))
     .build()
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "loop");
+    let mut rng = Rng::new(plan.seed, "loop");
     plan.topology.nodes = 1;
-    let count = draw.between(1, 6);
-    plan.operations = draw.operations(count, Duration::from_secs(8), 1, &["trip"], 12);
+    let count = rng.between(1, 6);
+    plan.operations = rng.operations(count, Duration::from_secs(8), 1, &["trip"], 12);
     // Clock faults only: a paused or crashed node cannot respond.
-    plan.episodes = fault_profiles::of_clocks(plan);
+    plan.episodes = fault_profiles::clocks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let mut draw = Draw::new(plan.seed, "shape");
+    let mut rng = Rng::new(plan.seed, "shape");
     // Injected start failures do not survive a node crash.
     let runtime = node.runtime();
     runtime
-        .shared_state::<Stubbornness>()
+        .shared_state::<StartFailures>()
         .of(runtime.node())
         .store(0, Ordering::Relaxed);
-    let stubborn = ChildSpec::worker("stubborn", stubborn)
+    let failing_worker = ChildSpec::worker("stubborn", failing_worker)
         .trap_exit(true)
         .acknowledged(Duration::from_millis(200))
         .backoff(Backoff {
-            base: draw.time(Duration::from_millis(1), Duration::from_millis(50)),
+            base: rng.time(Duration::from_millis(1), Duration::from_millis(50)),
             factor: 2.0,
             cap: Duration::from_millis(500),
             jitter: 0.2,
@@ -107,15 +107,15 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         run_worker(context, "bystander".into(), StopBehavior::IMMEDIATE)
     })
     .trap_exit(true);
-    let strategy = draw.one_of(&[
+    let strategy = rng.one_of(&[
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
     ]);
     let group = SupervisorSpec::new(strategy)
-        .intensity(draw.between(5, 40) as u32, Duration::from_secs(2))
+        .intensity(rng.between(5, 40) as u32, Duration::from_secs(2))
         .child(bystander)
-        .child(stubborn);
+        .child(failing_worker);
     let top = one_for_one(10_000).child(ChildSpec::supervisor("group", group));
     start_top(&node, top).await
 }
@@ -124,13 +124,13 @@ async fn drive(world: World) -> Result<(), TestError> {
     let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let refusals = world.shared_state::<Stubbornness>().of(operation.node);
-        refusals.store(operation.value, Ordering::Relaxed);
+        let failures = world.shared_state::<StartFailures>().of(operation.node);
+        failures.store(operation.value, Ordering::Relaxed);
         workers.send(operation.node, "stubborn", Command::Panic);
         // Management calls must complete during the restart loop.
         for _ in 0..3 {
             world.sleep(Duration::from_millis(60)).await;
-            answers(&world, operation.node).await?;
+            check_responsive(&world, operation.node).await?;
         }
     }
     Ok(())

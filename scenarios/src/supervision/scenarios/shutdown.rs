@@ -12,7 +12,7 @@ use steadfast::supervision::{
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::{Rng, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 const GROUPS: [&str; 2] = ["front", "back"];
@@ -24,8 +24,8 @@ fn actor(group: &str, index: u64) -> Label {
 
 /// Returns a group whose children have random shutdown policies and stop behaviours.
 fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
-    let mut draw = Draw::new(seed, name);
-    let strategy = draw.one_of(&[
+    let mut rng = Rng::new(seed, name);
+    let strategy = rng.one_of(&[
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
@@ -33,10 +33,10 @@ fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
     let mut group = SupervisorSpec::new(strategy).intensity(30, Duration::from_secs(1));
     for index in 0..ACTORS {
         let stop = StopBehavior {
-            delay: draw.time(Duration::ZERO, Duration::from_millis(800)),
-            fails: draw.chance(0.2),
+            delay: rng.time(Duration::ZERO, Duration::from_millis(800)),
+            fails: rng.chance(0.2),
         };
-        let shutdown = draw.one_of(&[
+        let shutdown = rng.one_of(&[
             ShutdownPolicy::Brutal,
             ShutdownPolicy::Infinite,
             ShutdownPolicy::Timeout(Duration::from_millis(100)),
@@ -57,14 +57,14 @@ fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
 
 /// Stops and restarts a group. Only a timeout is a failure: any other error is a race that
 /// is visible to the caller.
-async fn cycle(leader: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), String> {
+async fn cycle(top: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), String> {
     if let Err(TerminateChildError::Call(error @ SupervisorCallError::TimedOut { .. })) =
-        leader.terminate_child(group).await
+        top.terminate_child(group).await
     {
         return Err(format!("request to stop {group} timed out: {error}"));
     }
     // The group may already have been restarted. The settle phase checks the final state.
-    drop(leader.restart_child(group).await);
+    drop(top.restart_child(group).await);
     Ok(())
 }
 /// Builds the scenario.
@@ -81,12 +81,12 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "shutdown");
+    let mut rng = Rng::new(plan.seed, "shutdown");
     plan.topology.nodes = 1;
-    let count = draw.between(10, 60);
+    let count = rng.between(10, 60);
     let actions = ["panic", "fail", "leave", "deafen", "cycle", "panic", "fail"];
-    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &actions, 2 * ACTORS);
-    plan.episodes = fault_profiles::of_clocks(plan);
+    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 2 * ACTORS);
+    plan.episodes = fault_profiles::clocks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
@@ -104,8 +104,8 @@ async fn drive(world: World) -> Result<(), TestError> {
         let group = GROUPS[(operation.value / ACTORS) as usize % GROUPS.len()];
         let name = actor(group, operation.value % ACTORS);
         if &*operation.action == "cycle" {
-            if let Some(leader) = top_supervisor(&world, operation.node) {
-                cycle(&leader, group).await?;
+            if let Some(top) = top_supervisor(&world, operation.node) {
+                cycle(&top, group).await?;
             }
         } else if let Some(command) = Command::parse(&operation.action, 200) {
             workers.send(operation.node, &name, command);
@@ -118,12 +118,12 @@ async fn settle(world: World) -> Result<(), TestError> {
     // The workload may have been cancelled between stopping a group and restarting it.
     // Restarting a running group returns a harmless error.
     for node in world.core() {
-        let Some(leader) = top_supervisor(&world, node) else {
+        let Some(top) = top_supervisor(&world, node) else {
             continue;
         };
         for group in GROUPS {
-            drop(leader.restart_child(group).await);
+            drop(top.restart_child(group).await);
         }
     }
-    tree::every_child_runs(world, &GROUPS).await
+    tree::await_children(world, &GROUPS).await
 }

@@ -10,7 +10,7 @@ use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, Super
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::{Rng, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 /// The parameters of the group, generated from the seed independently of the operations.
@@ -22,11 +22,11 @@ struct Shape {
 
 impl Shape {
     fn of(seed: u64) -> Self {
-        let mut draw = Draw::new(seed, "shape");
+        let mut rng = Rng::new(seed, "shape");
         Self {
-            children: draw.between(2, 6),
-            intensity: draw.between(1, 12) as u32,
-            period: draw.time(Duration::from_millis(500), Duration::from_secs(5)),
+            children: rng.between(2, 6),
+            intensity: rng.between(1, 12) as u32,
+            period: rng.time(Duration::from_millis(500), Duration::from_secs(5)),
         }
     }
 }
@@ -36,23 +36,23 @@ fn actor(index: u64) -> Label {
 }
 
 fn child(seed: u64, index: u64) -> ChildSpec<SimRuntime> {
-    let mut draw = Draw::new(seed, &format!("child{index}"));
+    let mut rng = Rng::new(seed, &format!("child{index}"));
     let name = actor(index);
-    let delay = draw.time(Duration::ZERO, Duration::from_millis(400));
+    let delay = rng.time(Duration::ZERO, Duration::from_millis(400));
     let stop = StopBehavior {
         delay,
-        fails: draw.chance(0.1),
+        fails: rng.chance(0.1),
     };
-    let shutdown = match draw.between(0, 3) {
+    let shutdown = match rng.between(0, 3) {
         0 => ShutdownPolicy::Brutal,
         1 => ShutdownPolicy::Infinite,
-        _ => ShutdownPolicy::Timeout(
-            draw.time(Duration::from_millis(50), Duration::from_millis(600)),
-        ),
+        _ => {
+            ShutdownPolicy::Timeout(rng.time(Duration::from_millis(50), Duration::from_millis(600)))
+        }
     };
     // No child is temporary, because the settle phase waits for all children to run.
-    let restart = draw.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient]);
-    let acknowledged = draw.chance(0.5);
+    let restart = rng.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient]);
+    let acknowledged = rng.chance(0.5);
     let spec = ChildSpec::worker(name.clone(), move |context| {
         run_worker(context, name.clone(), stop)
     })
@@ -88,32 +88,36 @@ pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 3] {
     ]
 }
 
-fn scenario(name: &'static str, story: &'static str, strategy: Strategy) -> Arc<dyn Scenario> {
-    panics::builder(name, story)
+fn scenario(
+    name: &'static str,
+    description: &'static str,
+    strategy: Strategy,
+) -> Arc<dyn Scenario> {
+    panics::builder(name, description)
         .plan(plan)
         .boot(move |node, plan| boot(node, plan, strategy))
         .drive(drive)
-        .settle(|world| tree::every_child_runs(world, &["group"]))
+        .settle(|world| tree::await_children(world, &["group"]))
         .build()
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "storm");
+    let mut rng = Rng::new(plan.seed, "storm");
     let shape = Shape::of(plan.seed);
-    let nodes = draw.between(1, 3) as u32;
+    let nodes = rng.between(1, 3) as u32;
     plan.topology.nodes = nodes;
-    let count = draw.between(4, 40);
+    let count = rng.between(4, 40);
     let actions = [
         "panic", "fail", "panic", "fail", "leave", "withdraw", "deafen", "kill",
     ];
-    plan.operations = draw.operations(
+    plan.operations = rng.operations(
         count,
         Duration::from_secs(9),
         nodes,
         &actions,
         shape.children,
     );
-    plan.episodes = fault_profiles::of_nodes(plan);
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 async fn boot(

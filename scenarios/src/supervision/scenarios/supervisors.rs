@@ -21,10 +21,10 @@ use steadfast_sim::check::{
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Draw, fault_profiles, panics};
+use crate::common::{Rng, fault_profiles, panics};
 use crate::supervision::workload::{
-    Command, StopBehavior, SupervisorClient, Workers, ask_supervisor, invalid_specs, limit_rules,
-    obey, run_worker,
+    Command, StopBehavior, SupervisorClient, Workers, call_own_supervisor, execute_commands,
+    invalid_specs, limit_rules, run_worker,
 };
 
 const GROUP: &str = "group";
@@ -32,15 +32,15 @@ const POOL: &str = "pool";
 const NEST: &str = "nest";
 /// The group's initial children, followed by those that callers add.
 const CHILDREN: [&str; 8] = ["a", "b", "c", "d", "e", "x", "y", "z"];
-const FIRST: usize = 5;
+const INITIAL_CHILDREN: usize = 5;
 /// Timeout for a child's start acknowledgement.
 const START_LIMIT: Duration = Duration::from_millis(300);
 /// Timeout of a query. Supervisors respond to queries immediately.
-const PATIENCE: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Set in the settle phase to stop children from misbehaving at start.
 #[derive(Default)]
-struct Calm(AtomicBool);
+struct Settling(AtomicBool);
 
 /// A child configuration generated from the seed.
 #[derive(Clone)]
@@ -71,42 +71,42 @@ struct Group {
     children: Vec<Child>,
 }
 
-fn backoff(draw: &mut Draw) -> Backoff {
+fn backoff(rng: &mut Rng) -> Backoff {
     Backoff {
-        base: draw.time(Duration::from_millis(1), Duration::from_millis(60)),
-        factor: draw.one_of(&[1.0, 1.5, 2.0, 3.0]),
-        cap: draw.time(Duration::from_millis(100), Duration::from_millis(600)),
-        jitter: draw.one_of(&[0.0, 0.0, 0.2, 0.5]),
-        reset_after: draw.time(Duration::from_millis(200), Duration::from_secs(2)),
+        base: rng.time(Duration::from_millis(1), Duration::from_millis(60)),
+        factor: rng.one_of(&[1.0, 1.5, 2.0, 3.0]),
+        cap: rng.time(Duration::from_millis(100), Duration::from_millis(600)),
+        jitter: rng.one_of(&[0.0, 0.0, 0.2, 0.5]),
+        reset_after: rng.time(Duration::from_millis(200), Duration::from_secs(2)),
     }
 }
 
 impl Group {
     fn of(seed: u64) -> Self {
-        let mut draw = Draw::new(seed, "group");
-        let auto_shutdown = draw.one_of(&[
+        let mut rng = Rng::new(seed, "group");
+        let auto_shutdown = rng.one_of(&[
             AutoShutdown::Never,
             AutoShutdown::Never,
             AutoShutdown::AnySignificant,
             AutoShutdown::AllSignificant,
         ]);
-        let mut flags = SupervisorFlags::new(draw.one_of(&[
+        let mut flags = SupervisorFlags::new(rng.one_of(&[
             Strategy::OneForOne,
             Strategy::OneForAll,
             Strategy::RestForOne,
             Strategy::DependentsForOne,
         ]));
-        flags.limit = limit(&mut draw, 30);
+        flags.limit = limit(&mut rng, 30);
         flags.auto_shutdown = auto_shutdown;
-        flags.backoff = draw.chance(0.4).then(|| backoff(&mut draw));
-        flags.stop_when_all_ended = draw.chance(0.2);
+        flags.backoff = rng.chance(0.4).then(|| backoff(&mut rng));
+        flags.stop_when_all_ended = rng.chance(0.2);
         // The last child can exit only if no child is permanent.
-        let may_end = flags.stop_when_all_ended || draw.chance(0.2);
+        let may_end = flags.stop_when_all_ended || rng.chance(0.2);
         let children = CHILDREN.iter().enumerate();
         let children = children
-            .map(|(place, id)| {
-                let draw = Draw::new(seed, &format!("child {id}"));
-                Child::draw(draw, place, auto_shutdown != AutoShutdown::Never, may_end)
+            .map(|(index, id)| {
+                let rng = Rng::new(seed, &format!("child {id}"));
+                Child::generate(rng, index, auto_shutdown != AutoShutdown::Never, may_end)
             })
             .collect();
         Self { flags, children }
@@ -131,7 +131,7 @@ impl Group {
 
     fn spec(&self) -> SupervisorSpec<SimRuntime> {
         let mut spec = with_flags(self.flags);
-        for child in &self.children[..FIRST] {
+        for child in &self.children[..INITIAL_CHILDREN] {
             spec = spec.child(child.spec());
         }
         if self.flags.stop_when_all_ended {
@@ -146,18 +146,18 @@ impl Group {
 }
 
 fn pool_flags(seed: u64) -> DynamicSupervisorFlags {
-    let mut draw = Draw::new(seed, "pool");
+    let mut rng = Rng::new(seed, "pool");
     DynamicSupervisorFlags {
-        limit: limit(&mut draw, 10),
-        max_children: draw.between(2, 6) as usize,
-        backoff: draw.chance(0.5).then(|| backoff(&mut draw)),
+        limit: limit(&mut rng, 10),
+        max_children: rng.between(2, 6) as usize,
+        backoff: rng.chance(0.5).then(|| backoff(&mut rng)),
     }
 }
 
-fn limit(draw: &mut Draw, most: u64) -> RestartLimit {
+fn limit(rng: &mut Rng, max: u64) -> RestartLimit {
     RestartLimit {
-        intensity: draw.between(2, most) as u32,
-        period: draw.time(Duration::from_millis(300), Duration::from_secs(3)),
+        intensity: rng.between(2, max) as u32,
+        period: rng.time(Duration::from_millis(300), Duration::from_secs(3)),
     }
 }
 
@@ -183,36 +183,36 @@ fn worker(id: &'static str) -> ChildSpec<SimRuntime> {
 }
 
 impl Child {
-    fn draw(mut draw: Draw, place: usize, may_be_significant: bool, may_end: bool) -> Self {
+    fn generate(mut rng: Rng, index: usize, may_be_significant: bool, may_end: bool) -> Self {
         let restart = if may_end {
-            draw.one_of(&[Restart::Transient, Restart::Temporary])
+            rng.one_of(&[Restart::Transient, Restart::Temporary])
         } else {
-            draw.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient])
+            rng.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient])
         };
-        let mut earlier = CHILDREN[..place].iter().copied();
-        let depends_on = earlier.rfind(|_| draw.chance(0.4));
-        let peer = (place > 0 && draw.chance(0.2)).then(|| CHILDREN[place - 1]);
+        let mut earlier = CHILDREN[..index].iter().copied();
+        let depends_on = earlier.rfind(|_| rng.chance(0.4));
+        let peer = (index > 0 && rng.chance(0.2)).then(|| CHILDREN[index - 1]);
         let mut child = Self {
-            id: CHILDREN[place],
+            id: CHILDREN[index],
             restart,
-            shutdown: draw.one_of(&[
+            shutdown: rng.one_of(&[
                 ShutdownPolicy::Brutal,
                 ShutdownPolicy::Infinite,
                 ShutdownPolicy::Timeout(Duration::from_millis(60)),
                 ShutdownPolicy::Timeout(Duration::from_millis(300)),
             ]),
-            significant: may_be_significant && restart != Restart::Permanent && draw.chance(0.6),
+            significant: may_be_significant && restart != Restart::Permanent && rng.chance(0.6),
             stop: StopBehavior {
-                delay: draw.time(Duration::ZERO, Duration::from_millis(150)),
-                fails: draw.chance(0.1),
+                delay: rng.time(Duration::ZERO, Duration::from_millis(150)),
+                fails: rng.chance(0.1),
             },
-            backoff: draw.chance(0.3).then(|| backoff(&mut draw)),
-            limit: draw.chance(0.3).then(|| limit(&mut draw, 6)),
+            backoff: rng.chance(0.3).then(|| backoff(&mut rng)),
+            limit: rng.chance(0.3).then(|| limit(&mut rng, 6)),
             rules: ChildRules {
                 supervisor: false,
                 backoff: None,
                 limit: None,
-                acknowledged: draw.chance(0.5).then_some(START_LIMIT),
+                acknowledged: rng.chance(0.5).then_some(START_LIMIT),
                 depends_on: depends_on.into_iter().map(Label::from).collect(),
                 peers: peer.into_iter().map(Label::from).collect(),
             },
@@ -226,7 +226,7 @@ impl Child {
         let (id, stop) = (self.id, self.stop);
         let acknowledged = self.rules.acknowledged;
         let mut spec = ChildSpec::worker(id, move |context| {
-            begin(context, id, stop, acknowledged.is_some())
+            run_child(context, id, stop, acknowledged.is_some())
         })
         .restart(self.restart)
         .shutdown(self.shutdown)
@@ -248,29 +248,29 @@ impl Child {
 }
 
 /// Runs a child that starts normally, slowly or not at all, and then executes commands.
-async fn begin(
+async fn run_child(
     context: Context<SimRuntime>,
     id: &'static str,
     stop: StopBehavior,
     acknowledges: bool,
 ) -> ExitReason {
     let runtime = context.runtime();
-    if acknowledges && !runtime.shared_state::<Calm>().0.load(Ordering::Relaxed) {
-        let mut draw = runtime.stream(&format!("start of {}", context.id()));
-        match draw.below(20) {
+    if acknowledges && !runtime.shared_state::<Settling>().0.load(Ordering::Relaxed) {
+        let mut rng = runtime.stream(&format!("start of {}", context.id()));
+        match rng.below(20) {
             0 => return ExitReason::failed("told not to start"),
             1 => return context.ignore(),
             // Never acknowledges its start.
             2 => return context.exit_requested().await,
-            3..6 => context.sleep(Duration::from_millis(draw.below(250))).await,
-            19 => ask_supervisor(&context).await,
+            3..6 => context.sleep(Duration::from_millis(rng.below(250))).await,
+            19 => call_own_supervisor(&context).await,
             _ => {}
         }
     }
     runtime.note(SupervisorNote::Ready(context.id()).to_string());
-    let reason = obey(&context, id.into(), stop).await;
+    let reason = execute_commands(&context, id.into(), stop).await;
     if acknowledges {
-        ask_supervisor(&context).await;
+        call_own_supervisor(&context).await;
     }
     reason
 }
@@ -294,9 +294,9 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "supervisors");
+    let mut rng = Rng::new(plan.seed, "supervisors");
     plan.topology.nodes = 1;
-    let count = draw.between(20, 90);
+    let count = rng.between(20, 90);
     let actions = [
         "panic",
         "fail",
@@ -327,13 +327,13 @@ fn plan(plan: &mut Plan) {
         "reconfigure_pool",
         "stop_pool",
     ];
-    plan.operations = draw.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
-    plan.episodes = fault_profiles::of_clocks(plan);
+    plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
+    plan.episodes = fault_profiles::clocks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     if plan.seed.is_multiple_of(8) {
-        invalid_specs::are_refused(&node).await?;
+        invalid_specs::check_rejected(&node).await?;
     }
     let (group, pool) = (Group::of(plan.seed), pool_flags(plan.seed));
     let supervisor = |id: &str| {
@@ -423,7 +423,7 @@ async fn perform(world: &World, group: &Group, operation: &Operation) {
     let Some(top) = top_supervisor(world, operation.node) else {
         return;
     };
-    let client = SupervisorClient::new(world, PATIENCE);
+    let client = SupervisorClient::new(world, QUERY_TIMEOUT);
     if operation.action.ends_with("pool") {
         call_pool(client, &top, operation, world.plan().seed).await;
     } else if let Some(supervisor) = client.child_supervisor(&top, GROUP).await {
@@ -444,7 +444,7 @@ async fn call_group(
         0 => Duration::from_millis(40),
         _ => Duration::from_secs(30),
     };
-    let patient = SupervisorClient::new(world, limit);
+    let slow_client = SupervisorClient::new(world, limit);
     match &*operation.action {
         "kill" => {
             let process = to.which_child(child.id).await.ok();
@@ -454,47 +454,47 @@ async fn call_group(
             }
         }
         "start" => {
-            let wrong = value.is_multiple_of(5);
+            let is_invalid = value.is_multiple_of(5);
             let mut spec = child.spec();
-            if wrong {
+            if is_invalid {
                 spec = spec.limit(RestartLimit {
                     intensity: 1,
                     period: Duration::ZERO,
                 });
             }
-            patient.start_child(to, spec, wrong).await;
+            slow_client.start_child(to, spec, is_invalid).await;
         }
-        "restart" => patient.restart_child(to, child.id).await,
-        "restart_group" => patient.restart_group(to, child.id).await,
-        "terminate" => patient.terminate_child(to, child.id).await,
-        "delete" => patient.delete_child(to, child.id).await,
+        "restart" => slow_client.restart_child(to, child.id).await,
+        "restart_group" => slow_client.restart_group(to, child.id).await,
+        "terminate" => slow_client.terminate_child(to, child.id).await,
+        "delete" => slow_client.delete_child(to, child.id).await,
         "which_children" => drop(client.which_children(to).await),
         "which_child" => client.which_child(to, child.id).await,
         "count" => client.count_children(to).await,
         "find" => drop(client.child_supervisor(to, NEST).await),
         "reconfigure" => {
-            let (flags, wrong) = changed(group, value);
-            patient.reconfigure(to, flags, wrong).await;
+            let (flags, is_invalid) = modified_flags(group, value);
+            slow_client.reconfigure(to, flags, is_invalid).await;
         }
         "upgrade" => {
-            let (flags, wrong) = changed(group, value);
+            let (flags, is_invalid) = modified_flags(group, value);
             let mut changed = child.clone();
             changed.shutdown = ShutdownPolicy::Timeout(Duration::from_millis(value));
             let never = flags.auto_shutdown == AutoShutdown::Never;
-            let wrong = wrong || never && child.significant;
+            let is_invalid = is_invalid || never && child.significant;
             let spec = with_flags(flags).child(changed.spec());
-            patient.upgrade(to, spec, &[child.id], wrong).await;
+            slow_client.upgrade(to, spec, &[child.id], is_invalid).await;
         }
         "stop" => {
-            let hasty = SupervisorClient::new(world, Duration::from_millis(value));
-            hasty.stop(to).await;
+            let client = SupervisorClient::new(world, Duration::from_millis(value));
+            client.stop(to).await;
         }
         _ => {}
     }
 }
 
 /// Returns modified flags for the group, and whether they are invalid.
-fn changed(group: &Group, value: u64) -> (SupervisorFlags, bool) {
+fn modified_flags(group: &Group, value: u64) -> (SupervisorFlags, bool) {
     let mut flags = group.flags;
     let strategies = [
         Strategy::OneForOne,
@@ -503,15 +503,15 @@ fn changed(group: &Group, value: u64) -> (SupervisorFlags, bool) {
         Strategy::DependentsForOne,
     ];
     flags.strategy = strategies[value as usize % 4];
-    let wrong = value.is_multiple_of(6);
+    let is_invalid = value.is_multiple_of(6);
     flags.limit = RestartLimit {
         intensity: 1 + (value % 20) as u32,
-        period: Duration::from_millis(if wrong { 0 } else { 100 + value }),
+        period: Duration::from_millis(if is_invalid { 0 } else { 100 + value }),
     };
     if value.is_multiple_of(5) {
         flags.auto_shutdown = AutoShutdown::Never;
     }
-    (flags, wrong)
+    (flags, is_invalid)
 }
 
 async fn call_pool(
@@ -527,19 +527,19 @@ async fn call_pool(
     let pool = client.pool(&pool);
     match &*operation.action {
         "start_in_pool" => {
-            let wrong = value.is_multiple_of(7);
+            let is_invalid = value.is_multiple_of(7);
             let restarts = [Restart::Permanent, Restart::Transient, Restart::Temporary];
-            let fate = value % 13;
-            let spec = ChildSpec::worker("job", move |context| work(context, fate))
+            let behavior = value % 13;
+            let spec = ChildSpec::worker("job", move |context| work(context, behavior))
                 .restart(restarts[value as usize % 3])
                 .shutdown(ShutdownPolicy::Timeout(Duration::from_millis(50)))
-                .significant(wrong);
-            let spec = if fate == 3 {
+                .significant(is_invalid);
+            let spec = if behavior == 3 {
                 spec.acknowledged(START_LIMIT)
             } else {
                 spec
             };
-            pool.start_child(spec, wrong).await;
+            pool.start_child(spec, is_invalid).await;
         }
         "end_in_pool" | "terminate_in_pool" => {
             let SupervisorAnswer::Children(jobs) = pool.which_children().await else {
@@ -552,16 +552,16 @@ async fn call_pool(
         }
         "look_into_pool" => pool.count_children().await,
         "reconfigure_pool" => {
-            let wrong = value.is_multiple_of(4);
+            let is_invalid = value.is_multiple_of(4);
             let flags = DynamicSupervisorFlags {
                 limit: RestartLimit {
                     intensity: 1 + (value % 10) as u32,
-                    period: Duration::from_millis(if wrong { 0 } else { 200 + value }),
+                    period: Duration::from_millis(if is_invalid { 0 } else { 200 + value }),
                 },
                 max_children: 1 + (value % 7) as usize,
                 backoff: pool_flags(seed).backoff,
             };
-            pool.reconfigure(flags, wrong).await;
+            pool.reconfigure(flags, is_invalid).await;
         }
         "stop_pool" if value.is_multiple_of(3) => pool.stop().await,
         _ => {}
@@ -569,13 +569,13 @@ async fn call_pool(
 }
 
 /// Runs a job that succeeds, fails, panics, hangs or declines to start, depending on
-/// `fate`.
-async fn work(context: Context<SimRuntime>, fate: u64) -> ExitReason {
-    if fate == 3 {
+/// `behavior`.
+async fn work(context: Context<SimRuntime>, behavior: u64) -> ExitReason {
+    if behavior == 3 {
         return context.ignore();
     }
-    context.sleep(Duration::from_millis(60 * fate)).await;
-    match fate {
+    context.sleep(Duration::from_millis(60 * behavior)).await;
+    match behavior {
         0..4 => ExitReason::Normal,
         4..7 => ExitReason::failed("a job has failed"),
         7 => panic!("a job was told to panic"),
@@ -585,17 +585,17 @@ async fn work(context: Context<SimRuntime>, fate: u64) -> ExitReason {
 
 async fn settle(world: World) -> Result<(), TestError> {
     world
-        .shared_state::<Calm>()
+        .shared_state::<Settling>()
         .0
         .store(true, Ordering::Relaxed);
-    let client = SupervisorClient::new(&world, PATIENCE);
+    let client = SupervisorClient::new(&world, QUERY_TIMEOUT);
     // Long enough for all delayed restarts.
     world.sleep(Duration::from_secs(2)).await;
     for node in world.core() {
         let Some(top) = top_supervisor(&world, node) else {
             continue;
         };
-        while !is_shown(client, &top).await? {
+        while !tree_matches(client, &top).await? {
             world.sleep(Duration::from_millis(200)).await;
         }
     }
@@ -604,7 +604,7 @@ async fn settle(world: World) -> Result<(), TestError> {
 
 /// Returns whether the tree snapshot matches the supervisor's list of children. Returns
 /// `false` if the tree changed during the comparison, because children may still fail.
-async fn is_shown(
+async fn tree_matches(
     client: SupervisorClient<'_>,
     top: &SupervisorRef<SimRuntime>,
 ) -> Result<bool, TestError> {
@@ -618,20 +618,20 @@ async fn is_shown(
     if before != top.tree().await? {
         return Ok(false);
     }
-    let shown = before.children.iter().find(|child| &*child.name == GROUP);
-    let shown = shown.map_or(&[][..], |group| &group.children);
-    let same = shown.len() == children.len()
-        && shown
+    let listed = before.children.iter().find(|child| &*child.name == GROUP);
+    let listed = listed.map_or(&[][..], |group| &group.children);
+    let same = listed.len() == children.len()
+        && listed
             .iter()
             .zip(children.iter().rev())
-            .all(|(shown, child)| {
-                let nested = shown.children.len();
+            .all(|(listed, child)| {
+                let nested = listed.children.len();
                 let expected = if &*child.id == NEST && child.process.is_some() {
                     2
                 } else {
                     0
                 };
-                (&shown.name, shown.process, shown.status)
+                (&listed.name, listed.process, listed.status)
                     == (&child.id, child.process, child.status)
                     && nested == expected
             });
@@ -639,7 +639,7 @@ async fn is_shown(
         Ok(true)
     } else {
         Err(
-            format!("the tree snapshot lists {shown:?}, but the supervisor reports {children:?}")
+            format!("the tree snapshot lists {listed:?}, but the supervisor reports {children:?}")
                 .into(),
         )
     }

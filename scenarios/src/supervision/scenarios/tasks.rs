@@ -18,7 +18,7 @@ use steadfast_sim::check::ChildFailures;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{start_top, top_supervisor};
-use crate::common::{Draw, Mutex, fail, fault_profiles, panics};
+use crate::common::{Mutex, Rng, fail, fault_profiles, panics};
 
 /// Maximum number of concurrent tasks.
 const TASKS_MAX: usize = 12;
@@ -34,10 +34,10 @@ struct Rounds(AtomicU64);
 struct Running(Mutex<BTreeMap<u64, usize>>);
 
 /// A guard that counts one running task of a stream.
-struct Place(Arc<Running>, u64);
+struct RunningGuard(Arc<Running>, u64);
 
-impl Place {
-    fn take(context: &Context<SimRuntime>, stream: u64, most: usize) -> Self {
+impl RunningGuard {
+    fn take(context: &Context<SimRuntime>, stream: u64, max: usize) -> Self {
         let running = context.runtime().shared_state::<Running>();
         let count = {
             let mut streams = running.0.lock();
@@ -45,13 +45,13 @@ impl Place {
             *count += 1;
             *count
         };
-        let what = || format!("{count} tasks are running, limit is {most}");
-        claim(context, count <= most, "a stream keeps to its bound", what);
+        let detail = || format!("{count} tasks are running, limit is {max}");
+        ensure(context, count <= max, "a stream keeps to its bound", detail);
         Self(running, stream)
     }
 }
 
-impl Drop for Place {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         let mut streams = self.0.0.lock();
         if let Some(count) = streams.get_mut(&self.1) {
@@ -61,15 +61,20 @@ impl Drop for Place {
 }
 
 /// Fails the run unless `holds` is true.
-fn claim(context: &Context<SimRuntime>, holds: bool, what: &str, seen: impl FnOnce() -> String) {
+fn ensure(
+    context: &Context<SimRuntime>,
+    holds: bool,
+    invariant: &str,
+    detail: impl FnOnce() -> String,
+) {
     if !holds {
-        fail(context.runtime(), what, seen());
+        fail(context.runtime(), invariant, detail());
     }
 }
 
 /// The predetermined behaviour of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Behavior {
     Panics,
     Hangs,
     /// Exits some time after it receives an exit request.
@@ -77,73 +82,76 @@ enum Fate {
     Returns,
 }
 
-fn fate_of(fate: u64) -> Fate {
-    match fate % 11 {
-        0 => Fate::Panics,
-        1 => Fate::Hangs,
-        2 => Fate::Lingers,
-        _ => Fate::Returns,
+fn behavior_of(selector: u64) -> Behavior {
+    match selector % 11 {
+        0 => Behavior::Panics,
+        1 => Behavior::Hangs,
+        2 => Behavior::Lingers,
+        _ => Behavior::Returns,
     }
 }
 
-/// Returns whether a task with this fate exits without being stopped.
-fn ends_by_itself(fate: u64) -> bool {
-    matches!(fate_of(fate), Fate::Panics | Fate::Returns)
+/// Returns whether a task with this selector exits without being stopped.
+fn ends_by_itself(selector: u64) -> bool {
+    matches!(behavior_of(selector), Behavior::Panics | Behavior::Returns)
 }
 
-/// Runs a task on behalf of `employer`, with the behaviour that `fate` selects.
-async fn run_task(context: Context<SimRuntime>, fate: u64, employer: ProcessId) -> u64 {
+/// Runs a task on behalf of `caller`, with the behaviour that `selector` selects.
+async fn run_task(context: Context<SimRuntime>, selector: u64, caller: ProcessId) -> u64 {
     let callers = context.callers();
-    claim(
+    ensure(
         &context,
-        callers.last() == Some(&employer),
+        callers.last() == Some(&caller),
         "a task knows for whom it works",
-        || format!("{employer} is not the immediate caller in {callers:?}"),
+        || format!("{caller} is not the immediate caller in {callers:?}"),
     );
-    context.sleep(Duration::from_millis(fate % 97)).await;
-    match fate_of(fate) {
-        Fate::Panics => panic!("a task was told to panic"),
-        Fate::Hangs => std::future::pending().await,
-        Fate::Lingers => {
+    context.sleep(Duration::from_millis(selector % 97)).await;
+    match behavior_of(selector) {
+        Behavior::Panics => panic!("a task was told to panic"),
+        Behavior::Hangs => std::future::pending().await,
+        Behavior::Lingers => {
             context.trap_exit(true);
             context.exit_requested().await;
-            context.sleep(Duration::from_millis(fate % 31)).await;
-            fate
+            context.sleep(Duration::from_millis(selector % 31)).await;
+            selector
         }
-        Fate::Returns => fate,
+        Behavior::Returns => selector,
     }
 }
 
-struct Employer {
+struct Caller {
     context: Context<SimRuntime>,
     tasks: TaskSupervisorRef<SimRuntime>,
-    draw: EntropyStream,
+    rng: EntropyStream,
     /// Linked tasks whose failures may arrive as exit signals.
     linked: BTreeSet<ProcessId>,
 }
 
-impl Employer {
-    fn claim(&self, holds: bool, what: &str, seen: impl FnOnce() -> String) {
-        claim(&self.context, holds, what, seen);
+impl Caller {
+    fn ensure(&self, holds: bool, invariant: &str, detail: impl FnOnce() -> String) {
+        ensure(&self.context, holds, invariant, detail);
     }
 
-    /// Checks that `result` is valid for a task with this fate. `stopped` is whether the
+    /// Checks that `result` is valid for a task with this selector. `stopped` is whether the
     /// task was requested to stop.
-    fn check(&self, result: &Result<Option<u64>, TaskError>, fate: u64, stopped: bool) {
-        let right = match result {
-            Ok(Some(value)) => *value == fate && fate_of(fate) != Fate::Panics,
+    fn check(&self, result: &Result<Option<u64>, TaskError>, selector: u64, stopped: bool) {
+        let is_valid = match result {
+            Ok(Some(value)) => *value == selector && behavior_of(selector) != Behavior::Panics,
             Ok(None) => stopped,
             Err(TaskError::Exited { reason, .. }) => {
                 let panicked = ExitReason::Panic("a task was told to panic".into());
-                *reason == panicked && fate_of(fate) == Fate::Panics
+                *reason == panicked && behavior_of(selector) == Behavior::Panics
                     || *reason == ExitReason::Killed && stopped
             }
             Err(TaskError::TimedOut { .. }) => !stopped,
             // The task supervisor is killed occasionally.
             Err(_) => true,
         };
-        self.claim(right, "a task ends as it must", || {
-            format!("task {:?} {fate} returned {result:?}", fate_of(fate))
+        self.ensure(is_valid, "a task ends as it must", || {
+            format!(
+                "task {:?} {selector} returned {result:?}",
+                behavior_of(selector)
+            )
         });
     }
 
@@ -159,13 +167,13 @@ impl Employer {
         if let Err(StartTaskError::MaxChildren { limit }) = &started {
             let count = self.tasks.task_count();
             let full = *limit == TASKS_MAX && count >= TASKS_MAX;
-            self.claim(full, "tasks are refused only if there are too many", || {
+            self.ensure(full, "tasks are refused only if there are too many", || {
                 format!("{count} of {limit}")
             });
             return Ok(None);
         }
         let count = self.tasks.task_count();
-        self.claim(
+        self.ensure(
             count <= TASKS_MAX && count == self.tasks.tasks().len(),
             "there are no more tasks than allowed",
             || format!("{count} of {TASKS_MAX}"),
@@ -175,11 +183,11 @@ impl Employer {
 
     fn spawn(
         &mut self,
-        fate: u64,
+        selector: u64,
         linked: bool,
     ) -> Result<Option<Task<SimRuntime, u64>>, ExitReason> {
-        let employer = self.context.id();
-        let work = move |task| run_task(task, fate, employer);
+        let caller = self.context.id();
+        let work = move |task| run_task(task, selector, caller);
         let spec = TaskSpec::new("job").shutdown(ShutdownPolicy::Timeout(Duration::from_millis(9)));
         let (context, tasks) = (&self.context, &self.tasks);
         let started = if linked {
@@ -191,7 +199,7 @@ impl Employer {
         if let Some(task) = &task {
             let listed = self.tasks.tasks();
             let mut listed = listed.iter();
-            self.claim(
+            self.ensure(
                 listed.any(|(process, name)| *process == task.id() && name.starts_with("job#")),
                 "a task is listed",
                 || format!("{task:?} is missing from the list"),
@@ -204,16 +212,16 @@ impl Employer {
     }
 
     /// Awaits, polls, shuts down, kills, ignores or drops one task.
-    async fn deal_with(&mut self, mut task: Task<SimRuntime, u64>, fate: u64, choice: u64) {
-        let begun = self.context.runtime().now();
+    async fn use_task(&mut self, mut task: Task<SimRuntime, u64>, selector: u64, choice: u64) {
+        let started_at = self.context.runtime().now();
         let (result, stopped) = match choice % 6 {
             0 => {
                 let limit = Duration::from_millis(60);
                 let result = task.wait(limit).await.map(Some);
-                let after = self.context.runtime().now().since(begun);
-                let late = matches!(result, Err(TaskError::TimedOut { limit: told, .. })
-                    if after < limit || told != limit);
-                self.claim(!late, "a task has its time", || {
+                let after = self.context.runtime().now().since(started_at);
+                let late = matches!(result, Err(TaskError::TimedOut { limit: reported, .. })
+                    if after < limit || reported != limit);
+                self.ensure(!late, "a task has its time", || {
                     format!("{result:?}, {after:?}")
                 });
                 (result, false)
@@ -221,7 +229,7 @@ impl Employer {
             1 => match task.poll_for(Duration::from_millis(20)).await {
                 Some(result) => {
                     let again = task.poll_for(Duration::from_millis(1)).await;
-                    self.claim(
+                    self.ensure(
                         matches!(again, Some(Err(TaskError::AnswerTaken { .. }))),
                         "an answer is given once",
                         || format!("{again:?}"),
@@ -235,7 +243,7 @@ impl Employer {
                 (task.shutdown(policy).await, true)
             }
             3 => (task.kill().await, true),
-            4 if ends_by_itself(fate) => {
+            4 if ends_by_itself(selector) => {
                 task.ignore();
                 (Ok(None), true)
             }
@@ -245,51 +253,52 @@ impl Employer {
                 (Ok(None), true)
             }
         };
-        self.check(&result, fate, stopped);
+        self.check(&result, selector, stopped);
         self.settle(result);
     }
 
     /// Waits for several tasks at once.
-    async fn deal_with_many(&mut self, fate: u64) -> Result<(), ExitReason> {
-        let (mut tasks, mut fates) = (Vec::new(), Vec::new());
+    async fn wait_for_many(&mut self, selector: u64) -> Result<(), ExitReason> {
+        let (mut tasks, mut selectors) = (Vec::new(), Vec::new());
         for step in 0..4 {
-            let fate = fate.wrapping_add(step * 3);
-            if let Some(task) = self.spawn(fate, false)? {
+            let selector = selector.wrapping_add(step * 3);
+            if let Some(task) = self.spawn(selector, false)? {
                 tasks.push(task);
-                fates.push(fate);
+                selectors.push(selector);
             }
         }
-        let late = match fate % 3 {
+        let late = match selector % 3 {
             0 => LateTasks::Keep,
-            1 if fates.iter().copied().all(ends_by_itself) => LateTasks::Ignore,
+            1 if selectors.iter().copied().all(ends_by_itself) => LateTasks::Ignore,
             _ => LateTasks::Kill,
         };
-        let enough = 1 + fate as usize % 4;
-        let limit = Duration::from_millis(20 + fate % 80);
-        let begun = self.context.runtime().now();
+        let enough = 1 + selector as usize % 4;
+        let limit = Duration::from_millis(20 + selector % 80);
+        let started_at = self.context.runtime().now();
         let options = WaitMany::new(limit).count(enough).late(late);
         let waited = wait_many(tasks, options).await;
-        let over = self.context.runtime().now().since(begun) >= limit;
+        let has_expired = self.context.runtime().now().since(started_at) >= limit;
         let done = |waited: &Waited<SimRuntime, u64>| matches!(waited, Waited::Done(_));
         let done = waited.iter().filter(|waited| done(waited)).count();
-        let complete = waited.len() == fates.len() && (over || done == enough.min(fates.len()));
-        self.claim(complete, "enough tasks are waited for", || {
+        let complete =
+            waited.len() == selectors.len() && (has_expired || done == enough.min(selectors.len()));
+        self.ensure(complete, "enough tasks are waited for", || {
             format!("{done} of {enough} in {limit:?}: {waited:?}")
         });
-        for (waited, fate) in waited.into_iter().zip(fates) {
-            let fits = match &waited {
+        for (waited, selector) in waited.into_iter().zip(selectors) {
+            let is_valid = match &waited {
                 Waited::Done(_) => true,
                 Waited::Pending(_) => done >= enough || late == LateTasks::Keep,
-                Waited::Ignored => over && late == LateTasks::Ignore,
-                Waited::Killed(_) => over && late == LateTasks::Kill,
+                Waited::Ignored => has_expired && late == LateTasks::Ignore,
+                Waited::Killed(_) => has_expired && late == LateTasks::Kill,
             };
-            self.claim(fits, "late tasks are dealt with as asked", || {
+            self.ensure(is_valid, "late tasks are dealt with as asked", || {
                 format!("{late:?} gives {waited:?}")
             });
             match waited {
                 Waited::Done(result) => {
                     let result = result.map(Some);
-                    self.check(&result, fate, late == LateTasks::Kill);
+                    self.check(&result, selector, late == LateTasks::Kill);
                     self.settle(result);
                 }
                 Waited::Killed(error) => self.settle::<()>(Err(error)),
@@ -300,48 +309,48 @@ impl Employer {
     }
 
     /// Runs a stream of tasks and consumes some of its results.
-    async fn run_stream(&mut self, fate: u64) -> Result<(), ExitReason> {
-        let (most, ordered) = (1 + self.draw.below(4) as usize, self.draw.chance(0.5));
-        let options = StreamOptions::new(most)
+    async fn run_stream(&mut self, selector: u64) -> Result<(), ExitReason> {
+        let (max, ordered) = (1 + self.rng.below(4) as usize, self.rng.chance(0.5));
+        let options = StreamOptions::new(max)
             .name("step")
             .ordered(ordered)
-            .waiting_max(1 + self.draw.below(3) as usize)
+            .waiting_max(1 + self.rng.below(3) as usize)
             .timeout(STREAM_LIMIT, OnTimeout::Kill)
             .keep_inputs();
-        let employer = self.context.id();
-        let fates: Vec<_> = (0..8).map(|step| fate.wrapping_add(step)).collect();
+        let caller = self.context.id();
+        let selectors: Vec<_> = (0..8).map(|step| selector.wrapping_add(step)).collect();
         let work = move |task: Context<SimRuntime>, input| async move {
-            let _place = Place::take(&task, fate, most);
-            run_task(task, input, employer).await
+            let _running = RunningGuard::take(&task, selector, max);
+            run_task(task, input, caller).await
         };
         let stream = self
             .tasks
-            .stream_nolink(&self.context, fates.clone(), options, work);
+            .stream_nolink(&self.context, selectors.clone(), options, work);
         let mut stream = self.context.track_failure(stream)?;
-        let enough = self.draw.below(10) as usize;
-        let mut left = fates;
+        let enough = self.rng.below(10) as usize;
+        let mut left = selectors;
         for _ in 0..enough {
             let Some(item) = stream.next().await else {
-                self.claim(left.is_empty(), "a stream gives every result", || {
+                self.ensure(left.is_empty(), "a stream gives every result", || {
                     format!("{left:?} are missing")
                 });
                 break;
             };
-            let (input, result) = match item {
+            let (id, result) = match item {
                 Ok(value) => (Some(value), Ok(Some(value))),
                 Err(failed) => (failed.input, Err(failed.error)),
             };
-            let place = left.iter().position(|fate| Some(*fate) == input);
-            self.claim(
-                place.is_some_and(|place| place == 0 || !ordered),
+            let index = left.iter().position(|selector| Some(*selector) == id);
+            self.ensure(
+                index.is_some_and(|index| index == 0 || !ordered),
                 "a stream gives each result in its place",
-                || format!("received the result for {input:?} while {left:?} were outstanding"),
+                || format!("received the result for {id:?} while {left:?} were outstanding"),
             );
-            if let Some(place) = place {
-                let fate = left.remove(place);
-                let refused = matches!(result, Err(TaskError::NotStarted(_)));
-                if !refused {
-                    self.check(&result, fate, false);
+            if let Some(index) = index {
+                let selector = left.remove(index);
+                let not_started = matches!(result, Err(TaskError::NotStarted(_)));
+                if !not_started {
+                    self.check(&result, selector, false);
                 }
             }
         }
@@ -349,7 +358,7 @@ impl Employer {
     }
 
     /// Handles pending signals. Returns the exit reason if an exit was requested.
-    fn listen(&mut self) -> Option<ExitReason> {
+    fn handle_signals(&mut self) -> Option<ExitReason> {
         while let Some(signal) = self.context.try_signal() {
             let Signal::Exit {
                 from,
@@ -363,7 +372,7 @@ impl Employer {
                 return Some(reason);
             }
             let known = from.is_some_and(|from| self.linked.remove(&from));
-            self.claim(
+            self.ensure(
                 known && reason != ExitReason::Normal,
                 "only the failure of a linked task is told",
                 || format!("{from:?} ended: {reason}"),
@@ -380,39 +389,41 @@ async fn run_tasks(
 ) -> Result<ExitReason, ExitReason> {
     let runtime = context.runtime().clone();
     let rounds = runtime.shared_state::<Rounds>();
-    let draw = runtime.stream(&format!("work of {}", context.id()));
-    let mut employer = Employer {
+    let rng = runtime.stream(&format!("work of {}", context.id()));
+    let mut caller = Caller {
         context,
         tasks,
-        draw,
+        rng,
         linked: BTreeSet::new(),
     };
     loop {
-        let pause = Duration::from_millis(20 + employer.draw.below(100));
+        let pause = Duration::from_millis(20 + caller.rng.below(100));
         runtime.sleep(pause).await;
-        if let Some(reason) = employer.listen() {
+        if let Some(reason) = caller.handle_signals() {
             return Ok(reason);
         }
-        let fate = employer.draw.next_u64() >> 1;
-        match employer.draw.below(6) {
+        let selector = caller.rng.next_u64() >> 1;
+        match caller.rng.below(6) {
             0 => {
-                let id = employer.context.id();
+                let id = caller.context.id();
                 // Nothing stops this task, so it must exit by itself.
-                let fate = if ends_by_itself(fate) { fate } else { fate + 2 };
-                let work = move |task| async move {
-                    run_task(task, fate, id).await;
+                let selector = if ends_by_itself(selector) {
+                    selector
+                } else {
+                    selector + 2
                 };
-                let started = employer
-                    .tasks
-                    .start_child(&employer.context, "errand", work);
-                employer.started(started)?;
+                let work = move |task| async move {
+                    run_task(task, selector, id).await;
+                };
+                let started = caller.tasks.start_child(&caller.context, "errand", work);
+                caller.started(started)?;
             }
-            1 => employer.run_stream(fate).await?,
-            2 => employer.deal_with_many(fate).await?,
+            1 => caller.run_stream(selector).await?,
+            2 => caller.wait_for_many(selector).await?,
             choice => {
-                if let Some(task) = employer.spawn(fate, choice == 3)? {
-                    let choice = employer.draw.next_u64();
-                    employer.deal_with(task, fate, choice).await;
+                if let Some(task) = caller.spawn(selector, choice == 3)? {
+                    let choice = caller.rng.next_u64();
+                    caller.use_task(task, selector, choice).await;
                 }
             }
         }
@@ -435,19 +446,19 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "tasks");
-    plan.topology.nodes = draw.between(1, 2) as u32;
-    plan.episodes = fault_profiles::of_nodes(plan);
+    let mut rng = Rng::new(plan.seed, "tasks");
+    plan.topology.nodes = rng.between(1, 2) as u32;
+    plan.episodes = fault_profiles::nodes(plan);
 }
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let options = TaskSupervisorOptions::default()
         .max_children(TASKS_MAX)
         .shutdown(ShutdownPolicy::Timeout(Duration::from_millis(200)));
-    let (crew, tasks) = TaskSupervisor::child_spec("tasks", options);
+    let (supervisor, tasks) = TaskSupervisor::child_spec("tasks", options);
     let top = SupervisorSpec::new(Strategy::RestForOne)
         .intensity(50, Duration::from_secs(1))
-        .child(crew)
+        .child(supervisor)
         .child(
             ChildSpec::worker("employer", move |context| run_tasks(context, tasks.clone()))
                 .trap_exit(true),
@@ -456,16 +467,16 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let mut draw = Draw::new(world.plan().seed, "kills");
-    for _ in 0..draw.between(0, 4) {
+    let mut rng = Rng::new(world.plan().seed, "kills");
+    for _ in 0..rng.between(0, 4) {
         world
-            .sleep(draw.time(Duration::from_millis(300), Duration::from_secs(3)))
+            .sleep(rng.time(Duration::from_millis(300), Duration::from_secs(3)))
             .await;
         for id in world.plan().topology.ids() {
-            let Some(leader) = top_supervisor(&world, id) else {
+            let Some(top) = top_supervisor(&world, id) else {
                 continue;
             };
-            let Ok(info) = leader.which_child("tasks").await else {
+            let Ok(info) = top.which_child("tasks").await else {
                 continue;
             };
             if let (Some(node), Some(process)) = (world.node(id), info.process) {

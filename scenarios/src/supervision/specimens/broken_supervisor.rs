@@ -12,7 +12,7 @@ use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use steadfast::supervision::{AutoShutdown, ChildSpec, Restart, ShutdownPolicy, Strategy};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
-use crate::common::Draw;
+use crate::common::Rng;
 use crate::common::tree::{one_for_one, start_top};
 use crate::supervision::workload::{StopBehavior, run_worker, send_commands};
 
@@ -23,7 +23,7 @@ const INTENSITY: u32 = 3;
 /// The restart intensity window.
 const PERIOD: Duration = Duration::from_secs(2);
 /// Shutdown timeout of the children.
-const DEADLINE: Duration = Duration::from_millis(400);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// A bug planted in the supervisor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(super) enum SupervisorBug {
     /// Restarts only one of two children that exit simultaneously.
     LosesRestart,
     /// Kills children before their shutdown timeout expires.
-    Impatient,
+    KillsEarly,
     /// Stops children in start order instead of reverse order.
     ForwardStop,
     /// Counts restarts in fixed windows instead of a sliding window.
@@ -64,18 +64,18 @@ async fn supervise(
     bug: Option<SupervisorBug>,
 ) -> Result<ExitReason, ExitReason> {
     let children = BTreeMap::new();
-    let mut homemade = BrokenSupervisor {
+    let mut supervisor = BrokenSupervisor {
         context,
         bug,
         children,
         restarts: VecDeque::new(),
     };
-    homemade.begin()?;
-    homemade.serve().await
+    supervisor.start_children()?;
+    supervisor.serve().await
 }
 
 impl BrokenSupervisor {
-    fn announce(&self, event: SupervisionEvent) {
+    fn emit(&self, event: SupervisionEvent) {
         self.context.runtime().observe(&Event::Supervision(event));
     }
 
@@ -83,8 +83,8 @@ impl BrokenSupervisor {
         self.context.id()
     }
 
-    fn begin(&mut self) -> Result<(), ExitReason> {
-        self.announce(SupervisionEvent::SupervisorStarted {
+    fn start_children(&mut self) -> Result<(), ExitReason> {
+        self.emit(SupervisionEvent::SupervisorStarted {
             supervisor: self.id(),
             strategy: Strategy::OneForOne,
             intensity: INTENSITY,
@@ -94,12 +94,12 @@ impl BrokenSupervisor {
         });
         for index in 0..CHILDREN {
             let name = child_name(index);
-            self.announce(SupervisionEvent::ChildAdded {
+            self.emit(SupervisionEvent::ChildAdded {
                 supervisor: self.id(),
                 child: name.clone(),
                 index: index as u32,
                 restart: Restart::Permanent,
-                shutdown: ShutdownPolicy::Timeout(DEADLINE),
+                shutdown: ShutdownPolicy::Timeout(SHUTDOWN_TIMEOUT),
                 significant: false,
             });
             self.children.insert(
@@ -119,8 +119,8 @@ impl BrokenSupervisor {
         let Some(child) = self.children.get_mut(name) else {
             return Ok(());
         };
-        // Long enough for the `Impatient` bug to kill some children.
-        let delay = DEADLINE.mul_f64(0.2 + 0.2 * child.index as f64);
+        // Long enough for the `KillsEarly` bug to kill some children.
+        let delay = SHUTDOWN_TIMEOUT.mul_f64(0.2 + 0.2 * child.index as f64);
         let actor = name.clone();
         let spec = ProcessSpec::new(name.clone()).trap_exit(true);
         let stop = StopBehavior {
@@ -134,7 +134,7 @@ impl BrokenSupervisor {
         child.starts += 1;
         child.running = Some(process);
         let starts = child.starts;
-        self.announce(SupervisionEvent::ChildStarted {
+        self.emit(SupervisionEvent::ChildStarted {
             supervisor: self.id(),
             child: name.clone(),
             process,
@@ -149,16 +149,16 @@ impl BrokenSupervisor {
                 Signal::Exit { reason, .. } => return Ok(self.stop(reason).await),
                 Signal::Down { .. } => {}
                 Signal::ChildExited { process, reason } => {
-                    let mut gone = self.saw_exit(process, &reason, false);
+                    let mut exited = self.record_exit(process, &reason, false);
                     // The bug: all queued exits are recorded, but only the last child is
                     // restarted.
                     while self.bug == Some(SupervisorBug::LosesRestart)
                         && let Some(Signal::ChildExited { process, reason }) =
                             self.context.try_signal()
                     {
-                        gone = self.saw_exit(process, &reason, false);
+                        exited = self.record_exit(process, &reason, false);
                     }
-                    if let Some(name) = gone
+                    if let Some(name) = exited
                         && !self.restart(&name)?
                     {
                         return Ok(self.stop(ExitReason::SHUTDOWN).await);
@@ -169,7 +169,7 @@ impl BrokenSupervisor {
     }
 
     /// Records the exit of a child and returns its name.
-    fn saw_exit(
+    fn record_exit(
         &mut self,
         process: ProcessId,
         reason: &ExitReason,
@@ -184,7 +184,7 @@ impl BrokenSupervisor {
         let again =
             self.bug == Some(SupervisorBug::SeesExitTwice) && child.starts.is_multiple_of(2);
         for _ in 0..if again { 2 } else { 1 } {
-            self.announce(SupervisionEvent::ChildExited {
+            self.emit(SupervisionEvent::ChildExited {
                 supervisor: self.id(),
                 child: name.clone(),
                 process,
@@ -210,14 +210,14 @@ impl BrokenSupervisor {
         self.restarts.push_back(now);
         let in_window = self.restarts.len() as u32;
         if in_window > INTENSITY {
-            self.announce(SupervisionEvent::IntensityExceeded {
+            self.emit(SupervisionEvent::IntensityExceeded {
                 supervisor: self.id(),
                 child: name.clone(),
                 in_window,
             });
             return Ok(false);
         }
-        self.announce(SupervisionEvent::RestartScheduled {
+        self.emit(SupervisionEvent::RestartScheduled {
             supervisor: self.id(),
             child: name.clone(),
             delay: Duration::ZERO,
@@ -228,7 +228,7 @@ impl BrokenSupervisor {
     }
 
     async fn stop(&mut self, reason: ExitReason) -> ExitReason {
-        self.announce(SupervisionEvent::SupervisorStopping {
+        self.emit(SupervisionEvent::SupervisorStopping {
             supervisor: self.id(),
             reason: reason.clone(),
         });
@@ -239,7 +239,7 @@ impl BrokenSupervisor {
         for name in names {
             self.stop_child(&name).await;
         }
-        self.announce(SupervisionEvent::SupervisorStopped {
+        self.emit(SupervisionEvent::SupervisorStopped {
             supervisor: self.id(),
         });
         reason
@@ -250,44 +250,44 @@ impl BrokenSupervisor {
             return;
         };
         let supervisor = self.id();
-        self.announce(SupervisionEvent::ChildStopping {
+        self.emit(SupervisionEvent::ChildStopping {
             supervisor,
             child: name.clone(),
             process,
-            shutdown: ShutdownPolicy::Timeout(DEADLINE),
+            shutdown: ShutdownPolicy::Timeout(SHUTDOWN_TIMEOUT),
         });
         self.context.exit(process, &ExitReason::SHUTDOWN);
-        let patience = if self.bug == Some(SupervisorBug::Impatient) {
-            DEADLINE / 2
+        let limit = if self.bug == Some(SupervisorBug::KillsEarly) {
+            SHUTDOWN_TIMEOUT / 2
         } else {
-            DEADLINE
+            SHUTDOWN_TIMEOUT
         };
         let runtime = self.context.runtime().clone();
-        if timeout(&runtime, patience, self.until_gone(process))
+        if timeout(&runtime, limit, self.await_exit(process))
             .await
             .is_err()
         {
-            self.announce(SupervisionEvent::ChildKilled {
+            self.emit(SupervisionEvent::ChildKilled {
                 supervisor,
                 child: name.clone(),
                 process,
             });
             self.context.node().kill(process);
-            self.until_gone(process).await;
+            self.await_exit(process).await;
         }
     }
 
     /// Receives signals until `process` has exited. Exits of other children are recorded
     /// too.
-    async fn until_gone(&mut self, process: ProcessId) {
+    async fn await_exit(&mut self, process: ProcessId) {
         loop {
             if let Signal::ChildExited {
-                process: gone,
+                process: exited,
                 reason,
             } = self.context.signal().await
             {
-                self.saw_exit(gone, &reason, gone == process);
-                if gone == process {
+                self.record_exit(exited, &reason, exited == process);
+                if exited == process {
                     return;
                 }
             }
@@ -298,10 +298,10 @@ impl BrokenSupervisor {
 /// Builds the scenario.
 pub(super) fn scenario(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     bug: Option<SupervisorBug>,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    ScenarioBuilder::new(name, description)
         .plan(plan)
         .boot(move |node, _plan| boot(node, bug))
         .drive(|world| send_commands(world, child_name))
@@ -309,14 +309,14 @@ pub(super) fn scenario(
 }
 
 fn plan(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "flaw");
+    let mut rng = Rng::new(plan.seed, "flaw");
     plan.topology.nodes = 1;
-    let count = draw.between(1, 8);
+    let count = rng.between(1, 8);
     let actions = ["panic", "fail"];
-    let singles = draw.operations(count, Duration::from_secs(9), 1, &actions, CHILDREN);
+    let singles = rng.operations(count, Duration::from_secs(9), 1, &actions, CHILDREN);
     for single in singles {
         // Occasionally a sibling fails at the same instant.
-        if draw.chance(0.2) {
+        if rng.chance(0.2) {
             let mut twin = single.clone();
             twin.value = (single.value + 1) % CHILDREN;
             plan.operations.push(twin);
@@ -326,11 +326,11 @@ fn plan(plan: &mut Plan) {
 }
 
 async fn boot(node: Node<SimRuntime>, bug: Option<SupervisorBug>) -> Result<(), TestError> {
-    let boss = ChildSpec::worker("homemade", move |context| supervise(context, bug))
+    let child = ChildSpec::worker("homemade", move |context| supervise(context, bug))
         .restart(Restart::Permanent)
         .shutdown(ShutdownPolicy::Infinite)
         .trap_exit(true);
-    let top = one_for_one(100).child(boss);
+    let top = one_for_one(100).child(child);
     start_top(&node, top).await
 }
 

@@ -13,7 +13,7 @@ use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
 use crate::common::fault_profiles;
 use crate::common::tree::one_for_one;
 
-const CHATTER: Port = Port(7);
+const PORT: Port = Port(7);
 
 /// A bug planted in the worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(super) enum WorkerBug {
     /// Escalates send errors, but discards the resulting exit reason.
     DiscardsEscalation,
     /// Waits for a message without a timeout.
-    WaitsForEver,
+    WaitsForever,
     /// The node's boot code assumes state that is missing after a crash.
     PanicsAtBoot,
 }
@@ -33,7 +33,7 @@ pub(super) enum WorkerBug {
 /// Spawns a background task, then exits and leaves the task orphaned.
 async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
     let runtime = context.runtime().clone();
-    let mut draw = runtime.stream("orphans");
+    let mut rng = runtime.stream("orphans");
     let clock = runtime.clone();
     let orphan = runtime.spawn("background".into(), async move {
         clock.sleep(Duration::from_secs(3)).await;
@@ -41,19 +41,19 @@ async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
     // The bug: the task has no owner.
     std::mem::forget(orphan);
     runtime
-        .sleep(Duration::from_millis(100 + draw.below(2_000)))
+        .sleep(Duration::from_millis(100 + rng.below(2_000)))
         .await;
     ExitReason::failed("the owner of a background task ends")
 }
 
 /// Sends to peers that may be down, and ignores the result.
 async fn swallow_errors(context: Context<SimRuntime>, nodes: u32) -> ExitReason {
-    let mut draw = context.runtime().stream("chatter");
+    let mut rng = context.runtime().stream("chatter");
     loop {
         context.runtime().sleep(Duration::from_millis(20)).await;
-        let peer = NodeId(1 + draw.below(u64::from(nodes)) as u32);
+        let peer = NodeId(1 + rng.below(u64::from(nodes)) as u32);
         // The bug: every error is dropped without being handled.
-        drop(context.send(peer, CHATTER, b"anyone there?".to_vec()));
+        drop(context.send(peer, PORT, b"anyone there?".to_vec()));
     }
 }
 
@@ -61,7 +61,7 @@ async fn swallow_errors(context: Context<SimRuntime>, nodes: u32) -> ExitReason 
 async fn discard_escalation(context: Context<SimRuntime>, nodes: u32) {
     context.sleep(Duration::from_millis(100)).await;
     let peer = NodeId(context.runtime().node().0 % nodes + 1);
-    if let Err(failure) = context.send(peer, CHATTER, Vec::new()) {
+    if let Err(failure) = context.send(peer, PORT, Vec::new()) {
         // The bug: no process ever receives the reason.
         drop(failure.escalate());
     }
@@ -69,24 +69,24 @@ async fn discard_escalation(context: Context<SimRuntime>, nodes: u32) {
 
 /// Number of token passes, summed over all nodes.
 #[derive(Default)]
-struct Echoes(std::sync::atomic::AtomicU64);
+struct TokenPasses(std::sync::atomic::AtomicU64);
 
 /// Forwards a token to the next node, waiting for it without a timeout.
-async fn wait_for_ever(context: Context<SimRuntime>, nodes: u32) -> Result<(), ExitReason> {
+async fn wait_forever(context: Context<SimRuntime>, nodes: u32) -> Result<(), ExitReason> {
     let runtime = context.runtime();
-    let echoes = runtime.shared_state::<Echoes>();
-    let mut inbox = context.track_failure(runtime.bind(CHATTER, 16))?;
+    let passes = runtime.shared_state::<TokenPasses>();
+    let mut inbox = context.track_failure(runtime.bind(PORT, 16))?;
     let next = NodeId(runtime.node().0 % nodes + 1);
     // A single token circulates in a ring. The first node injects it.
     if runtime.node() == NodeId(1) && runtime.incarnation().0 == 1 {
         runtime.sleep(Duration::from_millis(50)).await;
-        context.send(next, CHATTER, vec![1])?;
+        context.send(next, PORT, vec![1])?;
     }
     // The bug: if the token is lost, all workers wait forever.
     while let Some(message) = inbox.receive().await {
-        echoes.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        passes.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         runtime.sleep(Duration::from_millis(10)).await;
-        context.send(next, CHATTER, message.payload)?;
+        context.send(next, PORT, message.payload)?;
     }
     Ok(())
 }
@@ -94,11 +94,11 @@ async fn wait_for_ever(context: Context<SimRuntime>, nodes: u32) -> Result<(), E
 /// Builds the scenario.
 pub(super) fn scenario(
     name: &'static str,
-    story: &'static str,
+    description: &'static str,
     bug: WorkerBug,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
-        .plan(|plan| plan.episodes = fault_profiles::of_everything(plan))
+    ScenarioBuilder::new(name, description)
+        .plan(|plan| plan.episodes = fault_profiles::nodes_and_messages(plan))
         .boot(move |node, plan| boot(node, plan.topology.nodes, bug))
         .settle(move |world| settle(world, bug))
         .build()
@@ -113,8 +113,8 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), 
         WorkerBug::DiscardsEscalation => {
             ChildSpec::worker("worker", move |context| discard_escalation(context, nodes))
         }
-        WorkerBug::WaitsForEver => {
-            ChildSpec::worker("worker", move |context| wait_for_ever(context, nodes))
+        WorkerBug::WaitsForever => {
+            ChildSpec::worker("worker", move |context| wait_forever(context, nodes))
         }
         WorkerBug::PanicsAtBoot => {
             let first = (node.runtime().incarnation().0 == 1).then_some(());
@@ -129,10 +129,10 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), 
 }
 
 async fn settle(world: World, bug: WorkerBug) -> Result<(), TestError> {
-    let waits = bug == WorkerBug::WaitsForEver;
-    let echoes = world.shared_state::<Echoes>();
-    let seen = echoes.0.load(std::sync::atomic::Ordering::Relaxed);
-    while waits && echoes.0.load(std::sync::atomic::Ordering::Relaxed) == seen {
+    let waits = bug == WorkerBug::WaitsForever;
+    let passes = world.shared_state::<TokenPasses>();
+    let seen = passes.0.load(std::sync::atomic::Ordering::Relaxed);
+    while waits && passes.0.load(std::sync::atomic::Ordering::Relaxed) == seen {
         world.sleep(Duration::from_millis(100)).await;
     }
     Ok(())

@@ -24,8 +24,8 @@ pub(crate) fn shared_intensity() -> Specimen {
 }
 
 fn broken_workers() -> Vec<Specimen> {
-    let worker = |name, story, bug, caught_by| {
-        specimen(broken_worker::scenario(name, story, bug), caught_by)
+    let worker = |name, description, bug, caught_by| {
+        specimen(broken_worker::scenario(name, description, bug), caught_by)
     };
     vec![
         worker(
@@ -49,7 +49,7 @@ fn broken_workers() -> Vec<Specimen> {
         worker(
             "wait_without_limit",
             "workers wait for a message without a timeout and hang when it is lost",
-            WorkerBug::WaitsForEver,
+            WorkerBug::WaitsForever,
             CaughtBy::Stalled,
         ),
         worker(
@@ -62,9 +62,9 @@ fn broken_workers() -> Vec<Specimen> {
 }
 
 fn broken_supervisors() -> Vec<Specimen> {
-    let supervisor = |name, story, bug, caught_by| {
+    let supervisor = |name, description, bug, caught_by| {
         specimen(
-            broken_supervisor::scenario(name, story, Some(bug)),
+            broken_supervisor::scenario(name, description, Some(bug)),
             caught_by,
         )
     };
@@ -78,7 +78,7 @@ fn broken_supervisors() -> Vec<Specimen> {
         supervisor(
             "impatient_stop",
             "the supervisor kills children before their shutdown timeout expires",
-            SupervisorBug::Impatient,
+            SupervisorBug::KillsEarly,
             CaughtBy::Checker("shutdown"),
         ),
         supervisor(

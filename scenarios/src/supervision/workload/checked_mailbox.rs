@@ -18,21 +18,21 @@ use super::discards;
 use crate::common::Mutex;
 
 /// A message with a unique number.
-pub(crate) struct Letter<T> {
+pub(crate) struct Envelope<T> {
     pub(crate) number: u64,
     pub(crate) content: T,
     pub(crate) reply: Option<Reply<u64>>,
 }
 
 /// Returns the expected reply to a call.
-const fn answer_to(number: u64) -> u64 {
+const fn reply_to(number: u64) -> u64 {
     number * 3 + 1
 }
 
 /// The outcome of a send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sent {
-    Taken,
+enum SendOutcome {
+    Accepted,
     Full,
     Closed,
 }
@@ -46,21 +46,21 @@ struct Model {
     /// Messages whose senders are waiting for capacity.
     waiting: VecDeque<u64>,
     discarded: u64,
-    answered: BTreeSet<u64>,
-    wrong: Vec<String>,
+    replied: BTreeSet<u64>,
+    mismatches: Vec<String>,
 }
 
 impl Model {
-    fn offer(&mut self, number: u64) -> Sent {
+    fn offer(&mut self, number: u64) -> SendOutcome {
         if !self.open {
-            return Sent::Closed;
+            return SendOutcome::Closed;
         }
         if self.queue.len() < self.capacity {
             self.queue.push_back(number);
-            return Sent::Taken;
+            return SendOutcome::Accepted;
         }
         match self.policy {
-            FullPolicy::Wait | FullPolicy::Reject => return Sent::Full,
+            FullPolicy::Wait | FullPolicy::Reject => return SendOutcome::Full,
             FullPolicy::DropOldest => {
                 self.queue.pop_front();
                 self.queue.push_back(number);
@@ -68,13 +68,13 @@ impl Model {
             FullPolicy::DropNewest => {}
         }
         self.discarded += 1;
-        Sent::Taken
+        SendOutcome::Accepted
     }
 
     /// Offers a message. Returns `None` if the sender must wait for capacity.
-    fn admit(&mut self, number: u64) -> Option<Sent> {
+    fn admit(&mut self, number: u64) -> Option<SendOutcome> {
         let sent = self.offer(number);
-        if sent == Sent::Full && self.policy == FullPolicy::Wait {
+        if sent == SendOutcome::Full && self.policy == FullPolicy::Wait {
             self.waiting.push_back(number);
             return None;
         }
@@ -90,11 +90,11 @@ impl Model {
     }
 
     /// Returns the expected outcome of a pending send, or `None` if it is still waiting.
-    fn outcome(&self, number: u64) -> Option<Sent> {
+    fn outcome(&self, number: u64) -> Option<SendOutcome> {
         match (self.waiting.contains(&number), self.open) {
-            (false, _) => Some(Sent::Taken),
+            (false, _) => Some(SendOutcome::Accepted),
             (true, true) => None,
-            (true, false) => Some(Sent::Closed),
+            (true, false) => Some(SendOutcome::Closed),
         }
     }
 
@@ -108,7 +108,7 @@ impl Model {
         if found != expected {
             let (policy, queue) = (self.policy, &self.queue);
             let text = format!("{what}: {found:?}, not {expected:?} ({policy:?}, {queue:?})");
-            self.wrong.push(text);
+            self.mismatches.push(text);
         }
     }
 }
@@ -125,8 +125,8 @@ impl Shared {
             queue: VecDeque::new(),
             waiting: VecDeque::new(),
             discarded: 0,
-            answered: BTreeSet::new(),
-            wrong: Vec::new(),
+            replied: BTreeSet::new(),
+            mismatches: Vec::new(),
         })))
     }
 
@@ -135,10 +135,10 @@ impl Shared {
     }
 
     /// Records all mismatches as failure notes.
-    fn complain(&self, runtime: &SimRuntime) {
-        for wrong in std::mem::take(&mut self.lock().wrong) {
+    fn report_mismatches(&self, runtime: &SimRuntime) {
+        for mismatches in std::mem::take(&mut self.lock().mismatches) {
             runtime.note(format!(
-                "failed: a mailbox does what its policy says: {wrong}"
+                "failed: a mailbox does what its policy says: {mismatches}"
             ));
         }
     }
@@ -146,7 +146,7 @@ impl Shared {
 
 /// A mailbox address whose sends are checked against the model.
 pub(crate) struct CheckedAddress<T> {
-    address: Address<Letter<T>>,
+    address: Address<Envelope<T>>,
     model: Shared,
 }
 
@@ -161,7 +161,7 @@ impl<T> Clone for CheckedAddress<T> {
 
 /// The method by which a message is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum SendMethod {
     /// Without waiting.
     Try,
     /// Waiting for capacity.
@@ -172,11 +172,11 @@ pub(crate) enum Way {
     Call(Duration),
 }
 
-fn sent<M>(result: &Result<(), DeliveryError<M>>) -> Sent {
+fn sent<M>(result: &Result<(), DeliveryError<M>>) -> SendOutcome {
     match result {
-        Ok(()) => Sent::Taken,
-        Err(DeliveryError::Full(_)) => Sent::Full,
-        Err(_) => Sent::Closed,
+        Ok(()) => SendOutcome::Accepted,
+        Err(DeliveryError::Full(_)) => SendOutcome::Full,
+        Err(_) => SendOutcome::Closed,
     }
 }
 
@@ -191,40 +191,51 @@ impl Drop for Withdrawal<'_> {
 
 impl<T: Send> CheckedAddress<T> {
     /// Sends a message.
-    pub(crate) async fn send(&self, runtime: &SimRuntime, number: u64, content: T, way: Way) {
-        let letter = |reply| Letter {
+    pub(crate) async fn send(
+        &self,
+        runtime: &SimRuntime,
+        number: u64,
+        content: T,
+        method: SendMethod,
+    ) {
+        let envelope = |reply| Envelope {
             number,
             content,
             reply,
         };
-        match way {
-            Way::Try => {
+        match method {
+            SendMethod::Try => {
                 let expected = self.model.lock().offer(number);
-                let found = sent(&self.address.try_send(letter(None)));
+                let found = sent(&self.address.try_send(envelope(None)));
                 self.model.lock().expect("try_send", found, expected);
             }
-            Way::Send => {
-                let sending = async { sent(&self.address.send(letter(None)).await) };
+            SendMethod::Send => {
+                let sending = async { sent(&self.address.send(envelope(None)).await) };
                 self.wait(number, false, sending).await;
             }
-            Way::Within(limit) => {
-                let letter = letter(None);
+            SendMethod::Within(limit) => {
+                let envelope = envelope(None);
                 let sending =
-                    async { sent(&self.address.send_within(runtime, limit, letter).await) };
+                    async { sent(&self.address.send_within(runtime, limit, envelope).await) };
                 self.wait(number, true, sending).await;
             }
-            Way::Call(limit) => self.call(runtime, number, limit, letter).await,
+            SendMethod::Call(limit) => self.call(runtime, number, limit, envelope).await,
         }
         let closed = self.address.is_closed();
         let mut model = self.model.lock();
         let open = model.open;
         model.expect("is_closed", closed, !open);
         drop(model);
-        self.model.complain(runtime);
+        self.model.report_mismatches(runtime);
     }
 
     /// Compares each poll of a send with the model.
-    async fn wait(&self, number: u64, limited: bool, sending: impl Future<Output = Sent> + Send) {
+    async fn wait(
+        &self,
+        number: u64,
+        limited: bool,
+        sending: impl Future<Output = SendOutcome> + Send,
+    ) {
         let _withdrawal = Withdrawal(&self.model, number);
         let mut sending = pin!(sending);
         let mut first = true;
@@ -240,8 +251,8 @@ impl<T: Send> CheckedAddress<T> {
                 Poll::Ready(sent) => Some(sent),
                 Poll::Pending => None,
             };
-            let gave_up = limited && found == Some(Sent::Full) && model.withdraw(number);
-            if !gave_up {
+            let timed_out = limited && found == Some(SendOutcome::Full) && model.withdraw(number);
+            if !timed_out {
                 model.expect("a send", found, expected);
             }
             polled.map(drop)
@@ -254,50 +265,55 @@ impl<T: Send> CheckedAddress<T> {
         runtime: &SimRuntime,
         number: u64,
         limit: Duration,
-        letter: impl FnOnce(Option<Reply<u64>>) -> Letter<T> + Send,
+        envelope: impl FnOnce(Option<Reply<u64>>) -> Envelope<T> + Send,
     ) {
         let _withdrawal = Withdrawal(&self.model, number);
-        let begun = runtime.now();
+        let started_at = runtime.now();
         let call = self
             .address
-            .call(runtime, limit, |reply| letter(Some(reply)));
+            .call(runtime, limit, |reply| envelope(Some(reply)));
         let mut call = pin!(call);
         let mut admitted = None;
         let result = std::future::poll_fn(|task| {
             let admitted = admitted.get_or_insert_with(|| self.model.lock().admit(number));
             let polled = call.as_mut().poll(task);
-            if let (Poll::Pending, Some(refused @ (Sent::Full | Sent::Closed))) =
+            if let (Poll::Pending, Some(rejected @ (SendOutcome::Full | SendOutcome::Closed))) =
                 (&polled, *admitted)
             {
                 let mut model = self.model.lock();
-                model.expect("a call that is refused", None, Some(refused));
+                model.expect("a call that is refused", None, Some(rejected));
             }
             polled.map(|result| (result, *admitted))
         });
         let (result, admitted) = result.await;
-        let over = runtime.now().since(begun) >= limit;
+        let has_expired = runtime.now().since(started_at) >= limit;
         let mut model = self.model.lock();
-        let answered = model.answered.remove(&number);
+        let replied = model.replied.remove(&number);
         let waits = model.waiting.contains(&number);
         let open = model.open;
         match result {
-            Ok(answer) => model.expect("an answer", (answer, true), (answer_to(number), answered)),
+            Ok(value) => model.expect("an answer", (value, true), (reply_to(number), replied)),
             Err(CallError::Full(_)) => {
-                let right = admitted == Some(Sent::Full) || admitted.is_none() && waits && over;
-                model.expect("a call finds it full", right, true);
+                let is_valid = admitted == Some(SendOutcome::Full)
+                    || admitted.is_none() && waits && has_expired;
+                model.expect("a call finds it full", is_valid, true);
             }
             Err(CallError::Closed(_)) => {
-                let right = admitted == Some(Sent::Closed) || waits && !open;
-                model.expect("a call finds it closed", right, true);
+                let is_valid = admitted == Some(SendOutcome::Closed) || waits && !open;
+                model.expect("a call finds it closed", is_valid, true);
             }
-            Err(CallError::TimedOut { limit: told }) => {
-                model.expect("a late call", (answered, over, told), (false, true, limit));
+            Err(CallError::TimedOut { limit: reported }) => {
+                model.expect(
+                    "a late call",
+                    (replied, has_expired, reported),
+                    (false, true, limit),
+                );
             }
             Err(_) => {
                 let queued = model.queue.contains(&number);
                 model.expect(
                     "a call without an answer",
-                    (answered, queued),
+                    (replied, queued),
                     (false, false),
                 );
             }
@@ -307,7 +323,7 @@ impl<T: Send> CheckedAddress<T> {
 
 /// A mailbox whose receives are checked against the model.
 pub(crate) struct CheckedMailbox<T> {
-    mailbox: Mailbox<Letter<T>>,
+    mailbox: Mailbox<Envelope<T>>,
     model: Shared,
     durable: bool,
     /// Number of discarded messages recorded so far.
@@ -337,20 +353,20 @@ impl<T> CheckedMailbox<T> {
         (address, mailbox)
     }
 
-    /// Receives the next signal or message. A process that `is_ending` must receive
+    /// Receives the next signal or message. A process that `is_exiting` must receive
     /// neither.
     pub(crate) async fn next(
         &mut self,
         context: &Context<SimRuntime>,
-        is_ending: bool,
-    ) -> Next<Letter<T>> {
+        is_exiting: bool,
+    ) -> Next<Envelope<T>> {
         let next = std::future::poll_fn(|task| {
             let polled = pin!(context.next(&mut self.mailbox)).poll(task);
             let mut model = self.model.lock();
             match &polled {
-                Poll::Ready(Next::Message(letter)) => {
-                    let expected = model.take().filter(|_| !is_ending);
-                    model.expect("the next message", Some(letter.number), expected);
+                Poll::Ready(Next::Message(envelope)) => {
+                    let expected = model.take().filter(|_| !is_exiting);
+                    model.expect("the next message", Some(envelope.number), expected);
                 }
                 Poll::Ready(Next::Closed) => {
                     let state = (model.queue.len(), model.open);
@@ -362,7 +378,7 @@ impl<T> CheckedMailbox<T> {
                     model.expect(
                         "nothing to receive",
                         queued,
-                        if is_ending { queued } else { 0 },
+                        if is_exiting { queued } else { 0 },
                     );
                 }
             }
@@ -380,25 +396,25 @@ impl<T> CheckedMailbox<T> {
         &mut self,
         context: &Context<SimRuntime>,
         wait: bool,
-    ) -> Option<Letter<T>> {
+    ) -> Option<Envelope<T>> {
         let received = if wait && !self.mailbox.is_empty() {
             self.mailbox.receive().await
         } else {
             self.mailbox.try_receive()
         };
         let expected = self.model.lock().take();
-        let number = received.as_ref().map(|letter| letter.number);
+        let number = received.as_ref().map(|envelope| envelope.number);
         self.model.lock().expect("receive", number, expected);
         self.compare(context);
         received
     }
 
     /// Replies to a message if it is a call.
-    pub(crate) fn answer(&self, letter: &mut Letter<T>) {
-        if let Some(reply) = letter.reply.take()
-            && reply.try_answer(answer_to(letter.number)).is_ok()
+    pub(crate) fn reply(&self, envelope: &mut Envelope<T>) {
+        if let Some(reply) = envelope.reply.take()
+            && reply.try_answer(reply_to(envelope.number)).is_ok()
         {
-            self.model.lock().answered.insert(letter.number);
+            self.model.lock().replied.insert(envelope.number);
         }
     }
 
@@ -419,7 +435,7 @@ impl<T> CheckedMailbox<T> {
         model.expect("length and losses", found, expected);
         let discarded = model.discarded;
         drop(model);
-        self.model.complain(context.runtime());
+        self.model.report_mismatches(context.runtime());
         if !self.durable && discarded > self.noted {
             self.noted = discarded;
             let note = discards::note(context.id(), discarded);
@@ -441,7 +457,7 @@ impl<T> Drop for CheckedMailbox<T> {
 
 /// A mailbox that outlives its receivers.
 pub(crate) struct CheckedDurableMailbox<T> {
-    durable: DurableMailbox<Letter<T>>,
+    durable: DurableMailbox<Envelope<T>>,
     address: CheckedAddress<T>,
 }
 
@@ -454,14 +470,16 @@ impl<T> Drop for CheckedDurableMailbox<T> {
 impl<T: Send + 'static> CheckedDurableMailbox<T> {
     pub(crate) fn new(runtime: &SimRuntime, capacity: usize, policy: FullPolicy) -> Self {
         let model = Shared::new(capacity, policy);
-        let (expected, noting) = (model.clone(), runtime.clone());
-        let durable = DurableMailbox::new(capacity, policy).on_undelivered(move |letters| {
-            let left = letters.iter().map(|letter: &Letter<T>| letter.number);
+        let (expected, runtime) = (model.clone(), runtime.clone());
+        let durable = DurableMailbox::new(capacity, policy).on_undelivered(move |envelopes| {
+            let left = envelopes
+                .iter()
+                .map(|envelope: &Envelope<T>| envelope.number);
             let left: VecDeque<_> = left.collect();
             let queue = expected.lock().queue.clone();
             let same = left == queue;
             expected.lock().expect("what nobody received", same, true);
-            expected.complain(&noting);
+            expected.report_mismatches(&runtime);
         });
         let address = CheckedAddress {
             address: durable.address(),
@@ -475,7 +493,7 @@ impl<T: Send + 'static> CheckedDurableMailbox<T> {
     }
 
     /// Returns whether the mailbox is closed and drained.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         let model = self.address.model.lock();
         !model.open && model.queue.is_empty()
     }

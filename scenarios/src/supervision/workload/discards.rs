@@ -20,7 +20,7 @@ pub(crate) fn note(process: ProcessId, discarded: u64) -> String {
 #[derive(Default)]
 pub(crate) struct Discards {
     /// The last count that each process emitted, keyed by its name in notes.
-    announced: BTreeMap<String, u64>,
+    emitted: BTreeMap<String, u64>,
 }
 
 impl Checker for Discards {
@@ -36,7 +36,7 @@ impl Checker for Discards {
         if let TraceEvent::Core(Event::Process(event)) = &record.event
             && let ProcessEvent::MessageDiscarded { process, discarded } = event
         {
-            let before = self.announced.insert(process.to_string(), *discarded);
+            let before = self.emitted.insert(process.to_string(), *discarded);
             if before.is_some_and(|before| before >= *discarded) {
                 let detail = format!("{process}: {discarded} after {before:?}");
                 findings.violated("discards_are_counted", detail);
@@ -45,9 +45,9 @@ impl Checker for Discards {
             && let Some(note) = text.strip_prefix(PREFIX)
             && let Some((process, discarded)) = note.split_once(' ')
         {
-            let announced = self.announced.get(process).copied().unwrap_or_default();
-            if announced.to_string() != discarded {
-                let detail = format!("{process}: {announced}, not {discarded}");
+            let emitted = self.emitted.get(process).copied().unwrap_or_default();
+            if emitted.to_string() != discarded {
+                let detail = format!("{process}: {emitted}, not {discarded}");
                 findings.violated("discards_are_announced", detail);
             }
         }

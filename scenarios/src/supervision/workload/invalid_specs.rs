@@ -85,20 +85,24 @@ fn specs() -> [(Spec, &'static str); 17] {
 
 /// Checks that a node rejects each invalid spec with the expected error and leaves no
 /// process running.
-pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError> {
+pub(crate) async fn check_rejected(node: &Node<SimRuntime>) -> Result<(), TestError> {
     let before = node.process_count();
-    for (spec, why) in specs() {
+    for (spec, expected) in specs() {
         let later = spec.clone();
-        let answers = [
+        let results = [
             Supervisor::start(node, "wrong", spec).await,
             Supervisor::start_with(node, "wrong", || SupervisorInit::Run(later)).await,
         ];
-        for answer in answers {
-            let told = answer.map_err(|error| ExitReason::error(&error).to_string());
-            if !told.as_ref().is_err_and(|told| told.contains(why)) {
-                return Err(
-                    format!("expected a start error containing `{why}`, got {told:?}").into(),
-                );
+        for result in results {
+            let message = result.map_err(|error| ExitReason::error(&error).to_string());
+            if !message
+                .as_ref()
+                .is_err_and(|message| message.contains(expected))
+            {
+                return Err(format!(
+                    "expected a start error containing `{expected}`, got {message:?}"
+                )
+                .into());
             }
         }
     }
@@ -111,10 +115,10 @@ pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError
         )
         .into());
     }
-    let most = Spec::new(Strategy::OneForOne)
+    let max = Spec::new(Strategy::OneForOne)
         .intensity(RestartLimit::INTENSITY_MAX, SECOND)
         .backoff(backoff(0.0, 1.0));
-    most.validate()?;
+    max.validate()?;
     let runtime = node.runtime();
     for _ in 0..100 {
         // On a multi-threaded runtime, the last process may still be exiting.

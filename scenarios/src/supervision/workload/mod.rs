@@ -12,9 +12,10 @@ mod supervisor_client;
 mod worker;
 
 pub(crate) use checked_mailbox::{
-    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
+    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, SendMethod,
 };
 pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
 pub(crate) use worker::{
-    Command, StopBehavior, Workers, ask_supervisor, obey, run_worker, send_commands,
+    Command, StopBehavior, Workers, call_own_supervisor, execute_commands, run_worker,
+    send_commands,
 };

@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorRef, SupervisorSpec,
 };
 use steadfast_sim::check::{
-    LimitRules, SupervisorAnswer as Answer, SupervisorCall as Call, SupervisorNote,
+    LimitRules, SupervisorAnswer as Response, SupervisorCall as Call, SupervisorNote,
     SupervisorRefusal,
 };
 use steadfast_sim::{SimRuntime, World};
@@ -35,15 +35,15 @@ pub(crate) const fn limit_rules(limit: RestartLimit) -> LimitRules {
     }
 }
 
-fn answer<T, E: Into<SupervisorRefusal>>(
+fn to_response<T, E: Into<SupervisorRefusal>>(
     result: Result<T, E>,
-    answer: impl FnOnce(T) -> Answer,
-) -> Answer {
-    result.map_or_else(|error| Answer::Refused(error.into()), answer)
+    convert: impl FnOnce(T) -> Response,
+) -> Response {
+    result.map_or_else(|error| Response::Refused(error.into()), convert)
 }
 
-const fn done((): ()) -> Answer {
-    Answer::Done
+const fn done((): ()) -> Response {
+    Response::Done
 }
 
 impl<'a> SupervisorClient<'a> {
@@ -55,88 +55,103 @@ impl<'a> SupervisorClient<'a> {
         self.world.note(note.to_string());
     }
 
-    async fn ask(
+    async fn record(
         self,
         supervisor: ProcessId,
-        asked: Call,
-        call: impl Future<Output = Answer> + Send,
-    ) -> Answer {
+        request: Call,
+        call: impl Future<Output = Response> + Send,
+    ) -> Response {
         let calls = self.world.shared_state::<Calls>();
         let number = calls.0.fetch_add(1, Ordering::Relaxed);
         self.note(SupervisorNote::Called {
             call: number,
             supervisor,
-            asked,
+            asked: request,
             limit: self.limit,
         });
-        let answer = call.await;
+        let response = call.await;
         self.note(SupervisorNote::Answered {
             call: number,
-            answer: answer.clone(),
+            answer: response.clone(),
         });
-        answer
+        response
     }
 
-    fn limited(self, to: &SupervisorRef<SimRuntime>) -> SupervisorRef<SimRuntime> {
+    fn with_timeout(self, to: &SupervisorRef<SimRuntime>) -> SupervisorRef<SimRuntime> {
         to.clone().with_limit(self.limit)
     }
 
-    /// Calls `start_child`. `wrong` is whether the spec is invalid.
+    /// Calls `start_child`. `is_invalid` is whether the spec is invalid.
     pub(crate) async fn start_child(
         self,
         to: &SupervisorRef<SimRuntime>,
         spec: ChildSpec<SimRuntime>,
-        wrong: bool,
+        is_invalid: bool,
     ) {
-        let asked = Call::StartChild {
+        let request = Call::StartChild {
             id: spec.id().clone(),
             significant: spec.is_significant(),
-            wrong,
+            wrong: is_invalid,
         };
         let call = async {
-            let started = self.limited(to).start_child(spec).await;
-            answer(started, |started| Answer::Started(started.process))
+            let started = self.with_timeout(to).start_child(spec).await;
+            to_response(started, |started| Response::Started(started.process))
         };
-        self.ask(to.id(), asked, call).await;
+        self.record(to.id(), request, call).await;
     }
 
     pub(crate) async fn restart_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
         let call = async {
-            let started = self.limited(to).restart_child(id).await;
-            answer(started, |started| Answer::Started(started.process))
+            let started = self.with_timeout(to).restart_child(id).await;
+            to_response(started, |started| Response::Started(started.process))
         };
-        self.ask(to.id(), Call::RestartChild(id.into()), call).await;
+        self.record(to.id(), Call::RestartChild(id.into()), call)
+            .await;
     }
 
     pub(crate) async fn restart_group(self, to: &SupervisorRef<SimRuntime>, id: &str) {
-        let call = async { answer(self.limited(to).restart_group(id).await, done) };
-        self.ask(to.id(), Call::RestartGroup(id.into()), call).await;
+        let call = async { to_response(self.with_timeout(to).restart_group(id).await, done) };
+        self.record(to.id(), Call::RestartGroup(id.into()), call)
+            .await;
     }
 
     pub(crate) async fn terminate_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
-        let call = async { answer(self.limited(to).terminate_child(id).await, done) };
-        self.ask(to.id(), Call::TerminateChild(id.into()), call)
+        let call = async { to_response(self.with_timeout(to).terminate_child(id).await, done) };
+        self.record(to.id(), Call::TerminateChild(id.into()), call)
             .await;
     }
 
     pub(crate) async fn delete_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
-        let call = async { answer(self.limited(to).delete_child(id).await, done) };
-        self.ask(to.id(), Call::DeleteChild(id.into()), call).await;
+        let call = async { to_response(self.with_timeout(to).delete_child(id).await, done) };
+        self.record(to.id(), Call::DeleteChild(id.into()), call)
+            .await;
     }
 
-    pub(crate) async fn which_children(self, to: &SupervisorRef<SimRuntime>) -> Answer {
-        let call = async { answer(self.limited(to).which_children().await, Answer::Children) };
-        self.ask(to.id(), Call::WhichChildren, call).await
+    pub(crate) async fn which_children(self, to: &SupervisorRef<SimRuntime>) -> Response {
+        let call = async {
+            to_response(
+                self.with_timeout(to).which_children().await,
+                Response::Children,
+            )
+        };
+        self.record(to.id(), Call::WhichChildren, call).await
     }
 
     pub(crate) async fn which_child(self, to: &SupervisorRef<SimRuntime>, id: &str) {
-        let call = async { answer(self.limited(to).which_child(id).await, Answer::Child) };
-        self.ask(to.id(), Call::WhichChild(id.into()), call).await;
+        let call =
+            async { to_response(self.with_timeout(to).which_child(id).await, Response::Child) };
+        self.record(to.id(), Call::WhichChild(id.into()), call)
+            .await;
     }
 
     pub(crate) async fn count_children(self, to: &SupervisorRef<SimRuntime>) {
-        let call = async { answer(self.limited(to).count_children().await, Answer::Count) };
-        self.ask(to.id(), Call::CountChildren, call).await;
+        let call = async {
+            to_response(
+                self.with_timeout(to).count_children().await,
+                Response::Count,
+            )
+        };
+        self.record(to.id(), Call::CountChildren, call).await;
     }
 
     pub(crate) async fn child_supervisor(
@@ -146,11 +161,11 @@ impl<'a> SupervisorClient<'a> {
     ) -> Option<SupervisorRef<SimRuntime>> {
         let mut found = None;
         let call = async {
-            let handle = self.limited(to).child_supervisor(id).await;
+            let handle = self.with_timeout(to).child_supervisor(id).await;
             found = handle.as_ref().ok().cloned();
-            answer(handle, |handle| Answer::Found(handle.id()))
+            to_response(handle, |handle| Response::Found(handle.id()))
         };
-        self.ask(to.id(), Call::FindSupervisor(id.into()), call)
+        self.record(to.id(), Call::FindSupervisor(id.into()), call)
             .await;
         found
     }
@@ -162,44 +177,44 @@ impl<'a> SupervisorClient<'a> {
     ) -> Option<DynamicSupervisorRef<SimRuntime>> {
         let mut found = None;
         let call = async {
-            let handle = self.limited(to).child_dynamic_supervisor(id).await;
+            let handle = self.with_timeout(to).child_dynamic_supervisor(id).await;
             found = handle.as_ref().ok().cloned();
-            answer(handle, |handle| Answer::Found(handle.id()))
+            to_response(handle, |handle| Response::Found(handle.id()))
         };
-        self.ask(to.id(), Call::FindSupervisor(id.into()), call)
+        self.record(to.id(), Call::FindSupervisor(id.into()), call)
             .await;
         found
     }
 
-    /// Calls `reconfigure`. `wrong` is whether the flags are invalid.
+    /// Calls `reconfigure`. `is_invalid` is whether the flags are invalid.
     pub(crate) async fn reconfigure(
         self,
         to: &SupervisorRef<SimRuntime>,
         flags: SupervisorFlags,
-        wrong: bool,
+        is_invalid: bool,
     ) {
-        let asked = reconfigure(flags, Vec::new(), wrong);
-        let call = async { answer(self.limited(to).reconfigure(flags).await, done) };
-        self.ask(to.id(), asked, call).await;
+        let request = reconfigure(flags, Vec::new(), is_invalid);
+        let call = async { to_response(self.with_timeout(to).reconfigure(flags).await, done) };
+        self.record(to.id(), request, call).await;
     }
 
-    /// Calls `upgrade` with specs for `children`. `wrong` is whether the spec is invalid.
+    /// Calls `upgrade` with specs for `children`. `is_invalid` is whether the spec is invalid.
     pub(crate) async fn upgrade(
         self,
         to: &SupervisorRef<SimRuntime>,
         spec: SupervisorSpec<SimRuntime>,
         children: &[&str],
-        wrong: bool,
+        is_invalid: bool,
     ) {
         let children = children.iter().map(|id| (*id).into()).collect();
-        let asked = reconfigure(spec.flags(), children, wrong);
-        let call = async { answer(self.limited(to).upgrade(spec).await, done) };
-        self.ask(to.id(), asked, call).await;
+        let request = reconfigure(spec.flags(), children, is_invalid);
+        let call = async { to_response(self.with_timeout(to).upgrade(spec).await, done) };
+        self.record(to.id(), request, call).await;
     }
 
     pub(crate) async fn stop(self, to: &SupervisorRef<SimRuntime>) {
-        let call = async { answer(to.stop(self.limit).await, Answer::Ended) };
-        if let Answer::Ended(reason) = self.ask(to.id(), Call::Stop, call).await {
+        let call = async { to_response(to.stop(self.limit).await, Response::Ended) };
+        if let Response::Ended(reason) = self.record(to.id(), Call::Stop, call).await {
             let ended = to.ended().await;
             let same = match &reason {
                 // A killed supervisor records no exit reason.
@@ -225,14 +240,14 @@ impl<'a> SupervisorClient<'a> {
     }
 }
 
-fn reconfigure(flags: SupervisorFlags, children: Vec<steadfast::Label>, wrong: bool) -> Call {
+fn reconfigure(flags: SupervisorFlags, children: Vec<steadfast::Label>, is_invalid: bool) -> Call {
     Call::Reconfigure {
         strategy: flags.strategy,
         limit: limit_rules(flags.limit),
         auto_shutdown: flags.auto_shutdown,
         max_children: None,
         children,
-        wrong,
+        wrong: is_invalid,
     }
 }
 
@@ -243,55 +258,55 @@ pub(crate) struct DynamicSupervisorClient<'a> {
 }
 
 impl DynamicSupervisorClient<'_> {
-    pub(crate) async fn start_child(&self, spec: ChildSpec<SimRuntime>, wrong: bool) {
-        let asked = Call::StartChild {
+    pub(crate) async fn start_child(&self, spec: ChildSpec<SimRuntime>, is_invalid: bool) {
+        let request = Call::StartChild {
             id: spec.id().clone(),
             significant: spec.is_significant(),
-            wrong,
+            wrong: is_invalid,
         };
         let call = async {
             let started = self.to.start_child(spec).await;
-            answer(started, |started| Answer::Started(started.process))
+            to_response(started, |started| Response::Started(started.process))
         };
-        self.client.ask(self.to.id(), asked, call).await;
+        self.client.record(self.to.id(), request, call).await;
     }
 
     pub(crate) async fn terminate_child(&self, process: ProcessId) {
-        let call = async { answer(self.to.terminate_child(process).await, done) };
+        let call = async { to_response(self.to.terminate_child(process).await, done) };
         self.client
-            .ask(self.to.id(), Call::TerminateProcess(process), call)
+            .record(self.to.id(), Call::TerminateProcess(process), call)
             .await;
     }
 
-    pub(crate) async fn which_children(&self) -> Answer {
-        let call = async { answer(self.to.which_children().await, Answer::Children) };
+    pub(crate) async fn which_children(&self) -> Response {
+        let call = async { to_response(self.to.which_children().await, Response::Children) };
         self.client
-            .ask(self.to.id(), Call::WhichChildren, call)
+            .record(self.to.id(), Call::WhichChildren, call)
             .await
     }
 
     pub(crate) async fn count_children(&self) {
-        let call = async { answer(self.to.count_children().await, Answer::Count) };
+        let call = async { to_response(self.to.count_children().await, Response::Count) };
         self.client
-            .ask(self.to.id(), Call::CountChildren, call)
+            .record(self.to.id(), Call::CountChildren, call)
             .await;
     }
 
-    pub(crate) async fn reconfigure(&self, flags: DynamicSupervisorFlags, wrong: bool) {
-        let asked = Call::Reconfigure {
+    pub(crate) async fn reconfigure(&self, flags: DynamicSupervisorFlags, is_invalid: bool) {
+        let request = Call::Reconfigure {
             strategy: steadfast::supervision::Strategy::OneForOne,
             limit: limit_rules(flags.limit),
             auto_shutdown: steadfast::supervision::AutoShutdown::Never,
             max_children: Some(flags.max_children),
             children: Vec::new(),
-            wrong,
+            wrong: is_invalid,
         };
-        let call = async { answer(self.to.reconfigure(flags).await, done) };
-        self.client.ask(self.to.id(), asked, call).await;
+        let call = async { to_response(self.to.reconfigure(flags).await, done) };
+        self.client.record(self.to.id(), request, call).await;
     }
 
     pub(crate) async fn stop(&self) {
-        let call = async { answer(self.to.stop(self.client.limit).await, Answer::Ended) };
-        self.client.ask(self.to.id(), Call::Stop, call).await;
+        let call = async { to_response(self.to.stop(self.client.limit).await, Response::Ended) };
+        self.client.record(self.to.id(), Call::Stop, call).await;
     }
 }

@@ -89,18 +89,18 @@ pub(crate) async fn run_worker(
     worker: Label,
     stop: StopBehavior,
 ) -> ExitReason {
-    obey(&context, worker, stop).await
+    execute_commands(&context, worker, stop).await
 }
 
 /// Executes commands until the process receives an exit request.
-pub(crate) async fn obey(
+pub(crate) async fn execute_commands(
     context: &Context<SimRuntime>,
     worker: Label,
     stop: StopBehavior,
 ) -> ExitReason {
     let workers = context.runtime().shared_state::<Workers>();
     let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
-    let own = worker.clone();
+    let name = worker.clone();
     workers.add(context.id().node, worker, address);
     context.ready();
     loop {
@@ -109,7 +109,7 @@ pub(crate) async fn obey(
             Next::Message(Command::Fail) => return ExitReason::failed("told to fail"),
             Next::Message(Command::Exit) => return ExitReason::Normal,
             Next::Message(Command::Shutdown) => return ExitReason::SHUTDOWN,
-            Next::Message(Command::StopItself) => stop_itself(context, &own).await,
+            Next::Message(Command::StopItself) => stop_itself(context, &name).await,
             Next::Message(Command::Block(time)) => context.runtime().sleep(time).await,
             Next::Signal(Signal::Exit { reason, .. }) => {
                 let mut destructor = PanicOnDrop::armed_if(stop.fails);
@@ -137,15 +137,15 @@ async fn group_of(context: &Context<SimRuntime>) -> Option<SupervisorRef<SimRunt
 
 /// Calls the group's supervisor while it may be waiting for this child to start or exit,
 /// and checks that it responds anyway.
-pub(crate) async fn ask_supervisor(context: &Context<SimRuntime>) {
+pub(crate) async fn call_own_supervisor(context: &Context<SimRuntime>) {
     let Some(group) = group_of(context).await else {
         return;
     };
-    let answer = group
+    let result = group
         .with_limit(Duration::from_secs(5))
         .delete_child("unheard of")
         .await;
-    if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = answer {
+    if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = result {
         let note = "failed: a supervisor does not wait for who waits for it: the call timed out";
         context.runtime().note(note);
     }
@@ -153,25 +153,25 @@ pub(crate) async fn ask_supervisor(context: &Context<SimRuntime>) {
 
 /// Requests this child's own termination from the group's supervisor. The call must fail
 /// instead of deadlocking with the supervisor, which would wait for the child to exit.
-async fn stop_itself(context: &Context<SimRuntime>, own: &Label) {
+async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
     let Some(group) = group_of(context).await else {
         return;
     };
-    let found = group.which_child(own).await.ok();
+    let found = group.which_child(name).await.ok();
     if found.and_then(|child| child.process) != Some(context.id()) {
         return;
     }
-    let answer = group.terminate_child(own).await;
-    let is_told = matches!(
-        answer,
+    let result = group.terminate_child(name).await;
+    let is_rejected = matches!(
+        result,
         Err(TerminateChildError::Call(
             SupervisorCallError::WouldDeadlock
                 | SupervisorCallError::Stopping
                 | SupervisorCallError::Gone
         ))
     );
-    if !is_told {
-        let note = format!("failed: who stops itself does not wait: {own} received {answer:?}");
+    if !is_rejected {
+        let note = format!("failed: who stops itself does not wait: {name} received {result:?}");
         context.runtime().note(note);
     }
 }

@@ -9,21 +9,21 @@ use super::uniform::is_uniform;
 
 /// Chooses the fault-free message latency of a plan: usually the default, otherwise a
 /// latency typical of one rack or of a link between cities.
-pub(crate) fn network(plan: &mut Plan) {
-    let mut draw = Draw::new(plan.seed, "network");
-    if is_uniform() || draw.chance(0.5) {
+pub(crate) fn generate_latency(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "network");
+    if is_uniform() || rng.chance(0.5) {
         return;
     }
-    let (shortest, longest) = draw.one_of(&[(20, 200), (500, 5_000), (4_000, 12_000)]);
+    let (shortest, longest) = rng.one_of(&[(20, 200), (500, 5_000), (4_000, 12_000)]);
     plan.topology.delay_min = Duration::from_micros(shortest);
     plan.topology.delay_max = Duration::from_micros(longest);
 }
 
 /// A random generator for the parts of a plan. Each label has its own stream, so generating
 /// more values for one part does not change the others.
-pub(crate) struct Draw(EntropyStream);
+pub(crate) struct Rng(EntropyStream);
 
-impl Draw {
+impl Rng {
     /// Creates the stream named `label` for `seed`.
     pub(crate) fn new(seed: u64, label: &str) -> Self {
         let key = Key::new(seed, "plan").with_text(label);
@@ -65,7 +65,7 @@ impl Draw {
         actions: &[&str],
         values: u64,
     ) -> Vec<Operation> {
-        let actions = self.mixture(actions);
+        let actions = self.weighted(actions);
         let mut operations: Vec<_> = (0..count)
             .map(|_| Operation {
                 at: self.time(Duration::from_millis(200), until),
@@ -79,19 +79,19 @@ impl Draw {
     }
 
     /// Returns the items, each repeated according to its weight for this seed. Never empty.
-    fn mixture<T: Copy>(&mut self, items: &[T]) -> Vec<T> {
+    fn weighted<T: Copy>(&mut self, items: &[T]) -> Vec<T> {
         if is_uniform() || self.chance(0.25) {
             return items.to_vec();
         }
-        let mut mixture = Vec::new();
+        let mut weighted = Vec::new();
         for item in items {
             let weight = self.one_of(&[0, 1, 1, 4]);
-            mixture.extend(std::iter::repeat_n(*item, weight));
+            weighted.extend(std::iter::repeat_n(*item, weight));
         }
-        if mixture.is_empty() {
+        if weighted.is_empty() {
             items.to_vec()
         } else {
-            mixture
+            weighted
         }
     }
 }
@@ -104,9 +104,9 @@ mod tests {
     use crate::common::uniform::uniformly;
 
     fn actions(seed: u64) -> BTreeSet<String> {
-        let mut draw = Draw::new(seed, "test");
+        let mut rng = Rng::new(seed, "test");
         let until = Duration::from_secs(5);
-        let operations = draw.operations(60, until, 3, &["a", "b", "c", "d"], 9);
+        let operations = rng.operations(60, until, 3, &["a", "b", "c", "d"], 9);
         let actions = operations
             .iter()
             .map(|operation| operation.action.to_string());
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_leave_some_operations_out_unless_they_are_drawn_uniformly() {
+    fn seeds_omit_some_actions_unless_plans_are_uniform() {
         let sizes: BTreeSet<_> = (0..200).map(|seed| actions(seed).len()).collect();
         assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4]);
         let sizes = uniformly(|| (0..200).map(|seed| actions(seed).len()).min());
