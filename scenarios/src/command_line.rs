@@ -7,7 +7,8 @@ use steadfast_cli::{Builtins, CaughtBy, Specimen, command_line_with};
 use steadfast_sim::Scenario;
 
 use crate::catalogue;
-use crate::specimens::{Uniform, specimens};
+use crate::common::Uniform;
+use crate::specimens::specimens;
 
 /// Each domain, with the first words of the names of its scenarios, specimens and checkers.
 /// A specimen needs an entry only if its checker has none.

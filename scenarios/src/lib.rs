@@ -1,20 +1,20 @@
 //! The scenario catalogue, the specimens (known-bad scenarios that the simulator must
 //! catch) and the `steadfast` command line.
 
-mod bystanders;
+// Each domain has its `scenarios`, its model-based scenarios (`models`), its `specimens`, and
+// the `workload` code that they share.
+mod cluster;
+mod coordination;
+mod membership;
+mod registry;
+mod runtime;
+mod store;
+mod supervision;
+
 mod catalogue;
 mod command_line;
-mod coordination;
-mod draw;
-mod fault_profiles;
-mod handles;
-mod models;
-mod panics;
-mod registry;
-mod settle;
+mod common;
 mod specimens;
-mod store;
-mod workers;
 
 pub use catalogue::catalogue;
 pub use command_line::command_line;

@@ -1,0 +1,297 @@
+//! Processes on three nodes send, call, monitor and run tasks across the cluster, while
+//! receivers crash and stall.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::cluster::{
+    Cluster, ClusterAddress, Down, Message, ReceiverError, Rejection, RemoteError, Task,
+};
+use steadfast::process::{ExitReason, FullPolicy, Node, ProcessId, Reply};
+use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, NodeId, timeout};
+use steadfast::supervision::{Strategy, SupervisorSpec};
+use steadfast::{Context, System};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::{Handles, await_safety_end, fail, fault_profiles, generate_latency, panics};
+
+const NAMES: &str = "receivers";
+const GROUPS: &str = "groups";
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A sender and the number of its message.
+type Stamp = (ProcessId, u64);
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    /// Contains padding, so that messages span packets and exhaust their credit.
+    Note(Stamp, String),
+    Echo(Stamp, Reply<Stamp>),
+    Stall(Duration),
+    Panic,
+}
+
+impl Message for Request {
+    const NAME: &str = "request";
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Broadcast(Stamp);
+
+impl Message for Broadcast {
+    const NAME: &str = "news";
+}
+
+/// Sleeps, and then returns the number or, if it is odd, fails.
+#[derive(Serialize, Deserialize)]
+struct Work(Duration, u64);
+
+impl Message for Work {
+    const NAME: &str = "work";
+}
+
+impl Task for Work {
+    type Output = u64;
+}
+
+async fn work(context: Context, Work(duration, number): Work) -> Result<u64, String> {
+    context.sleep(duration).await;
+    match number % 2 {
+        0 => Ok(number),
+        _ => Err(format!("{number} is odd")),
+    }
+}
+
+/// Fails the run unless the condition holds.
+fn ensure(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce() -> String) {
+    if !holds && let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>() {
+        fail(runtime, invariant, detail());
+    }
+}
+
+/// Checks order and duplicates without evidence, so also on real processes.
+fn check_order(context: &Context, last: &mut BTreeMap<ProcessId, u64>, (sender, number): Stamp) {
+    let last = last.insert(sender, number);
+    ensure(context, last < Some(number), "once and in order", || {
+        format!("message {number} of {sender} followed {last:?}")
+    });
+}
+
+async fn receive(context: Context, name: &'static str) -> Result<(), TestError> {
+    let policy = match name {
+        "waits" => FullPolicy::Wait,
+        "rejects" => FullPolicy::Reject,
+        _ => FullPolicy::DropOldest,
+    };
+    let (address, mut mailbox) = context.mailbox(4, policy);
+    // A name that is unique to the node never conflicts with another node's.
+    let name = format!("{name}-{}", context.id().node.0);
+    context.serve(NAMES, name, &address).await?;
+    let mut last = BTreeMap::new();
+    while let Some(request) = mailbox.receive().await {
+        match request {
+            Request::Note(stamp, _) => check_order(&context, &mut last, stamp),
+            Request::Echo(stamp, reply) => {
+                check_order(&context, &mut last, stamp);
+                reply.answer(stamp);
+            }
+            Request::Stall(duration) => context.sleep(duration).await,
+            Request::Panic => panic!("the receiver was told to panic"),
+        }
+    }
+    Ok(())
+}
+
+async fn subscribe(context: Context) -> Result<(), TestError> {
+    let (address, mut mailbox) = context.mailbox(4, FullPolicy::Wait);
+    context.serve(GROUPS, "all", &address).await?;
+    let mut last = BTreeMap::new();
+    while let Some(Broadcast(stamp)) = mailbox.receive().await {
+        check_order(&context, &mut last, stamp);
+    }
+    Ok(())
+}
+
+struct Client {
+    context: Context,
+    cluster: Cluster,
+    rng: EntropyStream,
+    sent: u64,
+}
+
+impl Client {
+    const fn stamp(&mut self) -> Stamp {
+        self.sent += 1;
+        (self.context.id(), self.sent)
+    }
+
+    fn up_to(&mut self, milliseconds: u64) -> Duration {
+        Duration::from_millis(self.rng.below(milliseconds))
+    }
+
+    async fn act(&mut self, node: NodeId, to: &ClusterAddress<Request>) -> Result<(), RemoteError> {
+        match self.rng.below(20) {
+            0..4 => {
+                let len = [0, 0, 300, 40_000][self.rng.below(4) as usize];
+                for _ in 0..=self.rng.below(12) {
+                    let note = Request::Note(self.stamp(), " ".repeat(len));
+                    to.cast(TIMEOUT, note).await?;
+                }
+            }
+            4..7 => {
+                to.send(TIMEOUT, Request::Note(self.stamp(), String::new()))
+                    .await?;
+            }
+            7..13 => {
+                let stamp = self.stamp();
+                let echo = to
+                    .call(TIMEOUT, |reply| Request::Echo(stamp, reply))
+                    .await?;
+                ensure(&self.context, echo == stamp, "own reply", || {
+                    format!("{stamp:?} received {echo:?}")
+                });
+            }
+            13 => to.cast(TIMEOUT, Request::Stall(self.up_to(1_500))).await?,
+            14 => {
+                let group = self.cluster.address(GROUPS, "all");
+                group.dispatch(TIMEOUT, Broadcast(self.stamp())).await?;
+            }
+            15 => self.crash(to).await?,
+            _ => self.run(node).await?,
+        }
+        Ok(())
+    }
+
+    /// Monitors a receiver and makes it panic.
+    async fn crash(&self, to: &ClusterAddress<Request>) -> Result<(), RemoteError> {
+        let process = to.process(TIMEOUT).await?;
+        let monitor = self.cluster.monitor(process);
+        to.cast(TIMEOUT, Request::Panic).await?;
+        if let Ok(Down::Exited(reason)) = timeout(self.context.runtime(), TIMEOUT, monitor).await {
+            let is_abnormal = reason != ExitReason::Normal;
+            ensure(&self.context, is_abnormal, "true exit reason", || {
+                format!("{process} exited with {reason}")
+            });
+        }
+        Ok(())
+    }
+
+    /// Runs a task. Some never finish, and some of those are abandoned before the timeout.
+    async fn run(&mut self, node: NodeId) -> Result<(), RemoteError> {
+        let (number, cancel_after) = (self.rng.below(1_000), self.up_to(1_500));
+        let duration = match self.rng.chance(0.4) {
+            true => Duration::from_secs(3_600),
+            false => self.up_to(50),
+        };
+        let run = self.cluster.run(node, TIMEOUT, Work(duration, number));
+        let is_correct = match timeout(self.context.runtime(), cancel_after, run).await {
+            Ok(Ok(output)) => output == number && number % 2 == 0,
+            Ok(Err(RemoteError::Failed(ReceiverError::Exited(reason)))) => {
+                reason == ExitReason::failed(format!("{number} is odd"))
+            }
+            Ok(Err(error)) => return Err(error),
+            Err(_) => true,
+        };
+        ensure(&self.context, is_correct, "own task result", || {
+            format!("task {number} on {node}")
+        });
+        Ok(())
+    }
+}
+
+async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
+    let until = context.runtime().now() + plan.limits.safety;
+    let mut client = Client {
+        cluster: context.system()?.cluster()?.clone(),
+        rng: context.runtime().stream(&context.id().to_string()),
+        context,
+        sent: 0,
+    };
+    while client.context.runtime().now() < until {
+        let node = 1 + client.rng.below(plan.topology.nodes.into()) as u32;
+        let name = ["waits", "waits", "rejects", "drops"][client.rng.below(4) as usize];
+        let to = client.cluster.address(NAMES, format!("{name}-{node}"));
+        if let Err(error) = client.act(NodeId(node), &to).await {
+            let is_expected = matches!(
+                error,
+                RemoteError::Unknown(_)
+                    | RemoteError::Failed(ReceiverError::NoReply)
+                    | RemoteError::NotDelivered(
+                        Rejection::NotFound(_)
+                            | Rejection::NoReceiver
+                            | Rejection::Full
+                            | Rejection::Unreachable(_)
+                    )
+            );
+            ensure(&client.context, is_expected, "expected error", || {
+                error.to_string()
+            });
+        }
+        let pause = client.up_to(150);
+        client.context.sleep(pause).await;
+    }
+    std::future::pending().await
+}
+
+async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    let tolerant = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, TIMEOUT);
+    let mut builder = System::builder()
+        .nodes(1..=plan.topology.nodes)
+        .names(NAMES)
+        .groups(GROUPS)
+        .task(work)
+        .supervisor(tolerant)
+        .worker("subscriber", subscribe);
+    for name in ["waits", "rejects", "drops"] {
+        builder = builder.worker(name, move |context| receive(context, name));
+    }
+    for name in ["a", "b"] {
+        let plan = plan.clone();
+        builder = builder.worker(name, move |context| client(context, plan.clone()));
+    }
+    let system = builder.start_on(&node).await?;
+    Handles::publish(node.runtime(), system.cluster()?.clone());
+    Ok(())
+}
+
+/// Waits until the nodes of the healed quorum can call each other, and then long enough
+/// for an abandoned task to be noticed.
+async fn settle(world: World) -> Result<(), TestError> {
+    let quorum = world.core();
+    Handles::<Cluster>::retry_on_quorum(&world, |_, cluster| {
+        let quorum = quorum.clone();
+        async move {
+            for node in quorum {
+                let receiver = cluster.address::<Request>(NAMES, format!("waits-{}", node.0));
+                let task = cluster.run(node, TIMEOUT, Work(Duration::ZERO, 0));
+                if receiver.process(TIMEOUT).await.is_err() || task.await.is_err() {
+                    return false;
+                }
+            }
+            true
+        }
+    })
+    .await;
+    world.sleep(Duration::from_secs(5)).await;
+    Ok(())
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "remote_messaging",
+        "messages, monitors and tasks between nodes; delivery is at most once and in order, \
+         and no task outlives its caller",
+    )
+    .plan(|plan| {
+        generate_latency(plan);
+        plan.episodes = fault_profiles::nodes_and_messages(plan);
+    })
+    .takes_any_nodes()
+    .boot(boot)
+    .drive(await_safety_end)
+    .settle(settle)
+    .build()
+}

@@ -1,0 +1,86 @@
+//! Handles that the nodes of a run expose to its workload.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use steadfast::runtime::{Identity as _, Incarnation, NodeId};
+use steadfast::store::RaftStore;
+use steadfast_sim::{SimRuntime, World};
+
+use super::mutex::Mutex;
+
+/// Polling interval, in simulated time.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The handle of each node's latest incarnation.
+pub(crate) struct Handles<T>(Mutex<BTreeMap<NodeId, (Incarnation, T)>>);
+
+impl<T> Default for Handles<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T: Clone + Send + 'static> Handles<T> {
+    /// Publishes the handle of a node.
+    pub(crate) fn publish(runtime: &SimRuntime, handle: T) {
+        runtime
+            .shared_state::<Self>()
+            .0
+            .lock()
+            .insert(runtime.node(), (runtime.incarnation(), handle));
+    }
+
+    /// Returns the handles of the running nodes, in ascending node order.
+    pub(crate) fn running(world: &World) -> Vec<(NodeId, T)> {
+        let handles = world.shared_state::<Self>();
+        let known = handles.0.lock().clone();
+        let running = known.into_iter().filter(|(node, (incarnation, _))| {
+            world.is_up(*node) && world.incarnation(*node) == Some(*incarnation)
+        });
+        running.map(|(node, (_, handle))| (node, handle)).collect()
+    }
+
+    /// Calls `probe` on each node of the healed quorum in turn, until it succeeds on one.
+    ///
+    /// Handles of dead incarnations are skipped, because a call on one could block forever.
+    ///
+    /// One success is enough: a leader outside the quorum may be connected to only one of
+    /// its nodes, and the others can then neither reach nor replace that leader.
+    pub(crate) async fn retry_on_quorum<F>(world: &World, probe: impl Fn(NodeId, T) -> F + Send)
+    where
+        F: Future<Output = bool> + Send,
+    {
+        let handles = world.shared_state::<Self>();
+        while !lacks_voters(world) {
+            for node in world.core() {
+                let handle = handles.0.lock().get(&node).cloned();
+                if let Some((incarnation, handle)) = handle
+                    && world.incarnation(node) == Some(incarnation)
+                    && probe(node, handle).await
+                {
+                    return;
+                }
+            }
+            world.sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns `true` if the healed quorum cannot elect a leader for its replicated store. A
+/// node that has been unreachable since bootstrap has no data and does not vote until a
+/// leader sends it some. The same holds for a node that crashed just after receiving its
+/// first snapshot. The quorum is a bare majority, so it needs every vote.
+fn lacks_voters(world: &World) -> bool {
+    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
+    let stores = stores.0.lock();
+    let quorum = world.core();
+    let status = || {
+        quorum
+            .iter()
+            .filter_map(|node| stores.get(node)?.1.status())
+    };
+    status().any(|status| status.cluster.is_some())
+        && status()
+            .any(|status| status.cluster.is_none() && status.last_index <= status.snapshot_index)
+}

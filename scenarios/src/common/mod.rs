@@ -1,0 +1,108 @@
+//! Code that several domains share.
+//!
+//! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
+//! - `mutex` guards shared state.
+//! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
+//! - `panics` has the scenario builder, which detects unintended panics.
+//! - `model` is the harness of the model-based scenarios.
+
+pub(crate) mod fault_profiles;
+mod handles;
+pub(crate) mod model;
+mod mutex;
+pub(crate) mod panics;
+mod rng;
+pub(crate) mod tree;
+mod uniform;
+
+use std::fmt::{Debug, Display};
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::Clock as _;
+use steadfast_sim::check::Claims;
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
+
+use crate::{CaughtBy, Specimen};
+
+pub(crate) use handles::Handles;
+pub(crate) use mutex::Mutex;
+pub(crate) use rng::{Rng, generate_latency};
+pub(crate) use uniform::Uniform;
+
+/// Pairs a scenario that has a planted bug with the failure that must detect it.
+pub(crate) const fn specimen(scenario: Arc<dyn Scenario>, caught_by: CaughtBy) -> Specimen {
+    Specimen {
+        scenario,
+        caught_by,
+    }
+}
+
+/// Waits until the safety phase ends. Drives scenarios whose workload runs entirely on the
+/// nodes.
+pub(crate) async fn await_safety_end(world: World) -> Result<(), TestError> {
+    world.sleep_until(world.plan().limits.safety).await;
+    Ok(())
+}
+
+/// Asserts that the scenario passes for each seed.
+#[cfg(test)]
+pub(crate) fn assert_passes(scenario: &dyn Scenario, seeds: impl Iterator<Item = u64>) {
+    use steadfast_sim::isolation::{Ending, on_fresh_thread};
+    use steadfast_sim::trace::Capture;
+    use steadfast_sim::{Outcome, run_plan};
+
+    for seed in seeds {
+        let run = || run_plan(scenario, &scenario.plan(seed), Capture::Nothing);
+        let ending = on_fresh_thread(|| run().report.outcome).unwrap();
+        assert_eq!(ending, Ending::Returned(Outcome::Passed), "seed {seed}");
+    }
+}
+
+/// Implements the listed trait methods by calling the same methods on a field.
+macro_rules! forward {
+    (
+        $field:ident;
+        $(fn $name:ident(&self $(, $argument:ident: $type:ty)*) $(-> $output:ty)?;)*
+    ) => {
+        $(fn $name(&self $(, $argument: $type)*) $(-> $output)? {
+            self.$field.$name($($argument),*)
+        })*
+    };
+}
+pub(crate) use forward;
+
+/// Fails the run with a violation of `invariant`.
+pub(crate) fn fail(runtime: &SimRuntime, invariant: &str, detail: impl Display) {
+    runtime.note(format!("{}{invariant}: {detail}", Claims::PREFIX));
+}
+
+/// Like [`fail`], but only if `holds` is false.
+pub(crate) fn ensure(runtime: &SimRuntime, holds: bool, invariant: &str, detail: impl Debug) {
+    if !holds {
+        fail(runtime, invariant, format!("{detail:?}"));
+    }
+}
+
+/// Calls `start` until it succeeds, as a service manager would. A disk fault can make the
+/// start of a node fail.
+pub(crate) async fn retry_start<F>(
+    node: &Node<SimRuntime>,
+    delay: Duration,
+    start: impl Fn() -> F,
+) -> Result<(), TestError>
+where
+    F: Future<Output = Result<(), TestError>>,
+{
+    while let Err(error) = start().await {
+        node.runtime().note(error.to_string());
+        node.runtime().sleep(delay).await;
+    }
+    Ok(())
+}
+
+/// Returns the failure that is a violation of one invariant.
+pub(crate) const fn violation(checker: &'static str, invariant: &'static str) -> CaughtBy {
+    CaughtBy::Invariant { checker, invariant }
+}

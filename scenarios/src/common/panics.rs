@@ -1,0 +1,60 @@
+//! Intended panics, and a checker for others, which a supervisor's restart would hide.
+
+use steadfast::event::{Event, ProcessEvent};
+use steadfast::process::ExitReason;
+use steadfast_sim::ScenarioBuilder;
+use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::trace::{Record, TraceEvent};
+
+/// Every intentional panic message contains one of these strings.
+const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
+
+/// Returns a scenario builder with the standard checkers and a check for unintended panics.
+pub(crate) fn builder(name: &'static str, description: &'static str) -> ScenarioBuilder {
+    ScenarioBuilder::new(name, description).checker(|| UnintendedPanics)
+}
+
+/// A value whose destructor panics while it is armed.
+pub(crate) struct PanicOnDrop(bool);
+
+impl PanicOnDrop {
+    pub(crate) const fn armed_if(is_armed: bool) -> Self {
+        Self(is_armed)
+    }
+
+    pub(crate) const fn disarm(&mut self) {
+        self.0 = false;
+    }
+}
+
+impl Drop for PanicOnDrop {
+    fn drop(&mut self) {
+        // A second panic would abort the program.
+        assert!(
+            !self.0 || std::thread::panicking(),
+            "a destructor was told to panic"
+        );
+    }
+}
+
+struct UnintendedPanics;
+
+impl Checker for UnintendedPanics {
+    fn name(&self) -> &'static str {
+        "panics"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let TraceEvent::Core(Event::Process(event)) = &record.event
+            && let ProcessEvent::Exited { process, reason } = event
+            && let ExitReason::Panic(text) = reason
+            && !INTENDED.iter().any(|words| text.contains(words))
+        {
+            findings.violated("no_unintended_panic", format!("{process} panicked: {text}"));
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Starts the top supervisor of a node, and lets drivers inspect and kill the children below it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use steadfast::process::{Node, ProcessId};
+use steadfast::runtime::{Identity as _, NodeId};
+use steadfast::supervision::{
+    ChildStatus, Restart, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
+};
+use steadfast_sim::{SimRuntime, TestError, World};
+
+use super::mutex::Mutex;
+
+/// Polling interval, in simulated time.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The latest top supervisor of each node.
+#[derive(Default)]
+struct TopSupervisors(Mutex<BTreeMap<NodeId, SupervisorRef<SimRuntime>>>);
+
+impl TopSupervisors {
+    fn get(&self, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
+        self.0.lock().get(&node).cloned()
+    }
+}
+
+/// Returns a one-for-one supervisor that allows `restarts` per second.
+pub(crate) fn one_for_one(restarts: u32) -> SupervisorSpec<SimRuntime> {
+    SupervisorSpec::new(Strategy::OneForOne).intensity(restarts, Duration::from_secs(1))
+}
+
+/// Starts and records the top supervisor of a node.
+pub(crate) async fn start_top(
+    node: &Node<SimRuntime>,
+    top: SupervisorSpec<SimRuntime>,
+) -> Result<(), TestError> {
+    let top = Supervisor::start(node, "top", top).await?;
+    let tops = node.runtime().shared_state::<TopSupervisors>();
+    tops.0.lock().insert(top.id().node, top);
+    Ok(())
+}
+
+/// Returns the top supervisor of a node, if one was recorded.
+pub(crate) fn top_supervisor(world: &World, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
+    world.shared_state::<TopSupervisors>().get(node)
+}
+
+/// Like [`top_supervisor`], but for a process on that node.
+pub(crate) fn local_top_supervisor(runtime: &SimRuntime) -> Option<SupervisorRef<SimRuntime>> {
+    runtime.shared_state::<TopSupervisors>().get(runtime.node())
+}
+
+/// Returns the supervisor of a group on a node, or `None` if the lookup fails.
+pub(crate) async fn group(
+    world: &World,
+    node: NodeId,
+    group: &str,
+) -> Option<SupervisorRef<SimRuntime>> {
+    let top = top_supervisor(world, node)?;
+    top.child_supervisor(group).await.ok()
+}
+
+/// Returns the current process of a group's child.
+pub(crate) async fn child_process(
+    world: &World,
+    node: NodeId,
+    name: &str,
+    child: &str,
+) -> Option<ProcessId> {
+    let group = group(world, node, name).await?;
+    group.which_child(child).await.ok()?.process
+}
+
+/// Kills a group's child, if it is running.
+pub(crate) async fn kill(world: &World, node: NodeId, group: &str, child: &str) {
+    if let (Some(process), Some(node)) = (
+        child_process(world, node, group, child).await,
+        world.node(node),
+    ) {
+        node.kill(process);
+    }
+}
+
+async fn all_running(world: &World, node: NodeId, name: &str) -> bool {
+    let Some(group) = group(world, node, name).await else {
+        return false;
+    };
+    let Ok(children) = group.which_children().await else {
+        return false;
+    };
+    // Only permanent children must be running; others may have exited without a restart.
+    let mut permanent = children
+        .iter()
+        .filter(|child| child.restart == Restart::Permanent);
+    permanent.all(|child| child.status == ChildStatus::Running)
+}
+
+/// Waits until every permanent child of `groups` is running on every node of the healed
+/// quorum.
+pub(crate) async fn await_children(
+    world: World,
+    groups: &'static [&'static str],
+) -> Result<(), TestError> {
+    for node in world.core() {
+        for group in groups {
+            while !all_running(&world, node, group).await {
+                world.sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+    Ok(())
+}

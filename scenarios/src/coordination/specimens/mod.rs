@@ -1,0 +1,311 @@
+//! Coordination specimens. Each `broken_*` module implements one primitive with planted bugs.
+
+mod broken_barrier;
+mod broken_consensus;
+mod broken_counter;
+mod broken_double_barrier;
+mod broken_election;
+mod broken_lock;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::supervision::ChildSpec;
+use steadfast_sim::check::{Barriers, DoubleBarriers};
+use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
+
+use crate::common::{await_safety_end, fault_profiles, specimen, violation};
+use crate::coordination::scenarios::{with_consensus, with_counters, with_election, with_locks};
+use crate::coordination::workload::{
+    ConsensusImpl, CounterImpl, ElectionImpl, Fixture, LockClient, LockImpl,
+};
+use crate::{CaughtBy, Specimen};
+use broken_barrier::{BarrierBug, use_broken_barrier};
+use broken_consensus::ConsensusBug;
+use broken_counter::CounterBug;
+use broken_double_barrier::{DoubleBarrierBug, use_broken_double_barrier};
+use broken_election::ElectionBug;
+use broken_lock::LockBug;
+
+/// Returns the coordination specimens.
+pub(crate) fn all() -> Vec<Specimen> {
+    [
+        broken_locks(),
+        vec![unfenced()],
+        broken_elections(),
+        broken_counters(),
+        broken_consensus(),
+        broken_barriers(),
+    ]
+    .concat()
+}
+
+/// A session TTL so long that, in most runs, only a crash makes the session expire.
+const LONG: Duration = Duration::from_secs(4);
+
+/// A session TTL so short that a brief outage makes the session expire.
+const SHORT: Duration = Duration::from_millis(600);
+
+/// Builds a scenario with a broken lock. A bug that appears on session expiry needs short
+/// sessions, long hold times and partitions; the other bugs need sessions that stay alive.
+fn lock_scenario(
+    name: &'static str,
+    description: &'static str,
+    bug: &'static LockBug,
+) -> Arc<dyn Scenario> {
+    let mut client = LockClient {
+        implementation: LockImpl::Broken(bug),
+        ttl: LONG,
+        checks_tokens: false,
+        ..LockClient::STRICT
+    };
+    if *bug == LockBug::OutlivesItsSession {
+        (client.ttl, client.hold_max) = (SHORT, 1_500);
+        return with_locks(
+            name,
+            description,
+            fault_profiles::replicas_without_pauses,
+            client,
+        );
+    }
+    with_locks(
+        name,
+        description,
+        fault_profiles::replicas_without_expiry,
+        client,
+    )
+}
+
+fn broken_locks() -> Vec<Specimen> {
+    let lock = |name, description, bug, caught_by| {
+        specimen(lock_scenario(name, description, bug), caught_by)
+    };
+    let holders = |invariant| violation("lock_holders", invariant);
+    vec![
+        lock(
+            "double_grant",
+            "check-then-act race: two clients find a lock free and both acquire it",
+            &LockBug::ChecksThenTakes,
+            holders("holders_fit"),
+        ),
+        lock(
+            "late_unlock",
+            "a retried release removes the lock of the next holder",
+            &LockBug::ReleasesAnyHolder,
+            holders("holders_fit"),
+        ),
+        lock(
+            "inverted_lock",
+            "an inverted conflict check excludes requests for different locks instead of the \
+             same lock",
+            &LockBug::Inverted,
+            holders("holders_fit"),
+        ),
+        lock(
+            "zombie_request",
+            "a timed-out lock request stays in the queue and blocks later requests",
+            &LockBug::StaysQueued,
+            CaughtBy::Stalled,
+        ),
+        lock(
+            "lost_wake_up",
+            "a waiter misses a release that happened before it started to watch",
+            &LockBug::MissesWakeUps,
+            CaughtBy::Stalled,
+        ),
+        lock(
+            "clock_token",
+            "fencing tokens are derived from skewed node clocks",
+            &LockBug::CountsByClock,
+            holders("tokens_grow"),
+        ),
+        lock(
+            "stale_lease",
+            "a lock holder does not check whether its session has expired",
+            &LockBug::OutlivesItsSession,
+            CaughtBy::Checker("lock_holders"),
+        ),
+    ]
+}
+
+/// Returns a specimen with correct locks and a resource that ignores fencing tokens.
+fn unfenced() -> Specimen {
+    let client = LockClient {
+        checks_tokens: false,
+        ..LockClient::FENCED
+    };
+    specimen(
+        with_locks(
+            "unfenced",
+            "the resource accepts stale fencing tokens from paused lock holders",
+            fault_profiles::replicas,
+            client,
+        ),
+        CaughtBy::Checker("fencing"),
+    )
+}
+
+fn broken_elections() -> Vec<Specimen> {
+    let election = |name, description, bug, checker, invariant| {
+        let caught_by = violation(checker, invariant);
+        let implementation = ElectionImpl::Broken(bug);
+        let faults = fault_profiles::replicas_without_expiry;
+        specimen(
+            with_election(name, description, faults, implementation),
+            caught_by,
+        )
+    };
+    vec![
+        election(
+            "two_leaders",
+            "check-then-act race: two candidates see no leader and both become leader",
+            &ElectionBug::ChecksThenLeads,
+            "leaderships",
+            "one_leads",
+        ),
+        election(
+            "clock_term",
+            "election terms are derived from skewed node clocks",
+            &ElectionBug::CountsByClock,
+            "leaderships",
+            "terms_grow",
+        ),
+        election(
+            "backward_observer",
+            "an observer whose read fails falls back to the first leader that it saw",
+            &ElectionBug::ReportsStaleLeader,
+            "observers",
+            "an_observer_never_goes_back",
+        ),
+    ]
+}
+
+fn broken_counters() -> Vec<Specimen> {
+    let counter = |name, description, bug| {
+        let implementation = CounterImpl::Broken(bug);
+        // Which bound is violated depends on the sign of the increment.
+        specimen(
+            with_counters(name, description, implementation),
+            CaughtBy::Checker("counter_bounds"),
+        )
+    };
+    vec![
+        counter(
+            "lost_increment",
+            "a counter uses a non-atomic read-modify-write, so concurrent increments are lost",
+            &CounterBug::NonAtomic,
+        ),
+        counter(
+            "increment_counted_twice",
+            "an indeterminate increment is retried and may be applied twice",
+            &CounterBug::Retries,
+        ),
+    ]
+}
+
+fn broken_consensus() -> Vec<Specimen> {
+    let consensus = |name, description, bug, invariant| {
+        let implementation = ConsensusImpl::Broken(bug);
+        let caught_by = violation("decisions", invariant);
+        specimen(with_consensus(name, description, implementation), caught_by)
+    };
+    vec![
+        consensus(
+            "lonely_decision",
+            "a proposer that sees no decision treats its own proposal as decided",
+            &ConsensusBug::ReadsLocally,
+            "one_value_is_decided",
+        ),
+        consensus(
+            "decision_by_clock",
+            "the proposal with the earliest timestamp wins, although node clocks are skewed",
+            &ConsensusBug::TrustsClocks,
+            "one_value_is_decided",
+        ),
+        consensus(
+            "aborted_and_decided",
+            "an indeterminate proposal is reported as aborted although it may have been decided",
+            &ConsensusBug::AssumesAborted,
+            "what_came_to_nothing_is_not_decided",
+        ),
+    ]
+}
+
+/// The kind of barrier and its bug.
+#[derive(Clone, Copy)]
+enum Broken {
+    /// A double barrier, which a fixed number of participants enter together.
+    Double(DoubleBarrierBug),
+    /// A barrier that one client holds while others wait.
+    Single(BarrierBug),
+}
+
+/// Builds a scenario in which one client on each of three nodes uses a broken barrier.
+fn barrier_scenario(
+    name: &'static str,
+    description: &'static str,
+    broken: Broken,
+) -> Arc<dyn Scenario> {
+    ScenarioBuilder::new(name, description)
+        .plan(|plan| plan.episodes = fault_profiles::clocks(plan))
+        .boot(move |node, plan| async move { boot(node, &plan, broken).await })
+        .drive(await_safety_end)
+        .settle(|world| async move { Fixture::settle(&world, |_| async { true }).await })
+        .checker(Barriers::new)
+        .checker(DoubleBarriers::new)
+        .build()
+}
+
+async fn boot(node: Node<SimRuntime>, plan: &Plan, broken: Broken) -> Result<(), TestError> {
+    let fixture = Fixture::new(node, plan);
+    let coordinator = fixture.coordinator.clone();
+    let participant = ChildSpec::worker("guest", move |context| {
+        let coordinator = coordinator.clone();
+        async move {
+            match broken {
+                Broken::Double(bug) => use_broken_double_barrier(context, coordinator, bug).await,
+                Broken::Single(bug) => use_broken_barrier(context, coordinator, bug).await,
+            }
+        }
+    });
+    fixture.run(vec![participant]).await
+}
+
+fn broken_barriers() -> Vec<Specimen> {
+    let barrier = |name, description, broken, invariant| {
+        let checker = match broken {
+            Broken::Double(_) => "assemblies",
+            Broken::Single(_) => "gates",
+        };
+        let caught_by = violation(checker, invariant);
+        specimen(barrier_scenario(name, description, broken), caught_by)
+    };
+    vec![
+        barrier(
+            "barrier_ghosts",
+            "a participant that timed out is still counted, so the others pass the barrier \
+             without it",
+            Broken::Double(DoubleBarrierBug::CountsTimedOut),
+            "nobody_passes_before_all_are_there",
+        ),
+        barrier(
+            "reset_drops_waiters",
+            "resetting a barrier does not notify its waiters",
+            Broken::Double(DoubleBarrierBug::DropsWaiters),
+            "a_reset_answers_all_who_wait",
+        ),
+        barrier(
+            "barrier_held_twice",
+            "check-then-act race: two clients find a barrier free and both hold it",
+            Broken::Single(BarrierBug::ChecksThenHolds),
+            "one_holds_a_barrier",
+        ),
+        barrier(
+            "barrier_passed_early",
+            "a waiter treats any change to a barrier as its release",
+            Broken::Single(BarrierBug::PassesOnAnyChange),
+            "nobody_passes_a_held_barrier",
+        ),
+    ]
+}

@@ -1,0 +1,94 @@
+//! Election edge cases: campaigning while already leader, resuming the record of another
+//! election, and proclaiming after resignation.
+
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::coordination::{Election, ElectionError, Session};
+use steadfast::runtime::timeout;
+use steadfast_sim::SimRuntime;
+
+use crate::common::fail;
+
+/// Timeout of an operation in an uncontended election.
+const WITHIN: Duration = Duration::from_millis(900);
+
+/// A client that runs the edge cases in a private election.
+pub(super) struct ElectionEdgeCases<'a> {
+    pub(super) runtime: &'a SimRuntime,
+    pub(super) session: &'a Session<SimRuntime>,
+    pub(super) number: u64,
+}
+
+/// Returns whether an error concerns the store or the session rather than the election.
+const fn is_outage(error: &ElectionError) -> bool {
+    matches!(
+        error,
+        ElectionError::SessionEnded { .. }
+            | ElectionError::TimedOut { .. }
+            | ElectionError::Refused { .. }
+            | ElectionError::Unreadable { .. }
+    )
+}
+
+impl ElectionEdgeCases<'_> {
+    /// Fails the run unless the result is the expected one or an outage.
+    fn ensure<T: std::fmt::Debug>(
+        &self,
+        invariant: &str,
+        result: &Result<T, ElectionError>,
+        is_valid: impl Fn(&Result<T, ElectionError>) -> bool,
+    ) {
+        let is_valid = is_valid(result) || result.as_ref().is_err_and(is_outage);
+        if !is_valid && self.session.is_alive() {
+            fail(self.runtime, invariant, format!("{result:?}"));
+        }
+    }
+
+    /// Runs all edge cases.
+    pub(super) async fn run(&self) {
+        let of = |kind: &str| -> Label {
+            format!("{kind}/{}/{}", self.session.id().0, self.number).into()
+        };
+        let election = Election::new(self.session, of("own"));
+        let Ok(leadership) = election.campaign("one", WITHIN).await else {
+            return;
+        };
+        let term = leadership.term();
+        let again = election.campaign("two", WITHIN).await;
+        let again = again.map(|again| again.term());
+        self.ensure("whoever leads goes on", &again, |again| *again == Ok(term));
+        if again.is_err() {
+            // The indeterminate value may still be applied and observed.
+            return;
+        }
+        if let Some(record) = leadership.record() {
+            let other = Election::new(self.session, of("other"));
+            let resumed = other.resume(&record, "three").await;
+            let resumed = resumed.map(|resumed| resumed.term());
+            self.ensure("a record is of one election", &resumed, |resumed| {
+                matches!(resumed, Err(ElectionError::NotLeader { .. }))
+            });
+        }
+        let mut observer = election.observe();
+        if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
+            let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
+            self.ensure("a leader is seen", &seen, |seen| *seen == Ok(Some(term)));
+        }
+        if leadership.resign().await.is_err() {
+            return;
+        }
+        let result = leadership.proclaim("four").await;
+        self.ensure("whoever resigned leads no more", &result, |result| {
+            matches!(result, Err(ElectionError::NotLeader { cause: None, .. }))
+        });
+        let leader = election.leader().await;
+        self.ensure("whoever resigned leads no more", &leader, |leader| {
+            matches!(leader, Err(ElectionError::NoLeader { .. }))
+        });
+        if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
+            let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
+            self.ensure("a resignation is seen", &seen, |seen| *seen == Ok(None));
+        }
+    }
+}

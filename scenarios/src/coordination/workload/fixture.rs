@@ -1,0 +1,138 @@
+//! Nodes with a replicated store and a coordinator, and a scenario builder for their
+//! clients.
+
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, CoordinatorOptions, Session};
+use steadfast::process::{Context, Node};
+use steadfast::runtime::{EntropyStream, NodeId};
+use steadfast::store::{Limits, RaftOptions, RaftStore};
+use steadfast::supervision::{ChildSpec, Supervisor};
+use steadfast_sim::fault::Episode;
+use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
+
+use super::fenced_resources::FencedResources;
+use crate::common::tree::one_for_one;
+use crate::common::{Handles, await_safety_end, generate_latency, panics};
+
+/// Number of voters, unless the plan has more nodes.
+pub(crate) const NODES: u32 = 3;
+
+/// Timeout of the final calls of a run.
+pub(crate) const FINAL_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Timeout of one store operation.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The store and coordinator of one node.
+pub(crate) struct Fixture {
+    node: Node<SimRuntime>,
+    store: ChildSpec<SimRuntime>,
+    raft: RaftStore<SimRuntime>,
+    pub(crate) coordinator: Coordinator<SimRuntime>,
+}
+
+impl Fixture {
+    /// Creates the components of a node without starting them.
+    pub(crate) fn new(node: Node<SimRuntime>, plan: &Plan) -> Self {
+        // A shrunk plan may have fewer nodes than there are voters.
+        let voters = plan.topology.nodes.max(NODES);
+        // Keep the history and the log short, so that snapshots are created and sent.
+        let options = RaftOptions::new((1..=voters).map(NodeId))
+            .limits(Limits::default().history_len_max(400))
+            .snapshot_after(150, 50);
+        let (store, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+        let handle = raft.store().within(TIMEOUT);
+        let options = CoordinatorOptions::default();
+        let coordinator = Coordinator::new(&node, "coordination", handle, options);
+        Self {
+            node,
+            store,
+            raft,
+            coordinator,
+        }
+    }
+
+    /// Starts the node with the given clients.
+    pub(crate) async fn run(self, clients: Vec<ChildSpec<SimRuntime>>) -> Result<(), TestError> {
+        let mut spec = one_for_one(100)
+            .child(self.store)
+            .child(self.coordinator.child_spec());
+        for client in clients {
+            spec = spec.child(client);
+        }
+        Supervisor::start(&self.node, "top", spec).await?;
+        Handles::publish(self.node.runtime(), self.raft);
+        Handles::publish(self.node.runtime(), self.coordinator);
+        Ok(())
+    }
+
+    /// Closes the workload, and retries `probe` until it succeeds on one node of the healed
+    /// quorum.
+    pub(crate) async fn settle<F>(
+        world: &World,
+        probe: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
+    ) -> Result<(), TestError>
+    where
+        F: Future<Output = bool> + Send,
+    {
+        world.shared_state::<FencedResources>().close();
+        Handles::retry_on_quorum(world, |_, coordinator| probe(coordinator)).await;
+        Ok(())
+    }
+}
+
+/// Returns a builder for a scenario in which two clients on each of three nodes run `body`
+/// under faults. The run ends when `probe` succeeds on one node of the healed quorum.
+pub(crate) fn builder<B, W>(
+    name: &'static str,
+    description: &'static str,
+    faults: fn(&Plan) -> Vec<Episode>,
+    body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> B
+    + Copy
+    + Send
+    + Sync
+    + 'static,
+    probe: impl Fn(Coordinator<SimRuntime>) -> W + Copy + Send + Sync + 'static,
+) -> ScenarioBuilder
+where
+    B: Future<Output = ()> + Send + 'static,
+    W: Future<Output = bool> + Send + 'static,
+{
+    panics::builder(name, description)
+        .plan(move |plan| {
+            generate_latency(plan);
+            plan.episodes = faults(plan);
+        })
+        .takes_any_nodes()
+        .boot(move |node, plan| {
+            let fixture = Fixture::new(node, &plan);
+            let clients = ["a", "b"].map(|name| {
+                let coordinator = fixture.coordinator.clone();
+                ChildSpec::worker(name, move |context| {
+                    body(context, name, coordinator.clone())
+                })
+            });
+            fixture.run(clients.into())
+        })
+        .drive(await_safety_end)
+        .settle(move |world| async move { Fixture::settle(&world, probe).await })
+}
+
+/// Closes, orphans or drops a session.
+pub(super) async fn end_session(session: Session<SimRuntime>, rng: &mut EntropyStream) {
+    match rng.below(3) {
+        // If the close fails, the session expires.
+        0 => drop(session.close().await),
+        1 => session.orphan(),
+        _ => drop(session),
+    }
+}
+
+/// Time for which a client relies on its session after a renewal.
+pub(crate) const TTL: Duration = Duration::from_millis(1_500);
+
+/// Returns a random duration from 1 to `below` milliseconds.
+pub(crate) fn millis(rng: &mut EntropyStream, below: u64) -> Duration {
+    Duration::from_millis(1 + rng.below(below))
+}

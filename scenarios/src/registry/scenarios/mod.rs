@@ -1,0 +1,5 @@
+//! Registry scenarios under random faults, grouped by backend.
+
+pub(crate) mod consistent;
+pub(crate) mod local;
+pub(crate) mod replicated;

@@ -1,0 +1,223 @@
+//! Less common client operations: invalid requests, registry-wide metadata, waiting for a
+//! name, and a small private registry.
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::ProcessId;
+use steadfast::registry::{
+    BackendConfig, Keys, Metadata, Query, Registration, Registry, RegistryConfig, RegistryEntry,
+    RegistryError, RegistryKey, Removal, Update,
+};
+use steadfast::runtime::NodeId;
+use steadfast_sim::SimRuntime;
+
+use super::client::Client;
+use super::command::Command;
+use super::fixture::Fixture;
+use super::setup::{GROUPS, SERVICES};
+use crate::common::ensure;
+
+/// Capacity of the small registry.
+const CAPACITY: usize = 3;
+
+/// The less common operations of a client.
+pub(super) struct EdgeCases<'a>(pub(super) &'a Client);
+
+impl Deref for EdgeCases<'_> {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        self.0
+    }
+}
+
+impl EdgeCases<'_> {
+    fn ensure(&self, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
+        ensure(self.context.runtime(), holds, invariant, detail);
+    }
+
+    /// Makes invalid requests, and checks that they are rejected without effect.
+    pub(super) async fn invalid_requests(&self, command: Command) {
+        let (me, registry) = (self.id(), self.registry());
+        let before = registry.held_by(me);
+        let own = |name: &str| Registration::new(SERVICES, name, me);
+        let long = "x".repeat(RegistryKey::LEN_MAX + 1);
+        let invalid = ["", "a/", long.as_str()];
+        let invalid = invalid[command.variant() as usize % invalid.len()];
+        let result = registry.register(own(invalid)).await;
+        let is_valid = matches!(result, Err(RegistryError::InvalidKey { .. }));
+        self.ensure(is_valid, "a name is one that can be", result);
+        let removal = Removal::new(SERVICES, invalid).of(me);
+        let result = registry.unregister(removal).await;
+        let is_valid = matches!(result, Err(RegistryError::InvalidKey { .. }));
+        self.ensure(is_valid, "a name is one that can be", result);
+        let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX + 1));
+        let metadata = [Metadata::new().with("", true), heavy];
+        for metadata in metadata {
+            let wanted = vec![own("odd/1"), own("odd/2").metadata(metadata.clone())];
+            let result = registry.register_all(wanted).await;
+            let error = result.as_ref().err().map(AsRef::as_ref);
+            let is_valid = matches!(error, Some(RegistryError::InvalidMetadata { .. }));
+            self.ensure(is_valid, "metadata are what they may be", error);
+            let update = Update::replace(SERVICES, "odd/1", metadata);
+            let result = registry.update(update).await;
+            let is_valid = matches!(result, Err(RegistryError::InvalidMetadata { .. }));
+            self.ensure(is_valid, "metadata are what they may be", result.is_ok());
+        }
+        self.invalid_processes(command).await;
+        self.invalid_queries(command);
+        let result = registry.open_scope(SERVICES, Keys::Duplicate).await;
+        let is_valid = matches!(result, Err(RegistryError::ScopeExists { .. }));
+        self.ensure(is_valid, "a scope keeps its keys", result);
+        let again = registry.open_scope(SERVICES, Keys::Unique).await;
+        self.ensure(
+            again.is_ok() || !self.is_synchronous,
+            "an open scope is open",
+            again,
+        );
+        let after = registry.held_by(me);
+        // Other clients may remove names while a call is waiting.
+        let same = after == before || !self.is_synchronous;
+        self.ensure(same, "what is refused changes nothing", (before, after));
+    }
+
+    /// Checks that registrations for remote and dead processes are rejected.
+    async fn invalid_processes(&self, command: Command) {
+        let mut elsewhere = self.id();
+        elsewhere.node = NodeId(elsewhere.node.0 + 1);
+        let mut ended = self.id();
+        ended.local = u64::MAX - command.value;
+        let register = |process| {
+            self.registry()
+                .register(Registration::new(SERVICES, "odd/3", process))
+        };
+        let result = register(elsewhere).await;
+        let is_valid = matches!(result, Err(RegistryError::NotLocal { .. }));
+        self.ensure(is_valid, "a node registers its own processes", result);
+        let result = register(ended).await;
+        let is_valid = matches!(result, Err(RegistryError::NoProcess { .. }));
+        self.ensure(is_valid, "only who lives is registered", result);
+    }
+
+    fn invalid_queries(&self, command: Command) {
+        let query = match command.variant() % 3 {
+            0 => Query::all().limit(0),
+            1 => Query::all().is("", 1),
+            _ => (0..=Query::CONDITIONS_MAX).fold(Query::all(), |query, _| query.is("tier", 1)),
+        };
+        let registry = self.registry();
+        let result = registry.select(SERVICES, &query);
+        let is_valid = matches!(result, Err(RegistryError::InvalidQuery { .. }));
+        self.ensure(is_valid, "a question makes sense", result);
+        let result = registry.watch(SERVICES, Query::all().limit(3));
+        let is_valid = matches!(result, Err(RegistryError::InvalidQuery { .. }));
+        self.ensure(is_valid, "a watch has no limit", result);
+        let result = registry.whereis(GROUPS, "g0");
+        let is_valid = matches!(result, Err(RegistryError::Unsupported { .. }));
+        self.ensure(is_valid, "a group has no one holder", result);
+        let (names, all) = (registry.names(SERVICES), registry.list(SERVICES));
+        let expected = all.map(|all| all.iter().map(|it| it.key.name.clone()).collect::<Vec<_>>());
+        self.ensure(names == expected, "the names are those of the list", names);
+        let scopes = registry.scopes();
+        let is_valid = scopes.contains(&(SERVICES.into(), Keys::Unique)) && scopes.is_sorted();
+        self.ensure(is_valid, "open scopes are listed in order", scopes);
+    }
+
+    /// Sets or deletes a registry-wide metadata value.
+    pub(super) async fn set_meta(&self, command: Command) {
+        let field = format!("field {}", command.variant() % 3);
+        let registry = self.registry();
+        let before = registry.meta(&field);
+        let value = (!command.variant().is_multiple_of(4)).then_some(command.value as i64);
+        let result = match value {
+            Some(value) => registry.put_meta(field.as_str(), value).await,
+            None => registry.delete_meta(&field).await,
+        };
+        let after = registry.meta(&field);
+        let expected = (Ok(before), value.map(Into::into));
+        if (&result, &after) != (&expected.0, &expected.1) {
+            self.fail(
+                "a value is what was put last",
+                format!("{field}: {result:?}, {after:?}, not {expected:?}"),
+            );
+        }
+    }
+
+    /// Waits for a name that is registered or may be registered soon.
+    pub(super) async fn wait_for(&self, command: Command) {
+        let (scope, name) = (command.scope(), command.name());
+        let before = self.entry(scope, &name);
+        let limit = Duration::from_millis(command.variant() % 200);
+        let found = self.registry().await_registered(scope, &name, limit).await;
+        let is_valid = match (&before, &found) {
+            (Some(before), Ok(found)) => found == before,
+            (None, Ok(found)) => *found.key.name == *name && *found.key.scope == *scope,
+            (None, Err(RegistryError::DeadlineExceeded { .. }))
+            | (_, Err(RegistryError::UnknownScope { .. })) => true,
+            (_, Err(_)) => false,
+        };
+        self.ensure(
+            is_valid,
+            "whoever waits for a name finds it",
+            (before, found),
+        );
+    }
+
+    /// Opens a small registry, fills it and drops it.
+    pub(super) async fn small_registry(&self, command: Command) {
+        let fixture = self.context.runtime().shared_state::<Fixture>();
+        let name = format!("annex {}", fixture.next_watch());
+        let backend = match command.variant() % 2 {
+            0 => BackendConfig::memory(),
+            _ => BackendConfig::partitioned(2),
+        };
+        let config = RegistryConfig::new()
+            .backend(backend)
+            .entries_max(CAPACITY)
+            .index("tier")
+            .scope("rooms", Keys::Unique);
+        let twice = config.clone().index("tier");
+        self.ensure(twice.validate().is_err(), "an index is named once", &twice);
+        let opened = Registry::new(self.registry().node(), name, config).await;
+        let registry = match opened {
+            Ok(registry) => registry,
+            Err(error) => return self.ensure(false, "a registry opens", error),
+        };
+        self.fill(&registry).await;
+    }
+
+    async fn fill(&self, registry: &Registry<SimRuntime>) {
+        let me = self.id();
+        let name = |number: usize| -> Label { format!("room {number}").into() };
+        let register = |number| {
+            let metadata = Metadata::new().with("tier", number as i64);
+            registry.register(Registration::new("rooms", name(number), me).metadata(metadata))
+        };
+        for number in 0..CAPACITY {
+            let result = register(number).await;
+            self.ensure(result.is_ok(), "there is room up to the limit", result);
+        }
+        let result = register(CAPACITY).await;
+        let is_valid = matches!(result, Err(RegistryError::LimitReached { .. }));
+        self.ensure(is_valid, "there is room up to the limit", result);
+        let again = register(0).await.map(|result| result.fresh);
+        self.ensure(again == Ok(false), "what is held needs no room", again);
+        let found = registry.select("rooms", &Query::all().is("tier", 1));
+        let names = |found: &[RegistryEntry]| -> Vec<ProcessId> {
+            found.iter().map(|entry| entry.process).collect()
+        };
+        let found = found.as_deref().map(names);
+        self.ensure(found == Ok(vec![me]), "an index finds what there is", found);
+        let gone = registry
+            .unregister(Removal::new("rooms", name(0)).of(me))
+            .await;
+        let result = register(CAPACITY).await;
+        self.ensure(
+            gone.is_ok() && result.is_ok(),
+            "what goes makes room",
+            result,
+        );
+    }
+}

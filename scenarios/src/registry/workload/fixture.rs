@@ -1,0 +1,131 @@
+//! Shared state through which the workload finds the registries and clients of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use steadfast::Label;
+use steadfast::process::{Address, ProcessId};
+use steadfast::registry::{BackendSpec, Registry};
+use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_sim::SimRuntime;
+
+use super::command::Command;
+use super::setup::Switches;
+use crate::common::Mutex;
+
+/// The process ID and address of a client.
+type ClientHandle = (ProcessId, Address<Command>);
+
+/// The registries and clients of one run.
+#[derive(Default)]
+pub(crate) struct Fixture {
+    registries: Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>,
+    clients: Mutex<BTreeMap<(NodeId, u64), ClientHandle>>,
+    watches: AtomicU64,
+    /// The backends that each registry can switch to, and the kind of its shared backend.
+    switches: Mutex<BTreeMap<NodeId, (Switches, &'static str)>>,
+    /// The nodes whose backend reports itself unhealthy.
+    unhealthy: Mutex<BTreeSet<NodeId>>,
+    /// The critical sections that are currently occupied.
+    sections: Mutex<BTreeSet<Section>>,
+}
+
+/// A critical section, protected by a name lock on one incarnation of a node.
+type Section = (NodeId, Incarnation, Label);
+
+/// A guard that occupies a critical section until it is dropped.
+pub(super) struct SectionGuard {
+    fixture: Arc<Fixture>,
+    section: Section,
+}
+
+impl Drop for SectionGuard {
+    fn drop(&mut self) {
+        self.fixture.sections.lock().remove(&self.section);
+    }
+}
+
+impl Fixture {
+    /// Records the registry of a node.
+    pub(crate) fn set_registry(&self, node: NodeId, registry: Registry<SimRuntime>) {
+        self.registries.lock().insert(node, registry);
+    }
+
+    /// Returns the registry of a node's latest incarnation.
+    pub(crate) fn registry(&self, node: NodeId) -> Option<Registry<SimRuntime>> {
+        self.registries.lock().get(&node).cloned()
+    }
+
+    /// Records a client.
+    pub(crate) fn add_client(&self, client: u64, process: ProcessId, address: Address<Command>) {
+        self.clients
+            .lock()
+            .insert((process.node, client), (process, address));
+    }
+
+    /// Sends a command to a client. Returns whether its mailbox accepted the command.
+    pub(crate) fn send(&self, node: NodeId, client: u64, command: Command) -> bool {
+        let address = self.clients.lock().get(&(node, client)).cloned();
+        address.is_some_and(|(_, address)| address.try_send(command).is_ok())
+    }
+
+    /// Returns the latest process of a client.
+    pub(crate) fn client(&self, node: NodeId, client: u64) -> Option<ProcessId> {
+        let clients = self.clients.lock();
+        clients.get(&(node, client)).map(|(process, _)| *process)
+    }
+
+    /// Records the backends that a node's registry can switch to, and the kind of its
+    /// shared backend.
+    pub(super) fn set_switches(&self, node: NodeId, switches: Switches, shared: &'static str) {
+        self.switches.lock().insert(node, (switches, shared));
+    }
+
+    /// Returns the kind of a node's shared backend, if its registry supports switching.
+    pub(super) fn shared_kind(&self, node: NodeId) -> Option<&'static str> {
+        self.switches.lock().get(&node).map(|(_, shared)| *shared)
+    }
+
+    /// Returns the backend that `value` selects, if the node has recorded switch targets.
+    pub(super) fn switch_target(
+        &self,
+        node: NodeId,
+        value: u64,
+    ) -> Option<BackendSpec<SimRuntime>> {
+        let switches = self.switches.lock().get(&node).cloned();
+        switches.map(|(switches, _)| switches(value))
+    }
+
+    /// Marks the backend of a node as unhealthy or healthy.
+    pub(super) fn set_unhealthy(&self, node: NodeId, unhealthy: bool) {
+        let mut all = self.unhealthy.lock();
+        if unhealthy {
+            all.insert(node);
+        } else {
+            all.remove(&node);
+        }
+    }
+
+    /// Returns whether the backend of a node is marked unhealthy.
+    pub(super) fn is_unhealthy(&self, node: NodeId) -> bool {
+        self.unhealthy.lock().contains(&node)
+    }
+
+    /// Enters a critical section. Returns `None` if it is occupied.
+    pub(super) fn enter_section(
+        self: &Arc<Self>,
+        process: ProcessId,
+        name: &Label,
+    ) -> Option<SectionGuard> {
+        let section = (process.node, process.incarnation, name.clone());
+        let fixture = self.clone();
+        let alone = self.sections.lock().insert(section.clone());
+        alone.then_some(SectionGuard { fixture, section })
+    }
+
+    /// Returns a unique subscription ID.
+    pub(crate) fn next_watch(&self) -> u64 {
+        self.watches.fetch_add(1, Ordering::Relaxed)
+    }
+}

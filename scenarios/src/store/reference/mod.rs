@@ -1,0 +1,17 @@
+//! A reference model of the whole store API, which shares no code with the library.
+//!
+//! `call` has the requests and responses that clients record. `checker` compares them with
+//! the model's keys (`state`) and `leases`.
+
+mod call;
+mod checker;
+mod leases;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use call::{
+    Bounds, Call, Change, Condition, Done, Found, Keys, Note, Operator, Property, ReadRequest,
+    Rejection, Response, Row, SortBy, Step,
+};
+pub(crate) use checker::{RESTARTS, StoreResponses};

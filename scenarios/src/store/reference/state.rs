@@ -1,0 +1,237 @@
+//! A pure reference model of a store: a map from keys to rows.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::call::{
+    Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Row,
+    SortBy, Step,
+};
+
+/// The full state at one revision.
+pub(super) type Rows = BTreeMap<String, Row>;
+
+fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
+    rows.values().filter(|row| keys.contains(&row.key))
+}
+
+/// Returns the result of a read.
+pub(super) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bounds) -> Found {
+    let count = in_range(rows, &search.keys).count();
+    let until = search.created_until.unwrap_or(u64::MAX);
+    let mut found: Vec<Row> = in_range(rows, &search.keys)
+        .filter(|row| row.created <= until)
+        .cloned()
+        .collect();
+    // Rows with the same revision stay in key order.
+    match (search.by, search.descending) {
+        (SortBy::Key, false) => {}
+        (SortBy::Key, true) => found.reverse(),
+        (SortBy::Created, false) => found.sort_by_key(|row| row.created),
+        (SortBy::Created, true) => found.sort_by_key(|row| Reverse(row.created)),
+        (SortBy::Changed, false) => found.sort_by_key(|row| row.changed),
+        (SortBy::Changed, true) => found.sort_by_key(|row| Reverse(row.changed)),
+    }
+    let limit = search.limit.unwrap_or(usize::MAX).min(bounds.rows);
+    let more = found.len() > limit;
+    found.truncate(limit);
+    Found {
+        revision,
+        rows: found,
+        count,
+        more,
+    }
+}
+
+/// Returns whether a condition holds for every key in its range, or for a missing key if
+/// the range is empty.
+pub(super) fn holds(rows: &Rows, test: &Condition) -> bool {
+    let mut found = in_range(rows, &test.keys).peekable();
+    if found.peek().is_none() {
+        return holds_for(None, test);
+    }
+    found.all(|row| holds_for(Some(row), test))
+}
+
+fn holds_for(row: Option<&Row>, test: &Condition) -> bool {
+    let order = match (&test.property, row) {
+        (Property::Value(_), None) => return false,
+        (Property::Value(value), Some(row)) => row.value.cmp(value),
+        (Property::Version(version), row) => row.map_or(0, |row| row.version).cmp(version),
+        (Property::Created(revision), row) => row.map_or(0, |row| row.created).cmp(revision),
+        (Property::Changed(revision), row) => row.map_or(0, |row| row.changed).cmp(revision),
+        (Property::Lease(lease), row) => row.and_then(|row| row.lease).cmp(lease),
+    };
+    match test.is {
+        Operator::Same => order == Ordering::Equal,
+        Operator::Other => order != Ordering::Equal,
+        Operator::Less => order == Ordering::Less,
+        Operator::More => order == Ordering::Greater,
+    }
+}
+
+/// The results and changes of the steps of one transaction.
+pub(super) struct Changed {
+    pub(super) done: Vec<Done>,
+    pub(super) changes: Vec<Change>,
+}
+
+/// Applies the steps of a transaction. `revision` is the store's revision afterwards.
+pub(super) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
+    let mut rows = before.clone();
+    let (mut done, mut changes) = (Vec::new(), Vec::new());
+    for step in steps {
+        done.push(match step {
+            Step::Put { key, value, lease } => {
+                let old = rows.get(key).cloned();
+                let row = Row {
+                    key: key.clone(),
+                    value: value.clone(),
+                    created: old.as_ref().map_or(revision, |old| old.created),
+                    changed: revision,
+                    version: old.as_ref().map_or(1, |old| old.version + 1),
+                    lease: *lease,
+                };
+                rows.insert(key.clone(), row.clone());
+                let before = old.clone();
+                changes.push(Change::Put { row, before });
+                Done::Put(old)
+            }
+            Step::Delete(keys) => {
+                let gone: Vec<Row> = in_range(&rows, keys).cloned().collect();
+                for row in &gone {
+                    rows.remove(&row.key);
+                    let (key, before) = (row.key.clone(), Some(row.clone()));
+                    changes.push(Change::Deleted { key, before });
+                }
+                Done::Deleted(gone.len())
+            }
+            Step::Read(search) => Done::Read(find(&rows, search, revision, bounds)),
+        });
+    }
+    Changed { done, changes }
+}
+
+/// Returns the size of the rows in bytes.
+pub(super) fn bytes(rows: &Rows) -> usize {
+    let of = |row: &Row| row.key.chars().count() + row.value.chars().count();
+    rows.values().map(of).sum()
+}
+
+/// Returns the size that the store would have if only the puts were applied, or `None` if
+/// there are no puts.
+pub(super) fn bytes_with_puts(rows: &Rows, steps: &[Step]) -> Option<usize> {
+    let mut rows = rows.clone();
+    let mut any = false;
+    for step in steps {
+        if let Step::Put { key, value, .. } = step {
+            any = true;
+            let row = Row {
+                key: key.clone(),
+                value: value.clone(),
+                created: 0,
+                changed: 0,
+                version: 0,
+                lease: None,
+            };
+            rows.insert(key.clone(), row);
+        }
+    }
+    any.then(|| bytes(&rows))
+}
+
+/// Returns whether a call is valid, or `None` if it is too close to a limit for the model
+/// to decide.
+pub(super) fn is_valid_call(call: &Call, bounds: &Bounds) -> Option<bool> {
+    match call {
+        Call::Read(search) => Some(is_valid_range(&search.keys, bounds)),
+        Call::Watch(keys, _) => Some(is_valid_range(keys, bounds)),
+        Call::Grant { lease, ttl_ms } => Some(
+            lease.is_none_or(|lease| lease > 0 && lease <= i64::MAX as u64)
+                && (1..=bounds.ttl_max_ms).contains(ttl_ms),
+        ),
+        Call::Change {
+            tests,
+            then,
+            otherwise,
+        } => {
+            let lists = [tests.len(), then.len(), otherwise.len()];
+            let sound = lists.iter().all(|len| *len <= bounds.steps)
+                && tests.iter().all(|test| is_valid_range(&test.keys, bounds))
+                && [then, otherwise].iter().all(|steps| {
+                    steps.iter().all(|step| is_valid_step(step, bounds))
+                        && writes_are_disjoint(steps)
+                });
+            let (min, max) = size(tests, then, otherwise);
+            if !sound || min > bounds.transaction_bytes {
+                return Some(false);
+            }
+            (max <= bounds.transaction_bytes).then_some(true)
+        }
+        Call::Renew(_) | Call::Revoke(_) | Call::Lease(_) | Call::Leases | Call::Compact(_) => {
+            Some(true)
+        }
+    }
+}
+
+fn len(text: &str) -> usize {
+    text.chars().count()
+}
+
+fn is_valid_range(keys: &Keys, bounds: &Bounds) -> bool {
+    match keys {
+        Keys::One(key) => !key.is_empty() && len(key) <= bounds.key_len,
+        Keys::Prefix(key) | Keys::Since(key) => len(key) <= bounds.key_len,
+        Keys::Between(first, end) => len(first).max(len(end)) <= bounds.key_len,
+    }
+}
+
+fn is_valid_step(step: &Step, bounds: &Bounds) -> bool {
+    match step {
+        Step::Put { key, value, .. } => {
+            is_valid_range(&Keys::One(key.clone()), bounds) && len(value) <= bounds.value_len
+        }
+        Step::Delete(keys) => is_valid_range(keys, bounds),
+        Step::Read(search) => is_valid_range(&search.keys, bounds) && search.at.is_none(),
+    }
+}
+
+/// Returns whether no key is put twice, or both put and deleted.
+fn writes_are_disjoint(steps: &[Step]) -> bool {
+    let mut puts = BTreeSet::new();
+    let once = steps.iter().all(|step| match step {
+        Step::Put { key, .. } => puts.insert(key.clone()),
+        Step::Delete(_) | Step::Read(_) => true,
+    });
+    once && steps.iter().all(|step| match step {
+        Step::Delete(keys) => !puts.iter().any(|key| keys.contains(key)),
+        Step::Put { .. } | Step::Read(_) => true,
+    })
+}
+
+/// Returns lower and upper bounds on a transaction's size. A prefix may count once or
+/// twice.
+fn size(tests: &[Condition], then: &[Step], otherwise: &[Step]) -> (usize, usize) {
+    let of_keys = |keys: &Keys| match keys {
+        Keys::One(key) | Keys::Since(key) => (len(key), len(key)),
+        Keys::Prefix(key) => (len(key), 2 * len(key)),
+        Keys::Between(first, end) => (len(first) + len(end), len(first) + len(end)),
+    };
+    let of_tests = tests.iter().map(|test| {
+        let (min, max) = of_keys(&test.keys);
+        match &test.property {
+            Property::Value(value) => (min + len(value), max + len(value)),
+            Property::Version(_)
+            | Property::Created(_)
+            | Property::Changed(_)
+            | Property::Lease(_) => (min, max),
+        }
+    });
+    let of_steps = then.iter().chain(otherwise).map(|step| match step {
+        Step::Put { key, value, .. } => (len(key) + len(value), len(key) + len(value)),
+        Step::Delete(keys) => of_keys(keys),
+        Step::Read(search) => of_keys(&search.keys),
+    });
+    let all = of_tests.chain(of_steps);
+    all.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
+}

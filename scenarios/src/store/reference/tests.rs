@@ -1,0 +1,260 @@
+//! Tests of the store model: correct responses pass, and injected wrong ones are detected.
+
+use steadfast_sim::check::{Checker as _, Findings};
+use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
+
+use super::call::{Bounds, Call, Change, Done, Found, Keys, Note, Rejection, Response, Row, Step};
+use super::checker::StoreResponses;
+
+const BOUNDS: Bounds = Bounds {
+    key_len: 16,
+    value_len: 16,
+    steps: 4,
+    transaction_bytes: 100,
+    rows: 10,
+    bytes: 1_000,
+    history: 2,
+    history_bytes: usize::MAX,
+    leases: 2,
+    ttl_min_ms: 100,
+    ttl_max_ms: 5_000,
+    watches: 3,
+    forgets: false,
+};
+
+fn row(value: &str, changed: u64, version: u64, lease: Option<u64>) -> Row {
+    Row {
+        key: "a".to_owned(),
+        value: value.to_owned(),
+        created: 2,
+        changed,
+        version,
+        lease,
+    }
+}
+
+/// A sequence of notes, one per millisecond, to check for invariant violations.
+#[derive(Default)]
+struct History(Vec<(u64, Note)>, u64);
+
+impl History {
+    fn new() -> Self {
+        Self::default().note(Note::Bounds(BOUNDS))
+    }
+
+    fn note(mut self, note: Note) -> Self {
+        self.1 += 1;
+        self.0.push((self.1, note));
+        self
+    }
+
+    fn after(mut self, ms: u64) -> Self {
+        self.1 += ms;
+        self
+    }
+
+    fn call(self, call: &str, request: Call, response: Response) -> Self {
+        let invoked = Note::Invoked {
+            call: call.to_owned(),
+            request,
+        };
+        let call = call.to_owned();
+        self.note(invoked).note(Note::Returned { call, response })
+    }
+
+    fn put(self, call: &str, new: Row, old: Option<Row>) -> Self {
+        let put = Step::Put {
+            key: new.key.clone(),
+            value: new.value.clone(),
+            lease: new.lease,
+        };
+        let revision = new.changed;
+        let watched = Note::Watched {
+            keys: Keys::Prefix(String::new()),
+            from: revision,
+            revision,
+            changes: vec![Change::Put {
+                row: new,
+                before: old.clone(),
+            }],
+        };
+        let change = Call::write(vec![put]);
+        let response = Response::Changed {
+            succeeded: true,
+            revision,
+            done: vec![Done::Put(old)],
+        };
+        self.call(call, change, response).note(watched)
+    }
+
+    fn read(self, at: Option<u64>, revision: u64, rows: Vec<Row>) -> Self {
+        let found = Found {
+            revision,
+            count: rows.len(),
+            rows,
+            more: false,
+        };
+        self.call(
+            "read",
+            Call::read("a".to_owned(), at),
+            Response::Found(found),
+        )
+    }
+
+    fn violations(self) -> Vec<String> {
+        let (mut checker, mut findings) = (StoreResponses::default(), Findings::new());
+        for (index, (ms, note)) in self.0.into_iter().enumerate() {
+            let text = note.to_string().into();
+            let record = Record {
+                index: index as u64,
+                time: ms * 1_000_000,
+                node: None,
+                event: TraceEvent::Run(RunEvent::Note { text }),
+            };
+            checker.observe(&record, &mut findings);
+        }
+        checker.finish(&mut findings);
+        let violations = findings.violations().iter();
+        violations
+            .map(|violation| violation.invariant.clone())
+            .collect()
+    }
+}
+
+const NONE: [&str; 0] = [];
+
+fn one() -> History {
+    History::new().put("one", row("x", 2, 1, None), None)
+}
+
+#[test]
+fn correct_responses_pass() {
+    let second = row("y", 3, 2, None);
+    let history = one().read(None, 2, vec![row("x", 2, 1, None)]);
+    let history = history.put("two", second.clone(), Some(row("x", 2, 1, None)));
+    let history = history.read(Some(2), 3, vec![row("x", 2, 1, None)]);
+    assert_eq!(history.read(None, 3, vec![second]).violations(), NONE);
+}
+
+#[test]
+fn wrong_or_stale_read_is_detected() {
+    let wrong = one().read(None, 2, vec![row("y", 2, 1, None)]);
+    assert_eq!(wrong.violations(), ["an_answer_follows_from_the_state"]);
+    let stale = one().read(None, 1, Vec::new());
+    assert_eq!(stale.violations(), ["nobody_sees_the_past"]);
+}
+
+#[test]
+fn version_that_does_not_increase_is_detected() {
+    let wrong = one().put("two", row("y", 3, 1, None), Some(row("x", 2, 1, None)));
+    assert!(wrong.violations().contains(&"watches_agree".to_owned()));
+}
+
+#[test]
+fn change_without_a_request_is_detected() {
+    let watched = Note::Watched {
+        keys: Keys::Prefix(String::new()),
+        from: 3,
+        revision: 3,
+        changes: vec![Change::Deleted {
+            key: "a".to_owned(),
+            before: Some(row("x", 2, 1, None)),
+        }],
+    };
+    let gone = one().note(watched);
+    assert_eq!(gone.violations(), ["every_change_was_asked_for"]);
+}
+
+#[test]
+fn read_of_a_compacted_revision_is_detected() {
+    let mut history = one();
+    for revision in 3..8 {
+        let (old, new) = (revision - 1, revision);
+        let old = row("x", old, old - 1, None);
+        history = history.put(&new.to_string(), row("x", new, new - 1, None), Some(old));
+    }
+    // Two changes are kept.
+    let kept = history.read(Some(6), 7, vec![row("x", 6, 5, None)]);
+    let forgotten = kept.read(Some(5), 7, vec![row("x", 5, 4, None)]);
+    assert_eq!(forgotten.violations(), ["history_is_kept"]);
+}
+
+#[test]
+fn wrong_ttl_or_early_expiry_is_detected() {
+    let granted = |ttl_ms| {
+        let (lease, wanted) = (None, 1_000);
+        let grant = Call::Grant {
+            lease,
+            ttl_ms: wanted,
+        };
+        let response = Response::Granted {
+            lease: 5,
+            ttl_ms,
+            revision: 1,
+        };
+        History::new().call("grant", grant, response)
+    };
+    assert_eq!(granted(1_000).violations(), NONE);
+    assert_eq!(granted(900).violations(), ["leases_last"]);
+    let gone = |ms| {
+        let rejected = Response::Rejected(Rejection::NoLease(5));
+        granted(1_000)
+            .after(ms)
+            .call("renew", Call::Renew(5), rejected)
+    };
+    assert_eq!(gone(1_100).violations(), NONE);
+    assert_eq!(gone(500).violations(), ["leases_last"]);
+}
+
+#[test]
+fn response_may_refer_to_an_earlier_or_indeterminate_grant() {
+    let lease = 1_000;
+    let invoked = |call: &str, request| Note::Invoked {
+        call: call.to_owned(),
+        request,
+    };
+    let returned = |call: &str, response| Note::Returned {
+        call: call.to_owned(),
+        response,
+    };
+    let grant = |ttl_ms| Call::Grant {
+        lease: Some(lease),
+        ttl_ms,
+    };
+    let granted = |ttl_ms| Response::Granted {
+        lease,
+        ttl_ms,
+        revision: 1,
+    };
+    let gone = || Response::Rejected(Rejection::NoLease(lease));
+    let before = History::new()
+        .note(invoked("renew", Call::Renew(lease)))
+        .call("grant", grant(900), granted(900))
+        .note(returned("renew", gone()));
+    assert_eq!(before.violations(), NONE);
+    let again = |ttl_ms| {
+        History::new()
+            .call("grant", grant(900), granted(900))
+            .note(invoked("unanswered", grant(500)))
+            .call("renew", Call::Renew(lease), Response::Renewed(ttl_ms))
+    };
+    assert_eq!(again(500).violations(), NONE);
+    assert_eq!(again(700).violations(), ["leases_last"]);
+}
+
+#[test]
+fn only_requests_over_a_limit_may_be_rejected() {
+    let grant = |ttl_ms, response| {
+        let lease = None;
+        History::new().call("grant", Call::Grant { lease, ttl_ms }, response)
+    };
+    let invalid = || Response::Rejected(Rejection::Invalid("no".to_owned()));
+    assert_eq!(grant(5_001, invalid()).violations(), NONE);
+    assert_eq!(grant(5_000, invalid()).violations(), ["limits_hold"]);
+    let response = Response::Granted {
+        lease: 5,
+        ttl_ms: 5_001,
+        revision: 1,
+    };
+    assert_eq!(grant(5_001, response).violations(), ["limits_hold"]);
+}

@@ -1,0 +1,165 @@
+//! Clients exercise the whole store API up to its limits, and every response is checked
+//! against a reference model.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
+use steadfast::supervision::ChildSpec;
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::tree::{one_for_one, start_top, top_supervisor};
+use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics, retry_start};
+use crate::store::reference::{RESTARTS, StoreResponses};
+use crate::store::workload::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
+
+/// Number of replicas. Single-node runs use the in-memory store.
+const NODES: u32 = 3;
+
+/// Client request timeout.
+const TIMEOUT: Duration = Duration::from_millis(800);
+
+/// Delay before a failed node start is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Watch limit of the in-memory store: the clients' watches plus one on all keys.
+const WATCHES: usize = 3;
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "store_operations",
+        "clients exercise the whole store API up to its limits; responses are checked against a \
+         model",
+    )
+    .plan(plan)
+    .boot(|node, plan| async move { retry_start(&node, RETRY_DELAY, || start(&node, &plan)).await })
+    .drive(drive)
+    .settle(|world| async move {
+        let works = |_, (runtime, store)| lease_lifecycle_works(runtime, store);
+        Handles::retry_on_quorum(&world, works).await;
+        Ok(())
+    })
+    .checker(StoreResponses::default)
+    .build()
+}
+
+fn plan(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "store");
+    plan.topology.nodes = if rng.chance(0.2) { 1 } else { NODES };
+    plan.episodes = match plan.topology.nodes {
+        1 => fault_profiles::clocks(plan),
+        _ => fault_profiles::replicas_and_disks(plan),
+    };
+    if plan.topology.nodes > 1 {
+        plan.episodes.extend(event_triggered_faults(plan));
+    }
+    // The model checks lease durations.
+    fault_profiles::limit_drift(&mut plan.episodes);
+    let restarts = rng.between(0, 4).saturating_sub(1);
+    let until = plan.limits.safety;
+    plan.operations = rng.operations(restarts, until, plan.topology.nodes, &["restart"], 2);
+}
+
+fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
+    let small = SmallLimits::of(plan.seed);
+    let mut rng = Rng::new(plan.seed, "options");
+    small.record(node.runtime(), WATCHES);
+    let limits = small.0;
+    if plan.topology.nodes == 1 {
+        let options = LocalOptions::default().limits(limits).watches_max(WATCHES);
+        return LocalStore::child_spec(node.runtime(), "store", options);
+    }
+    let mut options = RaftOptions::new((1..=plan.topology.nodes).map(NodeId))
+        .limits(limits)
+        .snapshot_after(rng.one_of(&[15, 60]), rng.one_of(&[1, 20]));
+    options.in_flight_max = rng.one_of(&[3, 512, 512]);
+    let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+    let store = raft.store();
+    Handles::publish(node.runtime(), raft);
+    (child, store)
+}
+
+async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+    let (child, store) = store(node, plan);
+    let store = store.within(TIMEOUT);
+    let mut spec = one_for_one(100).child(child);
+    let watched = store.clone();
+    let watcher = move |context| watch_all_keys(context, watched.clone());
+    spec = spec.child(ChildSpec::worker("watcher", watcher));
+    for name in ["a", "b"] {
+        let store = store.clone();
+        let body = move |context| run_api_client(context, name, store.clone());
+        spec = spec.child(ChildSpec::worker(name, body));
+    }
+    let runtime = node.runtime();
+    start_top(node, spec).await?;
+    Handles::publish(runtime, (runtime.clone(), store));
+    Ok(())
+}
+
+/// Occasionally restarts or kills the store process; its supervisor starts it again.
+async fn drive(world: World) -> Result<(), TestError> {
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        let node = operation.node;
+        let Some(top) = top_supervisor(&world, node) else {
+            continue;
+        };
+        world.note(RESTARTS);
+        if operation.value == 0 {
+            // Restart it as an operator would.
+            drop(world.within(TIMEOUT, top.restart_child("store")).await);
+        } else if let Some(Ok(child)) = world.within(TIMEOUT, top.which_child("store")).await
+            && let (Some(process), Some(node)) = (child.process, world.node(node))
+        {
+            node.kill(process);
+        }
+    }
+    await_safety_end(world).await
+}
+
+/// The trigger events, each with the highest occurrence count at which it may trigger a
+/// fault.
+const EVENTS: [(&str, u64); 10] = [
+    ("disk.replace store/snapshot", 6),
+    ("disk.sync store/snapshot", 6),
+    ("disk.remove store/snapshot", 4),
+    ("disk.replace store/log", 6),
+    ("disk.sync store/log", 60),
+    ("store.installed", 2),
+    ("store.truncated", 2),
+    ("store.voted", 6),
+    ("store.led", 3),
+    ("store.opened", 4),
+];
+
+/// Generates up to two event-triggered faults.
+fn event_triggered_faults(plan: &Plan) -> Vec<Episode> {
+    let mut rng = Rng::new(plan.seed, "windows");
+    let count = rng.between(0, 2);
+    let node = Target::Node(Target::EVENT_NODE);
+    let faults = [
+        (Fault::Crash { wipe_disk: false }, node.clone()),
+        (Fault::Crash { wipe_disk: false }, node.clone()),
+        (Fault::Cut { in_flight: true }, node),
+        (Fault::Hold, Target::disk(Target::EVENT_NODE)),
+    ];
+    let episodes = (0..count).map(|_| {
+        let (event, max) = rng.one_of(&EVENTS);
+        let (fault, target) = faults[rng.between(0, 3) as usize].clone();
+        Episode {
+            fault,
+            target,
+            start: Start::On {
+                event: Trigger::event(event),
+                count: rng.between(1, max) as u32,
+            },
+            duration: Some(Duration::from_millis(rng.between(20, 2_000))),
+        }
+    });
+    episodes.collect()
+}

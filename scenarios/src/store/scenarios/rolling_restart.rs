@@ -1,0 +1,199 @@
+//! Repeated rolling restarts of all nodes under load. Some nodes transfer leadership and
+//! shut down gracefully; others crash.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, Mutex, SessionOptions};
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+use steadfast::store::RaftStore;
+use steadfast::supervision::ChildSpec;
+use steadfast_sim::check::linearizability::{Linearizable, Register};
+use steadfast_sim::check::{Leaderships, LockHolders, Observers, RequestLifecycle};
+use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics};
+use crate::coordination::workload::{
+    ElectionImpl, FINAL_TIMEOUT, Fixture, LockClient, NODES, use_election,
+};
+use crate::store::workload::{
+    Availability, ClientBehavior, HISTORY, hold_session, register_client,
+};
+
+/// Duration of the workload.
+const LENGTH: Duration = Duration::from_secs(15);
+
+/// Time of the first restart.
+const FIRST_RESTART: Duration = Duration::from_secs(2);
+
+/// Grace period in which a node can shut down before it is killed.
+const GRACE_PERIOD: Duration = Duration::from_millis(700);
+
+/// Timeout of a leadership transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Longest allowed interval without an acknowledged write: one election plus one retry.
+const GAP_MAX: Duration = Duration::from_millis(1_500);
+
+/// The plan action that shuts a node down gracefully.
+const RETIRE: &str = "retire";
+
+/// The behaviour of the operator that restarts the nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operator {
+    /// Waits until a node is back before restarting the next one.
+    Waits,
+    /// Waits for a fixed time and assumes that the node is back.
+    DoesNotWait,
+}
+
+/// Adds the sequence of restarts to the plan.
+fn restarts(plan: &mut Plan, operator: Operator) {
+    let mut rng = Rng::new(plan.seed, "restarts");
+    let first = rng.between(0, u64::from(NODES) - 1) as u32;
+    let mut at = FIRST_RESTART;
+    for number in 0.. {
+        let node = NodeId(1 + (first + number) % NODES);
+        let downtime = match operator {
+            Operator::Waits => rng.between(50, 900),
+            Operator::DoesNotWait => rng.between(4_000, 5_000),
+        };
+        let pause = rng.between(1_200, 2_000);
+        let gone = at + GRACE_PERIOD;
+        let next = gone + Duration::from_millis(downtime.min(900) + pause);
+        if next > LENGTH {
+            return;
+        }
+        if rng.chance(0.5) {
+            plan.operations.push(Operation {
+                at,
+                node,
+                action: RETIRE.into(),
+                value: 0,
+            });
+        }
+        plan.episodes.push(Episode {
+            fault: Fault::Crash { wipe_disk: false },
+            target: Target::Node(node),
+            start: Start::At(gone),
+            duration: Some(Duration::from_millis(downtime)),
+        });
+        at = next;
+    }
+}
+/// Transfers leadership away from a node if it is the leader, then stops the node.
+async fn shut_down(world: &World, node: NodeId) {
+    let replicas = Handles::<RaftStore<SimRuntime>>::running(world);
+    let replica = replicas.iter().find(|(other, _)| *other == node);
+    let target = replicas
+        .iter()
+        .map(|(other, _)| *other)
+        .find(|other| *other != node);
+    if let (Some((_, replica)), Some(target)) = (replica, target)
+        && replica
+            .status()
+            .is_some_and(|status| status.leader == Some(node))
+    {
+        // If the transfer fails, the remaining nodes elect a leader after this one stops.
+        drop(
+            world
+                .within(
+                    TRANSFER_TIMEOUT * 2,
+                    replica.transfer_lead(target, TRANSFER_TIMEOUT),
+                )
+                .await,
+        );
+    }
+    if let Some(node) = world.node(node) {
+        world.within(GRACE_PERIOD, node.stop(GRACE_PERIOD)).await;
+    }
+}
+
+/// Returns whether a session can be opened and a lock acquired.
+async fn can_lock(coordinator: Coordinator<SimRuntime>) -> bool {
+    let Ok(session) = coordinator
+        .session(SessionOptions::ttl(FINAL_TIMEOUT))
+        .await
+    else {
+        return false;
+    };
+    let locked = Mutex::new(&session, "last")
+        .lock(FINAL_TIMEOUT)
+        .await
+        .is_ok();
+    // The result is ignored because the run is over.
+    drop(session.close().await);
+    locked
+}
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    build(
+        "rolling_restart",
+        "repeated rolling restarts of all nodes; writes stay available and leases do not expire",
+        Operator::Waits,
+    )
+}
+
+/// Builds the scenario or one of its specimens.
+pub(crate) fn build(
+    name: &'static str,
+    description: &'static str,
+    operator: Operator,
+) -> Arc<dyn Scenario> {
+    panics::builder(name, description)
+        .nodes_min(3)
+        .plan(move |plan| {
+            plan.limits.safety = LENGTH;
+            plan.episodes = fault_profiles::rolling_restarts(plan);
+            restarts(plan, operator);
+        })
+        .simulated_only("its driver transfers leadership away from a node before restarting it")
+        .boot(|node, plan| async move { boot(node, &plan).await })
+        .drive(drive)
+        .settle(|world| async move { Fixture::settle(&world, can_lock).await })
+        .checker(|| Availability::new(GAP_MAX))
+        .checker(|| Linearizable::new(HISTORY, Register))
+        .checker(LockHolders::new)
+        .checker(Leaderships::new)
+        .checker(Observers::new)
+        .checker(RequestLifecycle::new)
+        .build()
+}
+
+async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+    let fixture = Fixture::new(node, plan);
+    let [keeper, locks, elections] = [(); 3].map(|()| fixture.coordinator.clone());
+    let clients = vec![
+        ChildSpec::worker("keeper", move |context| {
+            hold_session(context, keeper.clone())
+        }),
+        ChildSpec::worker("player", move |context| {
+            LockClient::STRICT.run(context, "player", locks.clone())
+        }),
+        ChildSpec::worker("candidate", move |context| {
+            use_election(
+                context,
+                "candidate",
+                elections.clone(),
+                ElectionImpl::Library,
+            )
+        }),
+        register_client(
+            "client",
+            fixture.coordinator.store(),
+            ClientBehavior::Correct,
+        ),
+    ];
+    fixture.run(clients).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        shut_down(&world, operation.node).await;
+    }
+    await_safety_end(world).await
+}
