@@ -430,7 +430,7 @@ const BANS: &[Ban] = &[
     },
     Ban {
         pattern: "steadfast_scenarios",
-        folders: &["core", "sim"],
+        folders: &["core", "sim", "scenarios/cli"],
         except: &[],
         reason: "the library and the simulator must not depend on the scenarios",
     },
@@ -449,7 +449,7 @@ const BANS: &[Ban] = &[
         pattern: "unsafe ",
         folders: EVERYWHERE,
         except: &[
-            "scenarios/src/cli/interruption.rs",
+            "scenarios/cli/src/interruption.rs",
             "sim/host/src/linux/guest/start.rs",
             "sim/host/src/linux/guest/trap.rs",
             "sim/host/src/linux/sys.rs",
@@ -486,7 +486,7 @@ const BANS: &[Ban] = &[
     },
     Ban {
         pattern: "let _ = ",
-        folders: &["core/src", "sim/src", "scenarios/src"],
+        folders: &["core/src", "sim/src", "scenarios/src", "scenarios/cli/src"],
         except: &[],
         reason: "handle the result, or discard it explicitly with `drop`",
     },
@@ -495,7 +495,7 @@ const BANS: &[Ban] = &[
         folders: &["core/src"],
         // The node or process whose future is being polled, during that poll.
         except: &[
-            "core/src/store/raft/current_runtime.rs",
+            "core/src/store/raft/adapter/current_runtime.rs",
             "core/src/process/current.rs",
             // The location from the panic hook, until the poll that panicked returns.
             "core/src/process/panic_place.rs",
@@ -686,10 +686,10 @@ fn documents_contain_no_local_paths() {
 fn every_store_engine_runs_the_contract_on_tokio_and_in_simulation() {
     let files = [
         "core/src/store/local/tests/suite.rs",
-        "scenarios/src/catalogue/store_contract.rs",
+        "scenarios/src/store/scenarios/contract.rs",
         "tests/raft/on_tokio.rs",
         "tests/raft/contract.rs",
-        "core/tests/etcd/promises.rs",
+        "core/tests/etcd/contract.rs",
         "sim/tests/integration/etcd_store.rs",
     ];
     for file in files {
