@@ -95,16 +95,6 @@ pub use testing::{
     assert_passes, replay, test,
 };
 
-// Private aliases for imports.
-use plan as keyed;
-use record as build;
-use record as outcome;
-use record as run_report;
-use run as scenario;
-use run as world;
-use run::runtime;
-use search::capsule;
-
 // The items of the following modules come from more than one layer, or from a private module.
 
 pub mod explain {

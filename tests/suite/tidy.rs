@@ -498,7 +498,7 @@ const BANS: &[Ban] = &[
             "core/src/store/raft/adapter/current_runtime.rs",
             "core/src/process/current.rs",
             // The location from the panic hook, until the poll that panicked returns.
-            "core/src/process/panic_place.rs",
+            "core/src/process/panic_location.rs",
             // The reply channels of one message, while it is encoded or decoded.
             "core/src/process/mailbox/remote_reply.rs",
         ],

@@ -9,7 +9,7 @@ use super::scenario::Scenario;
 use crate::explain::explain;
 use crate::plan::{Plan, SimulationModel};
 use crate::record::{Outcome, PlannedRun, Run, RunReport, WALL_CLOCK};
-use crate::report::story_lines_max;
+use crate::report::explanation_lines_max;
 use crate::trace::Capture;
 use crate::trace::render::{Options, Renderer};
 
@@ -179,7 +179,7 @@ fn run_on_this_thread(
         run.report.tail = if run.report.outcome == Outcome::Passed {
             event_log_tail(&run, lines)
         } else {
-            let lines = lines.min(story_lines_max(&plan, &run.report));
+            let lines = lines.min(explanation_lines_max(&plan, &run.report));
             explain(&run.trace, &run.report.outcome).lines(lines)
         };
         run.trace = Vec::new();

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::runs::Runs;
-use crate::isolation::{OTHER_ENVIRONMENT, Separation, relay_asked, with_environment};
-use crate::outcome::Outcome;
-use crate::runtime::noting_payloads;
-use crate::scenario::Scenario;
+use crate::isolation::{OTHER_ENVIRONMENT, Separation, relay_with_digest, with_environment};
+use crate::record::Outcome;
+use crate::run::Scenario;
+use crate::run::runtime::noting_payloads;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
 use crate::trace::render::{Options, Renderer};
 
@@ -19,7 +19,7 @@ const COMMON_LINES: usize = 5;
 /// Runs every seed in two processes and returns a report of the first divergence, if any.
 pub(super) fn first_difference(runs: &Runs, digest: u128) -> Result<Option<String>, String> {
     let repeat = || -> Result<Vec<PlannedRun>, String> {
-        let relayed = relay_asked(digest, |separation| {
+        let relayed = relay_with_digest(digest, |separation| {
             with_payloads(separation, || runs.run_all(separation))
         });
         relayed.map_err(|error| error.to_string())?
@@ -94,7 +94,7 @@ fn describe(
 fn traced(runs: &Runs, digest: u128, seed: u64) -> Result<PlannedRun, String> {
     let scenario: Arc<dyn Scenario> = runs.scenario.clone();
     let limit = runs.limit;
-    let run = relay_asked(digest, |separation: Separation| {
+    let run = relay_with_digest(digest, |separation: Separation| {
         let watchdog = Watchdog::new(limit).with(separation);
         with_payloads(separation, || {
             run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::failure_directory::FailureDirectory;
 use super::test_id::{TestId, sanitize};
-use crate::build::Build;
-use crate::capsule::{Capsule, CapsuleOrigin};
 use crate::isolation::Separation;
 use crate::plan::Plan;
+use crate::record::Build;
 use crate::report::FailureReport;
-use crate::scenario::Scenario;
+use crate::run::Scenario;
+use crate::search::capsule::{Capsule, CapsuleOrigin};
 use crate::shrink::{ShrinkLimits, shrink};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::render::{Options, Renderer};

@@ -1,10 +1,9 @@
 //! The directory for the files of failed tests, inside cargo's target directory.
 
-use std::env;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::process;
+use std::{env, process};
 
 use super::test_id::TestId;
 

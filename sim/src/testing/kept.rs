@@ -6,14 +6,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::stored_plan::StoredPlan;
-use crate::capsule::preconditions;
 use crate::fault::Start;
-use crate::keyed::Key;
-use crate::outcome::Outcome;
-use crate::plan::Plan;
-use crate::run::{Quiet, catch};
-use crate::run_report::RunReport;
-use crate::scenario::Scenario;
+use crate::plan::{Key, Plan};
+use crate::record::{Outcome, RunReport};
+use crate::run::{Quiet, Scenario, catch};
+use crate::search::capsule::preconditions;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated, run_source};
 
 /// The delays of the faults in the nearby schedules, in milliseconds. Shrinking moves a

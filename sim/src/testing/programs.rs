@@ -12,9 +12,9 @@ use steadfast::runtime::Identity as _;
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::test::Test;
-use crate::runtime::tokio_support::{Interest, panic_is_seen, spawn};
-use crate::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
-use crate::scenario::{BoxFuture, TestError};
+use crate::run::runtime::tokio_support::{Interest, panic_is_seen, spawn};
+use crate::run::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
+use crate::run::{BoxFuture, TestError};
 use crate::sockets::name_host;
 
 /// The return type of a program: `()` or a `Result`.
@@ -51,7 +51,7 @@ impl Program {
         F: Future<Output: ProgramEnd> + 'static,
     {
         let main = move || -> Pin<Box<dyn Future<Output = Result<(), String>>>> {
-            let running = crate::runtime::with_libraries(&main);
+            let running = crate::run::runtime::with_libraries(&main);
             Box::pin(async move { running.await.into_error().map_or(Ok(()), Err) })
         };
         Self {

@@ -10,9 +10,9 @@ use super::kept::{Kept, run_kept};
 use super::stored_plan::{self, StoredPlan};
 use super::summary::warn;
 use super::test_id::TestId;
-use crate::isolation::{Separation, relay_asked};
+use crate::isolation::{Separation, relay_with_digest};
 use crate::plan::Plan;
-use crate::scenario::Scenario;
+use crate::run::Scenario;
 use crate::sweep::Watchdog;
 
 /// The wall-clock timeout of a run.
@@ -70,7 +70,7 @@ pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
 fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
     let id = TestId::of(Location::caller());
     let digest = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
-    let ran = relay_asked(digest, |separation| {
+    let ran = relay_with_digest(digest, |separation| {
         let kept = run_kept(scenario, stored, Watchdog::new(LIMIT).with(separation));
         kept.map(|kept| (kept, separation == Separation::Thread))
     });

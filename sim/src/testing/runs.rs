@@ -14,9 +14,8 @@ use super::stored_plan::StoredPlan;
 use super::summary::Summary;
 use super::test_id::TestId;
 use crate::isolation::{Monitor, Separation};
-use crate::outcome::Outcome;
-use crate::run::{Quiet, catch};
-use crate::scenario::Scenario;
+use crate::record::Outcome;
+use crate::run::{Quiet, Scenario, catch};
 use crate::sweep::{PlannedRun, Seeds, Sweep, Watchdog, run_seed};
 
 /// The runs of a test and their settings.
@@ -56,7 +55,7 @@ impl Runs {
 
     pub(super) fn run(&self, separation: Separation) -> Result<TestResult, String> {
         let seeds = self.seeds.iter().flat_map(Seeds::range);
-        crate::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
+        crate::run::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut summary = Summary::new(self.scenario.name(), separation);
         for stored in &self.stored {

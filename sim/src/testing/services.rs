@@ -6,7 +6,7 @@ use steadfast::runtime::{Identity as _, NodeId};
 
 use crate::fault::Fault;
 use crate::plan::Plan;
-use crate::runtime::{Recovered, RestartPolicy, Service, SimRuntime};
+use crate::run::runtime::{Recovered, RestartPolicy, Service, SimRuntime};
 
 /// The default policy for a system whose supervision tree has given up. Such a system
 /// relies on its service manager by design.

@@ -2,8 +2,7 @@
 
 use crate::fault::{Episode, Fault};
 use crate::plan::SimulationModel;
-use crate::run::{Quiet, catch};
-use crate::scenario::Scenario;
+use crate::run::{Quiet, Scenario, catch};
 
 /// Returns the model for a snapshot in the exact form, where any new decision would shift
 /// every timestamp. It is the first model, unless the plan has a fault whose effect differs

@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::test::CAPSULE_VARIABLE;
 use super::test_id::variable;
-use crate::capsule::{Capsule, CapsuleFile, CapsuleOrigin};
-use crate::outcome::Outcome;
 use crate::plan::{Plan, SimulationModel};
+use crate::record::Outcome;
+use crate::search::capsule::{Capsule, CapsuleFile, CapsuleOrigin};
 
 /// A stored plan and the model that it runs under.
 #[derive(Debug, Clone)]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::clients::OperationCounts;
 use crate::isolation::Separation;
-use crate::run_report::RunReport;
+use crate::record::RunReport;
 
 /// Totals over all runs of a passing test.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

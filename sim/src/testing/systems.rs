@@ -11,9 +11,8 @@ use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemError};
 
 use crate::plan::Plan;
-use crate::runtime::{Recovered, SimRuntime};
-use crate::scenario::TestError;
-use crate::world::World;
+use crate::run::runtime::{Recovered, SimRuntime};
+use crate::run::{TestError, World};
 
 /// The delay before a failed start is retried.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

@@ -22,15 +22,14 @@ use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
 use crate::check::Checker;
 use crate::fault::{Episode, Swarm};
-use crate::isolation::{Monitor, RealIo, relay_asked};
-use crate::outcome::Outcome;
+use crate::isolation::{Monitor, RealIo, relay_with_digest};
 use crate::plan::{Plan, SimulationModel};
-use crate::runtime::SimRuntime;
-use crate::scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
+use crate::record::Outcome;
+use crate::run::runtime::SimRuntime;
+use crate::run::{BoxFuture, Scenario, ScenarioBuilder, TestError, World};
 use crate::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
 use crate::trace::render::{Domain, Options, render};
 use crate::trace::{Digest, StableTrace};
-use crate::world::World;
 
 /// The environment variable that makes every simulated test run only the given seed.
 pub const SEED_VARIABLE: &str = "STEADFAST_SEED";
@@ -534,7 +533,7 @@ impl Test {
                 Err(error) => panic!("the seeds could not be run twice: {error}"),
             }
         }
-        match relay_asked(digest, |separation| runs.run(separation)) {
+        match relay_with_digest(digest, |separation| runs.run(separation)) {
             Ok(Ok(TestResult::Passed(summary))) => summary.print(!is_single_run),
             // Skip the panic hook: proptest prints the message of the minimal case, and the
             // intermediate ones are noise.
@@ -577,7 +576,7 @@ impl Test {
         let id = TestId::of(self.location);
         let seeds = Seeds::new(self.seeds.clone()).unwrap_or_else(|error| panic!("{error}"));
         let runs = self.driven(drive).into_runs(id, Vec::new(), Some(seeds));
-        let digests = relay_asked(runs.digest(), |separation| -> Result<Vec<_>, String> {
+        let digests = relay_with_digest(runs.digest(), |separation| -> Result<Vec<_>, String> {
             let runs = runs.run_all(separation)?;
             Ok(runs.iter().map(|run| run.run.report.digest).collect())
         });
@@ -637,7 +636,7 @@ impl Test {
             Some(_) => SimulationModel::default(),
             None => exact_snapshot_model(&*scenario, seed),
         };
-        let run = relay_asked(plan_digest(&*scenario, seed), |separation| {
+        let run = relay_with_digest(plan_digest(&*scenario, seed), |separation| {
             let watchdog = Watchdog::new(limit).with(separation).with_model(model);
             run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
                 .map_err(|error| error.to_string())

@@ -27,7 +27,7 @@ impl Describer {
 
     /// Describes a record, with [`Marks`] around names.
     pub(super) fn marked(&mut self, record: &Record) -> String {
-        let text = self.renderer.marked_words(record);
+        let text = self.renderer.marked_text(record);
         self.operation(record)
             .unwrap_or_else(|| text.replace(Marks::SESSION, "session "))
     }

@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 
 use super::{html, mermaid, perfetto};
-use crate::outcome::Outcome;
 use crate::plan::Plan;
+use crate::record::Outcome;
 use crate::trace::Record;
 
 /// A run, or part of one, that can be rendered in several formats.

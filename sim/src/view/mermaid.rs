@@ -9,11 +9,10 @@ use super::chart::{Chart, Delivery, Message, Point};
 use super::describe::Describer;
 use super::diagram::Diagram;
 use crate::explain::explain;
-use crate::outcome::Outcome;
 use crate::plan::Plan;
-use crate::trace::Record;
+use crate::record::Outcome;
 use crate::trace::render::Options;
-use crate::trace::{NetEvent, TraceEvent};
+use crate::trace::{NetEvent, Record, TraceEvent};
 
 /// Maximum number of notes and arrows. A larger diagram is unreadable in an issue.
 const LINES_MAX: usize = 40;

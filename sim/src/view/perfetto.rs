@@ -9,8 +9,8 @@ use steadfast::runtime::NodeId;
 use super::chart::{Bar, Chart, Delivery, Group, Row};
 use super::describe::Describer;
 use super::diagram::Diagram;
-use crate::outcome::Outcome;
 use crate::plan::Plan;
+use crate::record::Outcome;
 use crate::trace::Record;
 use crate::trace::render::{Domain, Options, domain};
 

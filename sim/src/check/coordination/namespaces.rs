@@ -9,7 +9,7 @@ use steadfast::store::LeaseId;
 
 use crate::check::framework::{Checker, Findings};
 use crate::fault::Fault;
-use crate::outcome::Violation;
+use crate::record::Violation;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 /// Runs one checker per store and key prefix, for as long as holders are certain to notice

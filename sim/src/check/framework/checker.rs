@@ -2,7 +2,7 @@
 
 use steadfast::runtime::audit::Evidence;
 
-use crate::outcome::Violation;
+use crate::record::Violation;
 use crate::trace::Record;
 
 /// Observes a run and reports invariant violations.

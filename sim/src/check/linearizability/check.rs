@@ -11,8 +11,7 @@ use super::search::{
     has_caused_order, refute,
 };
 use super::verdict::{CheckResult, UnknownReason, Verdict};
-use super::witness::Witness;
-use super::witness::explain;
+use super::witness::{Witness, explain};
 use crate::history::{HistoryOf, Operation, Outcome, Vocabulary};
 
 /// Step limit of the fast search, per operation.

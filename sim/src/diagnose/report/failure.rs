@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::Path;
 
+use super::description::description;
 use super::plan::{describe_episode, describe_plan};
-use super::promise::promise;
 use crate::fault::Fault;
 use crate::plan::Plan;
 use crate::record::{EpisodeReport, Outcome, PlannedRun, RunReport, WAITING_FOR, WALL_CLOCK};
@@ -82,7 +82,7 @@ impl FailureReport<'_> {
 }
 
 /// Returns the number of lines that the rest of the report leaves for the relevant events.
-pub(crate) fn story_lines_max(plan: &Plan, report: &RunReport) -> usize {
+pub(crate) fn explanation_lines_max(plan: &Plan, report: &RunReport) -> usize {
     let rest = failure(plan, report).len() + plan_lines(plan, report).len();
     LINES_MAX.saturating_sub(rest + COMMANDS_LINES + 1)
 }
@@ -154,7 +154,8 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
         Outcome::Passed => Vec::new(),
         Outcome::Violated(violation) => {
             let mut lines = vec![format!("{}: {}", violation.checker, violation.invariant)];
-            lines.extend(promise(&violation.invariant).map(|text| format!("invariant: {text}")));
+            lines
+                .extend(description(&violation.invariant).map(|text| format!("invariant: {text}")));
             lines.extend(violation.detail.lines().map(str::to_owned));
             lines
         }

@@ -103,7 +103,7 @@ fn describe_start(start: &Start) -> String {
         Trigger::LeaderStored => format!("on write {count} to the leader's disk"),
         Trigger::FollowerStored => format!("on write {count} to a follower's disk"),
         Trigger::LeaderApplied => format!("on commit {count} applied by the leader"),
-        Trigger::Note(text) => match event.event_words() {
+        Trigger::Note(text) => match event.event_spec() {
             Some(event) => format!("on event {count} {event}"),
             None => format!("on note {count} {text:?}"),
         },

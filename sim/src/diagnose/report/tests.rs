@@ -7,9 +7,8 @@ use steadfast::runtime::NodeId;
 
 use super::{FailureReport, LINE_CHARS_MAX, LINES_MAX, describe_episode, describe_plan};
 use crate::fault::{Delay, Episode, Fault, Start, Target, Trigger};
-use crate::outcome::{Outcome, Violation};
 use crate::plan::{Operation, Plan};
-use crate::run_report::{EpisodeReport, Run, RunReport};
+use crate::record::{EpisodeReport, Outcome, Run, RunReport, Violation};
 use crate::sweep::PlannedRun;
 use crate::trace::Digest;
 

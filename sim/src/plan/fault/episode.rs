@@ -230,7 +230,7 @@ const fn is_placeholder(node: NodeId) -> bool {
 }
 
 /// Returns a human-readable name for a node or placeholder.
-pub(crate) fn node_words(node: NodeId) -> String {
+pub(crate) fn describe_node(node: NodeId) -> String {
     match node {
         Target::LEADER => "the leader".to_owned(),
         Target::EVENT_NODE => "the node of the event".to_owned(),

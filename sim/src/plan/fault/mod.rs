@@ -8,7 +8,7 @@ mod swarm;
 mod trigger;
 
 pub use episode::{Episode, Start, Target};
-pub(crate) use episode::{Placeholders, node_words};
+pub(crate) use episode::{Placeholders, describe_node};
 pub use extended::{Corruption, ExtendedFault, ExtendedFaultKind};
 pub use kind::{Delay, Fault};
 pub use swarm::{FaultKind, Swarm};

@@ -90,7 +90,7 @@ impl Trigger {
     /// Returns the start event and the optional end event of a trigger created by
     /// [`event`](Self::event) or [`between`](Self::between).
     pub(crate) fn events(&self) -> Option<(&str, Option<&str>)> {
-        let events = self.event_words()?;
+        let events = self.event_spec()?;
         Some(match events.split_once(UNTIL) {
             Some((first, last)) => (first, Some(last)),
             None => (events, None),
@@ -99,7 +99,7 @@ impl Trigger {
 
     /// Returns the event specification of a trigger created by [`event`](Self::event) or
     /// [`between`](Self::between).
-    pub(crate) fn event_words(&self) -> Option<&str> {
+    pub(crate) fn event_spec(&self) -> Option<&str> {
         let Self::Note(text) = self else {
             return None;
         };

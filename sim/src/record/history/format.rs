@@ -15,7 +15,7 @@ pub enum Format {
     /// Maps may span lines and may be enclosed in a vector or a list. Other keys and
     /// nemesis events are skipped.
     Edn,
-    /// JSON objects, optionally enclosed in an array; see [the module](super).
+    /// JSON objects, optionally enclosed in an array; see [the module](crate::history).
     Json,
 }
 

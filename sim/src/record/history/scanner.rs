@@ -4,7 +4,7 @@ use std::io::{BufRead, Read};
 
 use super::error::{EventError, HistoryError};
 use super::read::HistoryLimits;
-use crate::trace::file::DecodedText;
+use crate::record::DecodedText;
 
 /// A possible event: a log line, or a map that may span lines.
 pub(super) struct Chunk<'a> {

@@ -270,7 +270,7 @@ impl Names {
                 .for_each(|key| with(key));
             return;
         }
-        let words = self.renderer.marked_words(record);
+        let words = self.renderer.marked_text(record);
         let names = words.split(Marks::NAME_START).skip(1);
         let names = names.filter_map(|text| text.split(Marks::NAME_END).next());
         names.for_each(with);

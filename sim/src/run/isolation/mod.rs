@@ -33,7 +33,7 @@ pub use libc_io::replace_getaddrinfo;
 pub use real_io::warn_once;
 pub(crate) use real_io::{Monitor, RealIo};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
-pub(crate) use relay::{relay_asked, test_name, with_environment};
+pub(crate) use relay::{relay_with_digest, test_name, with_environment};
 pub(crate) use shared_file::shared_file;
 
 pub use super::os::Stopwatch;

@@ -145,12 +145,12 @@ where
     T: Serialize + DeserializeOwned + Send,
     F: FnOnce(Separation) -> T,
 {
-    relay_asked(0, work)
+    relay_with_digest(0, work)
 }
 
 /// Like [`relay`], for `work` whose input has the digest `input_digest`. If the re-executed test
 /// arrives at a different digest, `work` runs on the current thread.
-pub(crate) fn relay_asked<T, F>(input_digest: u128, work: F) -> Result<T, RelayError>
+pub(crate) fn relay_with_digest<T, F>(input_digest: u128, work: F) -> Result<T, RelayError>
 where
     T: Serialize + DeserializeOwned + Send,
     F: FnOnce(Separation) -> T,

@@ -26,7 +26,7 @@ use self::minimize::minimize;
 use self::runner::Runner;
 use self::same_failure::Failure;
 use crate::isolation::{IsolationError, Stopwatch};
-use crate::scenario::Scenario;
+use crate::run::Scenario;
 use crate::sweep::{PlannedRun, Watchdog};
 
 /// Shrinks a failing run: removes faults, operations, nodes and time, and simplifies what

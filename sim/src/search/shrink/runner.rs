@@ -11,7 +11,7 @@ use super::minimize::Oracle;
 use super::same_failure::Failure;
 use crate::isolation::{IsolationError, Separation, Stopwatch};
 use crate::plan::Plan;
-use crate::scenario::Scenario;
+use crate::run::Scenario;
 use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
 
 /// The number of explanation lines for the final failure.

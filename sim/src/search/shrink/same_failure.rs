@@ -1,6 +1,6 @@
 //! Determines whether two runs failed in the same way.
 
-use crate::outcome::{Outcome, Violation};
+use crate::record::{Outcome, Violation};
 use crate::sweep::{PlannedRun, WALL_CLOCK};
 
 /// The failure that a smaller plan must reproduce: the [key](Outcome::key), plus further

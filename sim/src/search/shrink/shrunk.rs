@@ -89,7 +89,7 @@ fn count(number: u64, noun: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outcome::Outcome;
+    use crate::record::Outcome;
     use crate::shrink::tests::lost_run;
 
     fn text(before: [u64; 2], after: [u64; 2], runs: u64) -> String {

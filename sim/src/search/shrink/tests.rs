@@ -12,10 +12,9 @@ use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::isolation::relay;
-use crate::outcome::{Outcome, Violation};
 use crate::plan::{Operation, Plan};
-use crate::run_report::{Run, RunReport};
-use crate::scenario::{Scenario, ScenarioBuilder};
+use crate::record::{Outcome, Run, RunReport, Violation};
+use crate::run::{Scenario, ScenarioBuilder};
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -6,9 +6,8 @@ use steadfast::runtime::NodeId;
 
 use super::{fewer_nodes, simpler};
 use crate::fault::{Episode, Start};
-use crate::outcome::Outcome;
 use crate::plan::{Operation, Plan};
-use crate::run_report::RunReport;
+use crate::record::{Outcome, RunReport};
 use crate::sweep::PlannedRun;
 
 /// The granularity of the safety phase's duration.

@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 use super::{episodes, extended_episodes, faults, operations, plans};
 use crate::fault::{Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Target};
 use crate::plan::Plan;
-use crate::scenario::ScenarioBuilder;
+use crate::run::ScenarioBuilder;
 use crate::{assert_passes, test};
 
 const SECOND: Duration = Duration::from_secs(1);

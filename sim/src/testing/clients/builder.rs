@@ -14,8 +14,7 @@ use super::tally::Tally;
 use super::{HISTORY, call};
 use crate::check::linearizability::{Linearizable, Model};
 use crate::history::{Invocation, Value};
-use crate::scenario::{BoxFuture, ScenarioBuilder, TestError};
-use crate::world::World;
+use crate::run::{BoxFuture, ScenarioBuilder, TestError, World};
 
 /// The default timeout of an operation.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use steadfast::runtime::NodeId;
 use steadfast::{Label, System};
 
 use crate::history::Value;
-use crate::world::World;
+use crate::run::World;
 
 /// A client connected to one node.
 #[derive(Debug, Clone)]

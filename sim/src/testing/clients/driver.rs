@@ -17,8 +17,7 @@ use super::generate::client_of;
 use super::tally::{OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
-use crate::scenario::TestError;
-use crate::world::World;
+use crate::run::{TestError, World};
 
 /// The maximum time that a client waits for its last response after the safety phase.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);

@@ -5,8 +5,7 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::keyed::Key;
-use crate::plan::{Operation, Plan};
+use crate::plan::{Key, Operation, Plan};
 
 /// The maximum time between the first and last operation of a burst.
 const BURST_MAX: Duration = Duration::from_millis(20);

@@ -10,7 +10,7 @@ use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
 use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
-use crate::scenario::TestError;
+use crate::run::TestError;
 use crate::testing::test;
 use crate::testing::tests::failure;
 

@@ -14,7 +14,7 @@ use std::{env, fs, process, thread};
 
 use steadfast::process::Node;
 
-use crate::runtime::SimRuntime;
+use crate::run::runtime::SimRuntime;
 use crate::testing::test;
 
 /// The name of a source of nondeterminism, and a function that samples it.

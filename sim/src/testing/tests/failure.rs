@@ -9,15 +9,13 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::{Episode, Fault, FaultKind, Swarm, Target};
 use crate::isolation::Separation;
-use crate::outcome::Outcome;
 use crate::plan::Plan;
+use crate::record::{EpisodeReport, Outcome, RunReport};
 use crate::report::LINES_MAX;
-use crate::run_report::{EpisodeReport, RunReport};
 use crate::testing::clients::OperationCounts;
 use crate::testing::failure_directory::{FailureDirectory, target_directory};
-use crate::testing::stored_plan;
 use crate::testing::summary::Summary;
-use crate::testing::{Test, test};
+use crate::testing::{Test, stored_plan, test};
 
 /// Returns a test that fails if n2 crashes, with much unrelated activity.
 fn fragile(jobs: usize) -> Test {

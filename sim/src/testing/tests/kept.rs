@@ -8,15 +8,14 @@ use serde_json::Value;
 use steadfast::runtime::NodeId;
 
 use super::failure;
-use crate::capsule::Capsule;
 use crate::fault::{Episode, Fault, Target};
 use crate::isolation::Separation;
 use crate::plan::SimulationModel;
-use crate::scenario::{Scenario, ScenarioBuilder, TestError};
+use crate::run::{Scenario, ScenarioBuilder, TestError, World};
+use crate::search::capsule::Capsule;
 use crate::sweep::Watchdog;
 use crate::testing::kept::{Kept, run_kept};
 use crate::testing::{replay, stored_plan, test};
-use crate::world::World;
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)

@@ -23,9 +23,8 @@ use crate::assert_trace_snapshot;
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::Plan;
 use crate::report::LINES_MAX;
-use crate::runtime::SimRuntime;
-use crate::scenario::TestError;
-use crate::world::World;
+use crate::run::runtime::SimRuntime;
+use crate::run::{TestError, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::rows::{Bar, Group, Point, Row};
-use crate::outcome::Outcome;
+use crate::record::Outcome;
 use crate::trace::Record;
 
 /// The failure of a run, prepared for display.

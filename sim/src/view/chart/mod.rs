@@ -21,8 +21,8 @@ pub(super) use messages::{Delivery, Message};
 pub(super) use operations::{call, history_entry};
 pub(super) use rows::{Bar, Group, Point, Row, Rows, Style};
 
-use crate::outcome::Outcome;
 use crate::plan::Plan;
+use crate::record::Outcome;
 use crate::trace::Record;
 
 /// The contents of a diagram, except for individual events.

@@ -12,8 +12,8 @@ use std::io::{self, Write};
 use self::data::Page;
 use super::chart::Chart;
 use super::diagram::Diagram;
-use crate::outcome::Outcome;
 use crate::plan::Plan;
+use crate::record::Outcome;
 use crate::trace::Record;
 
 /// Maximum number of events on a page. For a longer trace, the page omits message, task and

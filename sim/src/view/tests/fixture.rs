@@ -11,8 +11,8 @@ use steadfast::runtime::{Incarnation, NodeId, Port};
 use steadfast::store::{LeaseId, Revision};
 
 use crate::fault::{Episode, Fault, Target};
-use crate::outcome::{Outcome, Violation};
 use crate::plan::Plan;
+use crate::record::{Outcome, Violation};
 use crate::trace::{
     DropCause, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent,
 };

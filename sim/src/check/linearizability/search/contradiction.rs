@@ -1,9 +1,8 @@
 //! Search for contradictions among the most recent operations.
 
-use super::SearchResult;
-use super::decide;
 use super::problem::{Operations, items_until, prune_optional};
 use super::stale_reads::stale;
+use super::{SearchResult, decide};
 use crate::check::linearizability::{Bounds, Model};
 use crate::history::Outcome;
 

@@ -7,7 +7,7 @@ use crate::check::linearizability::{
     Bounds, Register, RegisterAnswer, RegisterCall, Verdict, check,
 };
 use crate::history::{Completion, History, Moment, Outcome, Value};
-use crate::keyed::Key;
+use crate::plan::Key;
 
 type Registers = History<RegisterCall, RegisterAnswer>;
 

@@ -6,7 +6,7 @@ use super::fixture::witness_of;
 use super::large::{registers, with_a_wrong_read};
 use crate::check::linearizability::{Bounds, Kv, KvAnswer, KvCall, Register, Verdict, check};
 use crate::history::{Completion, History, Moment, Value};
-use crate::keyed::Key;
+use crate::plan::Key;
 
 type Texts = History<KvCall, KvAnswer>;
 

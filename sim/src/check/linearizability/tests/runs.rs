@@ -6,8 +6,8 @@ use crate::check::fixture::Trace;
 use crate::check::linearizability::{Bounds, Linearizable, Lock, Register};
 use crate::history::HistoryRecorder;
 use crate::isolation::Ending;
-use crate::outcome::Violation;
-use crate::world::World;
+use crate::record::Violation;
+use crate::run::World;
 
 fn recorded_trace(lines: &[&str]) -> Trace {
     lines.iter().fold(Trace::new().started(), |trace, line| {

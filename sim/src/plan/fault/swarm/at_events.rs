@@ -29,9 +29,7 @@ pub(super) fn at_events(generator: &Generator<'_>) -> Vec<Episode> {
         let kind = *one_of(key.with_text("kind"), &kinds);
         let event = one_of(key.with_text("event"), events);
         // Some events occur once in a run, others hundreds of times.
-        let is_domain = event
-            .event_words()
-            .is_some_and(|words| words.ends_with('.'));
+        let is_domain = event.event_spec().is_some_and(|words| words.ends_with('.'));
         let most = if is_domain {
             DOMAIN_COUNT_MAX
         } else {

@@ -4,7 +4,7 @@ use steadfast::runtime::NodeId;
 
 use super::names::Names;
 use super::template::{join, optional, templates};
-use crate::fault::{Delay, Fault, Target, node_words};
+use crate::fault::{Delay, Fault, Target, describe_node};
 use crate::trace::FaultEvent;
 
 pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
@@ -28,8 +28,8 @@ pub(crate) fn describe_target(target: &Target) -> String {
         | Target::Link {
             from: node,
             to: Target::DISK,
-        } => format!("on {}", node_words(*node)),
-        Target::Link { from, to } => format!("on {}->{}", node_words(*from), node_words(*to)),
+        } => format!("on {}", describe_node(*node)),
+        Target::Link { from, to } => format!("on {}->{}", describe_node(*from), describe_node(*to)),
         Target::Between { left, right } => {
             format!("between {} and {}", group(left), group(right))
         }
@@ -38,7 +38,7 @@ pub(crate) fn describe_target(target: &Target) -> String {
 }
 
 fn group(nodes: &[NodeId]) -> String {
-    join(nodes.iter().copied().map(node_words), ", ")
+    join(nodes.iter().copied().map(describe_node), ", ")
 }
 
 /// Describes the parameters of a fault, if it has any.

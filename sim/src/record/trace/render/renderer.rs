@@ -3,10 +3,9 @@
 use steadfast::event::Event;
 
 use super::core::CoreRenderer;
-use super::fault;
 use super::names::{Names, unmark};
 use super::options::{Domain, Options};
-use super::world;
+use super::{fault, world};
 use crate::trace::{Record, TraceEvent};
 
 /// Renders records in trace order, tracking the names that they define.
@@ -61,7 +60,7 @@ impl Renderer {
 
     /// Renders the event of the next record, without time and node, regardless of its
     /// domain. Names are enclosed in [`Marks`](super::names::Marks).
-    pub(crate) fn marked_words(&mut self, record: &Record) -> String {
+    pub(crate) fn marked_text(&mut self, record: &Record) -> String {
         self.names.learn(record);
         self.text(&record.event)
     }

@@ -121,7 +121,7 @@ fn timer_on_a_fast_clock_fires_early_only_in_simulated_time() {
         notes.find_map(|(time, event)| matches!(event, RunEvent::Note { .. }).then_some(time));
     // 300 at the healthy rate, the other 600 in two thirds of the time.
     assert_eq!(fired.expect("it fired") / 1_000_000, 700);
-    assert_eq!(run.report.outcome, crate::outcome::Outcome::Passed);
+    assert_eq!(run.report.outcome, crate::record::Outcome::Passed);
 }
 
 #[test]

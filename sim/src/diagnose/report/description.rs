@@ -120,7 +120,7 @@ const DESCRIPTIONS: [(&str, &str); 34] = [
 ];
 
 /// Returns the description of an invariant, or `None` if its name is self-explanatory.
-pub(super) fn promise(invariant: &str) -> Option<&'static str> {
+pub(super) fn description(invariant: &str) -> Option<&'static str> {
     let found = DESCRIPTIONS.binary_search_by_key(&invariant, |(name, _)| name);
     found.ok().map(|index| DESCRIPTIONS[index].1)
 }
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn descriptions_are_sorted_and_found_by_name() {
         assert!(DESCRIPTIONS.is_sorted_by_key(|(name, _)| name));
-        assert!(promise("untouched").unwrap().contains("keeps running"));
-        assert_eq!(promise("no task outlives its owner"), None);
+        assert!(description("untouched").unwrap().contains("keeps running"));
+        assert_eq!(description("no task outlives its owner"), None);
     }
 }
