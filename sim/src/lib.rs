@@ -53,7 +53,7 @@
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 
 // The source is layered in the order in which a run uses it: `plan` is its input and `record`
-// its output; `check`, `diagnose` and `view` read that output; `run` executes one plan; `search`
+// its output; `check` and `diagnose` read that output; `run` executes one plan; `search`
 // and `testing` execute many. Each uses only the layers before it.
 pub mod check;
 mod diagnose;
@@ -63,10 +63,9 @@ mod run;
 mod search;
 mod sync;
 mod testing;
-pub mod view;
 
 pub use diagnose::explain::{Explanation, explain};
-pub use diagnose::report;
+pub use diagnose::{report, view};
 /// Implementation detail of [`assert_trace_snapshot!`]; not public API.
 #[doc(hidden)]
 pub use insta as __insta;

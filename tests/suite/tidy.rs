@@ -218,7 +218,7 @@ const SIM_LAYERS: &[&str] = &[
     "check",
     "diagnose/explain",
     "diagnose/report",
-    "view",
+    "diagnose/view",
     "run/os",
     "run/panic",
     "run/injector",
