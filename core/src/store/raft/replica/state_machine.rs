@@ -154,11 +154,8 @@ fn without_data(meta: Meta) -> Snapshot<Types> {
 
 /// Returns the error for a store that stopped while a separate process was working on its state.
 fn interrupted() -> RaftStorageError {
-    // The name is part of the message in recorded events.
-    let name = "steadfast::store::raft::state_machine::Interrupted";
     let text = "the store stopped while a snapshot was being decoded or an entry applied";
-    let error = AnyError::error(text).with_type(Some(name));
-    StorageIOError::write_snapshot(None, error).into()
+    StorageIOError::write_snapshot(None, AnyError::error(text)).into()
 }
 
 /// Builds a snapshot.

@@ -362,10 +362,7 @@ impl RaftLogStorage<Types> for LogStore {
             }
             Err(error) => {
                 callback.log_io_completed(Err(io::Error::other(error.clone())));
-                // The name is part of the message in recorded events.
-                let name = "steadfast::store::raft::log_store::AddError";
-                let error = AnyError::new(&error).with_type(Some(name));
-                Err(StorageIOError::write_logs(error).into())
+                Err(StorageIOError::write_logs(AnyError::new(&error)).into())
             }
         }
     }
