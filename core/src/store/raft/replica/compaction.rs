@@ -86,9 +86,10 @@ async fn compact(replica: &Replica, policy: Policy, obsolete: &Obsolete) -> Opti
         if let Some(index) = purge {
             let now = replica.runtime().now();
             let since = now - replica.timeouts.election * HOLD_ELECTIONS;
-            if index <= replica.peers.followers.purge_limit(since)
-                || log.weight_since(0) > policy.held_max(state)
-            {
+            // A former leader's record of its followers no longer advances.
+            let is_needed = replica.leader() == Some(replica.id())
+                && index > replica.peers.followers.purge_limit(since);
+            if !is_needed || log.weight_since(0) > policy.held_max(state) {
                 purge = None;
                 replica.raft.trigger().purge_log(index).await.ok()?;
             }
