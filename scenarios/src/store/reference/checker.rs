@@ -4,7 +4,7 @@
     reason = "the other calls and responses do not refer to the history"
 )]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{FaultEvent, Record, RunEvent, TraceEvent};
@@ -581,23 +581,18 @@ impl StoreResponses {
 
     /// Attributes each unexplained revision to an indeterminate call, or reports a
     /// violation.
-    fn find_causes(&mut self, findings: &mut Findings) {
+    fn find_causes(&self, findings: &mut Findings) {
         let Some(bounds) = self.bounds.clone() else {
             return;
         };
-        // Match puts first: a deletion can have several causes and must not consume the
-        // only cause of a put.
-        let mut reported = Vec::from_iter(&self.reported);
-        reported.retain(|(revision, _)| self.lease_ends.get(revision) != Some(&false));
-        reported.sort_by_key(|(_, (changes, _))| {
-            !changes.iter().any(|it| matches!(it, Change::Put { .. }))
-        });
-        for (revision, (changes, at)) in reported {
-            let before = self.rows.get(&(revision - 1));
-            let Some(before) = before.filter(|_| !self.causes.contains_key(revision)) else {
+        let mut matching = Matching::default();
+        for (revision, (changes, at)) in &self.reported {
+            let is_explained =
+                self.causes.contains_key(revision) || self.lease_ends.get(revision) == Some(&false);
+            let Some(before) = self.rows.get(&(revision - 1)).filter(|_| !is_explained) else {
                 continue;
             };
-            let made = self.open.iter().find(|(_, invocation)| {
+            let candidates = self.open.iter().filter(|(_, invocation)| {
                 let Call::Change {
                     tests,
                     then,
@@ -611,8 +606,7 @@ impl StoreResponses {
                 let done = apply(before, steps, *revision, &bounds);
                 invocation.at <= *at && without_before(&done.changes) == without_before(changes)
             });
-            if let Some(call) = made.map(|(call, _)| call.clone()) {
-                self.open.remove(&call);
+            if matching.add(candidates.map(|(call, _)| call.as_str()).collect()) {
                 continue;
             }
             if self.lease_ends.contains_key(revision) {
@@ -623,6 +617,36 @@ impl StoreResponses {
                 findings.violated("every_change_was_asked_for", detail);
             }
         }
+    }
+}
+
+/// An assignment of a different call to each revision. Several calls can explain the same
+/// deletion, so an earlier choice may have to be revised.
+#[derive(Default)]
+struct Matching<'a> {
+    /// The calls that could have created each revision.
+    candidates: Vec<Vec<&'a str>>,
+    /// The revision of each assigned call, as an index into `candidates`.
+    assigned: BTreeMap<&'a str, usize>,
+}
+
+impl<'a> Matching<'a> {
+    /// Adds a revision. Returns `false` if no assignment explains it and the earlier ones.
+    fn add(&mut self, candidates: Vec<&'a str>) -> bool {
+        self.candidates.push(candidates);
+        self.assign(self.candidates.len() - 1, &mut BTreeSet::new())
+    }
+
+    /// Searches for an augmenting path.
+    fn assign(&mut self, revision: usize, visited: &mut BTreeSet<&'a str>) -> bool {
+        for call in self.candidates[revision].clone() {
+            let other = self.assigned.get(call).copied();
+            if visited.insert(call) && other.is_none_or(|other| self.assign(other, visited)) {
+                self.assigned.insert(call, revision);
+                return true;
+            }
+        }
+        false
     }
 }
 
@@ -703,5 +727,18 @@ impl Checker for StoreResponses {
             );
             findings.violated("history_is_kept", detail);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Matching;
+
+    #[test]
+    fn earlier_choice_is_revised_but_no_call_is_used_twice() {
+        let mut matching = Matching::default();
+        assert!(matching.add(vec!["a", "b"]));
+        assert!(matching.add(vec!["a"]));
+        assert!(!matching.add(vec!["a", "b"]));
     }
 }
