@@ -57,6 +57,18 @@ impl Scenario for Uniform {
         self.0.drive_must_end()
     }
 
+    fn ends_with_drive(&self) -> bool {
+        self.0.ends_with_drive()
+    }
+
+    fn ignores_lost_panics(&self) -> bool {
+        self.0.ignores_lost_panics()
+    }
+
+    fn nodes_min(&self) -> u32 {
+        self.0.nodes_min()
+    }
+
     fn settle(&self, world: World) -> Step {
         self.0.settle(world)
     }
