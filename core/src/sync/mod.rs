@@ -11,7 +11,6 @@ use std::pin::pin;
 use std::task::{Poll, Waker};
 
 pub(crate) use futures_util::future::{Either, join};
-pub(crate) use futures_util::task::AtomicWaker;
 pub(crate) use lock::{Mutex, RwLock};
 pub(crate) use notify::{Latch, Notify};
 
