@@ -50,7 +50,7 @@ pub trait Host: Send + Sync {
 
     /// Emits an event that is not a change to an entry. Like [`changed`](Self::changed), it
     /// never calls back into the backend.
-    fn emit(&self, event: RegistryEvent);
+    fn announce(&self, event: RegistryEvent);
 
     /// Sends an exit signal to a local process. Acquires the process table lock, so the
     /// caller must not hold any lock that [`Backend::process_exited`] acquires.

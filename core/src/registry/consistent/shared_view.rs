@@ -222,13 +222,13 @@ impl Shared {
 
     fn notify(&self, effects: &Effects) {
         if let Some(event) = &effects.before {
-            self.host.emit(event.clone());
+            self.host.announce(event.clone());
         }
         if !effects.changes.is_empty() {
             self.host.changed(&effects.changes);
         }
         if let Some(event) = &effects.after {
-            self.host.emit(event.clone());
+            self.host.announce(event.clone());
         }
     }
 }

@@ -171,7 +171,7 @@ impl<R: Runtime> Registry<R> {
     }
 
     pub(super) fn emit(&self, event: RegistryEvent) {
-        self.shared.host.emit(event);
+        self.shared.host.announce(event);
     }
 
     /// Returns the initial configuration. A switch may have replaced the backend since.

@@ -110,7 +110,7 @@ pub(super) fn assemble(
         hub: hub.clone(),
     });
     let BackendParts { backend, driver } = make(&node, host.clone());
-    host.emit(RegistryEvent::RegistryStarted {
+    host.announce(RegistryEvent::RegistryStarted {
         registry: host.registry().clone(),
         backend: backend.kind().into(),
     });
@@ -160,13 +160,13 @@ impl Host for NodeHost {
         let is_observed = self.node.runtime().is_observed() || crate::telemetry::is_debug_enabled();
         if is_observed {
             for change in changes {
-                self.emit(change.fact(&self.registry));
+                self.announce(change.fact(&self.registry));
             }
         }
         self.hub.changed(changes);
     }
 
-    fn emit(&self, event: RegistryEvent) {
+    fn announce(&self, event: RegistryEvent) {
         // The last handle may be dropped after the node has stopped. Closing the scopes
         // then must not emit events for that node.
         if !self.node.has_stopped() {

@@ -147,7 +147,7 @@ impl RegistrySubscription {
         // A scope that is still closed yields an empty snapshot.
         self.queue.fill_snapshot(slot, found.unwrap_or_default());
         if missed > 0 {
-            self.registry.host.emit(RegistryEvent::WatcherResynced {
+            self.registry.host.announce(RegistryEvent::WatcherResynced {
                 registry: self.registry.name().clone(),
                 missed,
             });

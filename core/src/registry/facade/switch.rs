@@ -416,7 +416,7 @@ impl Switch {
             let cause = Cause::Conflict { winner, rule };
             let change = RegistryChange::Unregistered { entry, cause };
             shared.host.changed(&[change]);
-            shared.host.emit(RegistryEvent::ConflictLost {
+            shared.host.announce(RegistryEvent::ConflictLost {
                 registry: registry(),
                 key,
                 winner,
@@ -425,7 +425,7 @@ impl Switch {
             });
             exits.extend(exit.map(|reason| (loser, reason)));
         }
-        shared.host.emit(RegistryEvent::BackendSwitched {
+        shared.host.announce(RegistryEvent::BackendSwitched {
             registry: registry(),
             from: switched.from.clone(),
             to: switched.to.clone(),

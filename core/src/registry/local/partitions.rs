@@ -204,7 +204,7 @@ impl Local {
             ));
         }
         self.open_locked(&mut states, scope, keys);
-        self.host.emit(RegistryEvent::ScopeOpened {
+        self.host.announce(RegistryEvent::ScopeOpened {
             registry: self.host.registry().clone(),
             scope: scope.clone(),
             keys,
@@ -240,7 +240,7 @@ impl Local {
         let count = removed.len();
         self.entries.fetch_sub(count, Ordering::Relaxed);
         self.notify_removed(&mut changes, removed, &Cause::ScopeClosed);
-        self.host.emit(RegistryEvent::ScopeClosed {
+        self.host.announce(RegistryEvent::ScopeClosed {
             registry: self.host.registry().clone(),
             scope: scope.clone(),
         });
@@ -410,7 +410,7 @@ impl Local {
             && own(&state.table, request).is_err()
         {
             state.counts.refused += 1;
-            self.host.emit(RegistryEvent::NameRefused {
+            self.host.announce(RegistryEvent::NameRefused {
                 registry: self.host.registry().clone(),
                 key: key.clone(),
                 process: request.process,

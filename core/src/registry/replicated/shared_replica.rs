@@ -367,20 +367,20 @@ impl Shared {
             }
             Effect::Refresh { entry, before } => deferred.entries.extend([entry, before]),
             Effect::OpenScope(scope, keys) if notify => {
-                self.host.emit(RegistryEvent::ScopeOpened {
+                self.host.announce(RegistryEvent::ScopeOpened {
                     registry: registry(),
                     scope,
                     keys,
                 });
             }
             Effect::CloseScope(scope) if notify => {
-                self.host.emit(RegistryEvent::ScopeClosed {
+                self.host.announce(RegistryEvent::ScopeClosed {
                     registry: registry(),
                     scope,
                 });
             }
             Effect::OpenScope(..) | Effect::CloseScope(_) => {}
-            Effect::Emit(event) => self.host.emit(event),
+            Effect::Emit(event) => self.host.announce(event),
             Effect::Warn(what) => state.outbox.warnings.push(what),
             Effect::Exit(process, reason) => deferred.exits.push((process, reason)),
             Effect::Send(to, body) => self.enqueue(state, vec![to], body),

@@ -81,7 +81,7 @@ impl Host for MockHost {
         self.state().batches.push(changes.to_vec());
     }
 
-    fn emit(&self, event: RegistryEvent) {
+    fn announce(&self, event: RegistryEvent) {
         self.state().events.push(event);
     }
 
