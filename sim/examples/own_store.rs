@@ -54,7 +54,7 @@ impl Store {
 
     /// Sends a copy to a majority of the three nodes and returns the newest copy in their
     /// responses. Each client starts at a different node.
-    async fn ask(&self, copy: Copy) -> Result<Copy, TestError> {
+    async fn call_store(&self, copy: Copy) -> Result<Copy, TestError> {
         let mut answers = Vec::new();
         for step in 0..3 {
             let node = NodeId(u32::from(self.number + step) % 3 + 1);
@@ -71,15 +71,15 @@ impl Store {
     }
 
     async fn write(&self, number: i64) -> Result<(), TestError> {
-        let (time, ..) = self.ask((0, 0, 0)).await?;
-        self.ask((time + 1, self.number, number)).await?;
+        let (time, ..) = self.call_store((0, 0, 0)).await?;
+        self.call_store((time + 1, self.number, number)).await?;
         Ok(())
     }
 
     async fn read(&self, flawed: bool) -> Result<i64, TestError> {
-        let latest = self.ask((0, 0, 0)).await?;
+        let latest = self.call_store((0, 0, 0)).await?;
         if !flawed {
-            self.ask(latest).await?;
+            self.call_store(latest).await?;
         }
         Ok(latest.2)
     }

@@ -8,7 +8,7 @@ use std::vec::IntoIter;
 
 use super::holdings::{Applied, Holdings};
 use super::row::{Origin, Record, Row, ScopeClaim, Step};
-use super::snapshot::Assembly;
+use super::snapshot::Reassembly;
 use crate::label::Label;
 use crate::membership::Member;
 use crate::runtime::{NodeId, Timestamp};
@@ -44,7 +44,7 @@ pub(super) struct Peer {
     pub(super) pending: BTreeMap<u64, Step>,
     /// Whether steps were dropped because `pending` was full. Reset after catching up.
     pub(super) overflowed: bool,
-    pub(super) assembly: Option<Assembly>,
+    pub(super) reassembly: Option<Reassembly>,
     /// The peer's open scopes while its snapshot is being applied.
     pub(super) arriving: Option<BTreeMap<Label, ScopeClaim>>,
     /// Time at which the in-flight pull, if any, was sent or last made progress.
@@ -74,7 +74,7 @@ impl Peer {
             high_water: 0,
             pending: BTreeMap::new(),
             overflowed: false,
-            assembly: None,
+            reassembly: None,
             arriving: None,
             pull: None,
             last_pull: None,
@@ -174,11 +174,11 @@ impl Peer {
         };
         self.pending = self.pending.split_off(&(applied + 1));
         if self
-            .assembly
+            .reassembly
             .as_ref()
             .is_some_and(|it| it.sequence <= applied)
         {
-            self.assembly = None;
+            self.reassembly = None;
         }
         self.high_water = self.high_water.max(applied);
         self.head = self.head.max(applied);
@@ -188,7 +188,7 @@ impl Peer {
     /// Drops all state except that needed to reject stale messages.
     pub(super) fn drop_state(&mut self) -> Option<Holdings> {
         self.pending.clear();
-        self.assembly = None;
+        self.reassembly = None;
         self.arriving = None;
         self.pull = None;
         self.behind_since = None;

@@ -20,7 +20,7 @@ use super::meta::Written;
 use super::peer::{Arrival, OriginStatus, Peer};
 use super::replica::Replica;
 use super::row::{Origin, Record, Row, Step};
-use super::snapshot::{Assembly, Snapshot, Splitter};
+use super::snapshot::{Reassembly, Snapshot, Splitter};
 use super::wire::{self, Body, Head, Packet};
 use crate::label::Label;
 use crate::membership::Member;
@@ -380,23 +380,23 @@ impl Replica {
             return;
         };
         peer.head = peer.head.max(sequence);
-        let same = |it: &Assembly| it.sender == sender && it.sequence == sequence;
-        let newer = |it: &Assembly| it.sequence < sequence;
-        if peer.assembly.as_ref().is_none_or(newer) {
-            peer.assembly = Assembly::new(sender, sequence, parts, Self::WINDOW);
+        let same = |it: &Reassembly| it.sender == sender && it.sequence == sequence;
+        let newer = |it: &Reassembly| it.sequence < sequence;
+        if peer.reassembly.as_ref().is_none_or(newer) {
+            peer.reassembly = Reassembly::new(sender, sequence, parts, Self::WINDOW);
         }
-        let Some(assembly) = peer.assembly.as_mut().filter(|it| same(it)) else {
+        let Some(reassembly) = peer.reassembly.as_mut().filter(|it| same(it)) else {
             return;
         };
-        if !assembly.insert(part, records) {
+        if !reassembly.insert(part, records) {
             return;
         }
         if let Some(pull) = &mut peer.pull {
             *pull = now;
         }
-        if assembly.is_complete() {
-            if let Some(assembly) = peer.assembly.take() {
-                let records: Vec<_> = assembly.records().collect();
+        if reassembly.is_complete() {
+            if let Some(reassembly) = peer.reassembly.take() {
+                let records: Vec<_> = reassembly.records().collect();
                 let before = peer.holdings.as_ref().map_or(0, |it| it.rows.len());
                 let most = self.config.apply_batch_max;
                 if records.len().max(before) > most || self.is_departing(origin.node) {
@@ -406,8 +406,8 @@ impl Replica {
                     self.apply_snapshot(origin.node, snapshot, now);
                 }
             }
-        } else if assembly.has_all_requested() {
-            let parts = assembly.request_missing(Self::WINDOW);
+        } else if reassembly.has_all_requested() {
+            let parts = reassembly.request_missing(Self::WINDOW);
             let body = Body::PullParts {
                 origin,
                 sequence,
@@ -751,11 +751,11 @@ impl Replica {
             return;
         }
         *pull = now;
-        if let (Some(origin), Some(assembly)) = (peer.origin(), &mut peer.assembly)
-            && assembly.retry()
+        if let (Some(origin), Some(reassembly)) = (peer.origin(), &mut peer.reassembly)
+            && reassembly.retry()
         {
-            let (sender, sequence) = (assembly.sender, assembly.sequence);
-            let parts = assembly.request_missing(Self::WINDOW);
+            let (sender, sequence) = (reassembly.sender, reassembly.sequence);
+            let parts = reassembly.request_missing(Self::WINDOW);
 
             let body = Body::PullParts {
                 origin,
@@ -765,7 +765,7 @@ impl Replica {
             self.send(sender, body);
             return;
         }
-        peer.assembly = None;
+        peer.reassembly = None;
         peer.pull = None;
     }
 

@@ -11,7 +11,7 @@ const PARTS_MAX: u32 = 1 << 16;
 /// A snapshot being reassembled from parts that may be reordered or duplicated. It is not
 /// used until complete.
 #[derive(Debug)]
-pub(super) struct Assembly {
+pub(super) struct Reassembly {
     pub(super) sender: NodeId,
     pub(super) sequence: u64,
     parts: Vec<Option<Vec<Record>>>,
@@ -22,7 +22,7 @@ pub(super) struct Assembly {
     retries: u32,
 }
 
-impl Assembly {
+impl Reassembly {
     /// Maximum number of retries for missing parts before the whole snapshot is requested
     /// again.
     const RETRIES_MAX: u32 = 3;
@@ -298,25 +298,25 @@ mod tests {
 
     #[test]
     fn reordered_and_duplicate_parts_are_reassembled() {
-        let mut assembly = Assembly::new(NodeId(1), 9, 3, 8).expect("three parts are valid");
-        assert!(assembly.insert(2, vec![record("c")]));
-        assert!(!assembly.insert(2, vec![record("x")]));
-        assert!(!assembly.insert(3, vec![record("x")]));
+        let mut reassembly = Reassembly::new(NodeId(1), 9, 3, 8).expect("three parts are valid");
+        assert!(reassembly.insert(2, vec![record("c")]));
+        assert!(!reassembly.insert(2, vec![record("x")]));
+        assert!(!reassembly.insert(3, vec![record("x")]));
         assert_eq!(
-            (assembly.is_complete(), assembly.request_missing(8)),
+            (reassembly.is_complete(), reassembly.request_missing(8)),
             (false, vec![0, 1])
         );
-        assert_eq!(assembly.request_missing(1), [0]);
-        assert!(assembly.insert(0, vec![record("a")]));
-        assert!(assembly.insert(1, Vec::new()));
-        assert!(assembly.is_complete());
-        let names: Vec<_> = assembly.records().map(|record| name(&record)).collect();
+        assert_eq!(reassembly.request_missing(1), [0]);
+        assert!(reassembly.insert(0, vec![record("a")]));
+        assert!(reassembly.insert(1, Vec::new()));
+        assert!(reassembly.is_complete());
+        let names: Vec<_> = reassembly.records().map(|record| name(&record)).collect();
         assert_eq!(names, ["a", "c"]);
     }
 
     #[test]
     fn invalid_part_count_is_rejected() {
-        assert!(Assembly::new(NodeId(1), 1, 0, 8).is_none());
-        assert!(Assembly::new(NodeId(1), 1, u32::MAX, 8).is_none());
+        assert!(Reassembly::new(NodeId(1), 1, 0, 8).is_none());
+        assert!(Reassembly::new(NodeId(1), 1, u32::MAX, 8).is_none());
     }
 }

@@ -153,7 +153,7 @@ impl Assembler {
                 forgotten,
                 used,
             } => machine.sessions.load(id, forgotten, used),
-            Item::Answer(id, serial, answer) => machine.sessions.load_answer(id, serial, answer),
+            Item::Answer(id, serial, answer) => machine.sessions.load_response(id, serial, answer),
             Item::End { hash } => self.hash = Some(hash),
         }
     }

@@ -155,7 +155,7 @@ impl Sessions {
         self.sessions.insert(id, Arc::new(session));
     }
 
-    pub(super) fn load_answer(&mut self, id: SessionId, serial: u64, answer: CachedResponse) {
+    pub(super) fn load_response(&mut self, id: SessionId, serial: u64, answer: CachedResponse) {
         if let Some(session) = self.sessions.get_mut(&id) {
             Arc::make_mut(session).answers.insert(serial, answer);
         }

@@ -118,7 +118,7 @@ impl Primary {
             let count = match client.receive().await? {
                 Request::Add { id, item, count } => self.add(id, item, count).await?,
                 Request::Get { item } => self.stock.lock().await.count(item),
-                Request::Watch => return self.tell_changes(client).await,
+                Request::Watch => return self.send_changes(client).await,
             };
             client.send(&count).await?;
         }
@@ -140,7 +140,7 @@ impl Primary {
         Ok(stock.count(item))
     }
 
-    async fn tell_changes(&self, mut client: Connection) -> io::Result<()> {
+    async fn send_changes(&self, mut client: Connection) -> io::Result<()> {
         let mut changes = self.changes.subscribe();
         loop {
             // Send a heartbeat when idle, so that a dead connection is detected.
