@@ -54,32 +54,32 @@ impl Store {
 
     /// Sends a copy to a majority of the three nodes and returns the newest copy in their
     /// responses. Each client starts at a different node.
-    async fn call_store(&self, copy: Copy) -> Result<Copy, TestError> {
-        let mut answers = Vec::new();
+    async fn quorum_round(&self, copy: Copy) -> Result<Copy, TestError> {
+        let mut responses = Vec::new();
         for step in 0..3 {
             let node = NodeId(u32::from(self.number + step) % 3 + 1);
             let payload = serde_json::to_vec(&copy)?;
-            if let Ok(answer) = self.requester.request(node, COPIES, payload, LIMIT).await {
-                answers.push(serde_json::from_slice(&answer)?);
+            if let Ok(response) = self.requester.request(node, COPIES, payload, LIMIT).await {
+                responses.push(serde_json::from_slice(&response)?);
             }
-            if answers.len() == 2 {
+            if responses.len() == 2 {
                 break;
             }
         }
-        let latest = answers.iter().max().filter(|_| answers.len() == 2);
+        let latest = responses.iter().max().filter(|_| responses.len() == 2);
         Ok(*latest.ok_or("no response from a majority")?)
     }
 
     async fn write(&self, number: i64) -> Result<(), TestError> {
-        let (time, ..) = self.call_store((0, 0, 0)).await?;
-        self.call_store((time + 1, self.number, number)).await?;
+        let (time, ..) = self.quorum_round((0, 0, 0)).await?;
+        self.quorum_round((time + 1, self.number, number)).await?;
         Ok(())
     }
 
     async fn read(&self, flawed: bool) -> Result<i64, TestError> {
-        let latest = self.call_store((0, 0, 0)).await?;
+        let latest = self.quorum_round((0, 0, 0)).await?;
         if !flawed {
-            self.call_store(latest).await?;
+            self.quorum_round(latest).await?;
         }
         Ok(latest.2)
     }
