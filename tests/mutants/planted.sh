@@ -1,33 +1,42 @@
 #!/bin/sh
-# Plants one bug for each entry of docs/guarantees.md, and shows that the checker of that
-# guarantee catches it within 100 seeds. The bugs are in guarantees.patch; each is switched
-# on by STEADFAST_PLANTED. An argument names a command that was built with the patch.
+# Plants bugs in the library, one at a time, and shows that a scenario catches each within 100
+# seeds. guarantees.patch has one for each entry of docs/guarantees.md, which the checker of that
+# guarantee must catch; store.patch has those of the Raft store. STEADFAST_PLANTED switches a bug
+# on. An argument names a command that was built with the patches.
 set -eu
 cd "$(dirname "$0")/../.."
-out=$PWD/target/guarantees
+out=$PWD/target/planted
 mkdir -p "$out"
 steadfast=${1:-}
 if [ -z "$steadfast" ]; then
     rm -rf "$out/source" && mkdir "$out/source"
     git ls-files -z | xargs -0 tar -c | tar -x -m -C "$out/source"
-    patch -s -p1 -d "$out/source" < tests/mutants/guarantees.patch
+    cat tests/mutants/*.patch | patch -s -p1 -d "$out/source"
     (cd "$out/source" && cargo build --bin steadfast --target-dir "$out/build")
     steadfast=$out/build/debug/steadfast
 fi
 
 missed=0
+# Prints the report of one run, and fails if the run does.
+run() {
+    STEADFAST_PLANTED=$1 "$steadfast" run "$2" --seeds "$3" --shrink 0 --watchdog 600 --no-config \
+        --out "$out/capsules" 2>&1
+}
+
 while read -r bug scenario checker; do
     found=
     for seed in $(seq 0 99); do
-        report=$(STEADFAST_PLANTED=$bug "$steadfast" run "$scenario" --seeds "$seed" \
-            --shrink 0 --no-config --out "$out/capsules" 2>&1) && continue
-        found=$(echo "$report" | grep -o "violated/$checker/[a-z_]*" | head -n 1) || true
+        report=$(run "$bug" "$scenario" "$seed") && continue
+        found=$(echo "$report" | grep -o "violated/$checker.*" | head -n 1) || true
         [ -z "$found" ] || break
     done
-    if [ -n "$found" ]; then
+    if [ -z "$found" ]; then
+        echo "$bug: MISSED in $scenario"
+        missed=1
+    elif run none "$scenario" "$seed" >/dev/null; then
         echo "$bug: $scenario, seed $seed, $found"
     else
-        echo "$bug: MISSED by $checker in $scenario"
+        echo "$bug: seed $seed of $scenario also FAILS without the bug"
         missed=1
     fi
 done <<BUGS
@@ -55,5 +64,14 @@ link_does_not_signal ownership books
 report_blames_the_holder ownership books
 panic_while_stopping_is_ignored ownership books
 exiting_parent_hides_a_panic ownership books
+backup_is_local store_lagging_node
+purge_before_snapshot store_lagging_node
+restore_without_barrier store_disk_loss
+silent_voter_is_ignored store_disk_loss
+mark_is_ignored store_corruption
+large_message_skips_the_window store_slow_link
+transfer_has_a_deadline store_large_state
+compaction_ignores_bytes store_large_state
+leases_restart_at_full_ttl store_lease_churn
 BUGS
 exit $missed
