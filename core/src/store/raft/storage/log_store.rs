@@ -62,11 +62,18 @@ pub(crate) struct LogStore {
 
 impl LogStore {
     /// Creates an empty log, which leaves existing segments untouched until its first write.
+    ///
+    /// Its write numbers continue theirs. A crash can bring back a removed segment, and higher
+    /// numbers in that one would hide the loss of a newer segment from the mark.
     pub(crate) fn blank(context: LogContext, segments: Segments) -> Self {
+        let content = LogContent {
+            writes: segments.recovered_writes,
+            ..LogContent::default()
+        };
         Self {
             context,
             segments,
-            content: Arc::default(),
+            content: Arc::new(Mutex::new(content)),
             is_blank: true,
             was_suspect: false,
             unwritten: Vec::new(),

@@ -118,6 +118,8 @@ pub(crate) async fn load(
     };
     let affiliation = stored.or(mark.map(|(mark, _)| mark.affiliation));
     let mut log = segments::read(files).await?;
+    let marked_writes = mark.map_or(0, |(mark, _)| mark.writes);
+    log.segments.recovered_writes = log.segments.recovered_writes.max(marked_writes);
     if matches!(affiliation, Some(Affiliation::New { .. })) {
         return Ok(Recovered::Waiting(log.segments));
     }

@@ -48,7 +48,9 @@ pub(crate) async fn read(files: &Files) -> Result<RecoveredLog, StorageError> {
         };
         found.last_bytes = bytes;
         let end = found.content.last().map_or(0, |last| last.index);
-        found.segments.list.push(Segment { file, len, end });
+        let segments = &mut found.segments;
+        segments.list.push(Segment { file, len, end });
+        segments.recovered_writes = segments.recovered_writes.max(found.content.writes);
     }
     Ok(found)
 }
@@ -74,6 +76,8 @@ pub(crate) struct Segments {
     files: Files,
     list: Vec<Segment>,
     pub(crate) obsolete: Obsolete,
+    /// The highest write number that recovery found in any segment or in the mark.
+    pub(crate) recovered_writes: u64,
 }
 
 impl Segments {
@@ -82,6 +86,7 @@ impl Segments {
             files,
             list: Vec::new(),
             obsolete: Obsolete::default(),
+            recovered_writes: 0,
         }
     }
 
