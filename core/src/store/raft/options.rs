@@ -206,17 +206,17 @@ impl RaftOptions {
     pub(crate) fn config(&self) -> Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let shortest = millis(self.heartbeat) + 1;
+        let lease = millis(self.election).saturating_sub(shortest);
+        let lease = lease.max(shortest + 1);
         Config {
             cluster_name: self.files.to_string(),
             heartbeat_interval: millis(self.heartbeat),
             // Elections are started by `pre_vote`.
             enable_elect: false,
             // openraft uses the minimum as its vote timeout and the maximum as the leader
-            // lease.
-            election_timeout_min: shortest,
-            election_timeout_max: millis(self.election)
-                .saturating_sub(shortest)
-                .max(shortest + 1),
+            // lease. A vote takes two disk writes, so its timeout is as long as openraft allows.
+            election_timeout_min: lease - 1,
+            election_timeout_max: lease,
             // Snapshots and purges are started by `compaction`.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
