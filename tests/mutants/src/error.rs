@@ -17,7 +17,7 @@ pub(crate) enum ToolError {
     Outdated { path: PathBuf },
     #[error("no mutant is selected; check the domains, --only, --each and --draw")]
     NoMutants,
-    #[error("no scenario begins as --scenario says; `steadfast list` has their names")]
+    #[error("no scenario matches --scenario; `steadfast list` shows their names")]
     NoScenarios,
     #[error("{operation} failed: {text}")]
     Command { operation: String, text: String },

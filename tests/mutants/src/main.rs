@@ -140,7 +140,7 @@ fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Fin
     while let Some(seeds) = detector.seeds().filter(|seeds| *seeds < arguments.seeds) {
         let (caught, seconds) = (detector.findings.caught.len(), start.elapsed().as_secs());
         if limit > 0 && seconds >= limit {
-            println!("the time of --seconds is up; the slowest scenario has had {seeds} seeds");
+            println!("--seconds expired after {seeds} seeds of the slowest scenario");
             break;
         }
         if seconds >= printed + PROGRESS_SECONDS {

@@ -10,14 +10,15 @@ use super::mutant::Mutant;
 /// Mutants per domain in every build, so that the first samples share one build.
 const COMPILED: usize = 120;
 
-/// Returns the mutants of each domain in a pseudorandom order that is stable under most edits.
+/// Returns the mutants of each domain in a pseudorandom order. It does not depend on paths or
+/// line numbers, so moving code within a domain does not change a sample.
 fn shuffled(mutants: &[Mutant]) -> impl Iterator<Item = Vec<&Mutant>> {
     let mut domains: BTreeMap<&str, BTreeMap<u64, &Mutant>> = BTreeMap::new();
     for mutant in mutants {
         let domain = domains.entry(&mutant.domain).or_default();
-        let text = format!("{:?}{:?}{}", mutant.file, mutant.kind, mutant.original);
+        let text = format!("{}{:?}{}", mutant.function, mutant.kind, mutant.original);
         let mut hash = xxh3_64(text.as_bytes());
-        // Scatter identical statements of a file so that they are not sampled together.
+        // Scatter identical statements so that they are not sampled together.
         while domain.contains_key(&hash) {
             hash = xxh3_64(&hash.to_le_bytes());
         }

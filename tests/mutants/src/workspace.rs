@@ -22,6 +22,12 @@ const INCREMENTAL: [&str; 3] = ["steadfast-sim", "steadfast-cli", "steadfast-sce
 /// The file that gets a module for the mutants.
 const LIBRARY: &str = "core/src/lib.rs";
 
+/// The generated module that enables mutants.
+const SWITCHES: &str = "core/src/mutant.rs";
+
+/// The generated program that runs one seed.
+const DRIVER: &str = "scenarios/src/bin/run_seed.rs";
+
 /// Search distance for a mutant around a compiler error, in bytes.
 const LOOP_END: usize = 400;
 
@@ -80,12 +86,17 @@ impl Workspace {
                 .and_then(|bytes| serde_json::from_slice(&bytes).ok())
                 .unwrap_or_default(),
         };
-        for file in listed.lines().map(PathBuf::from) {
-            let from = repository.join(&file);
+        let mut files: Vec<PathBuf> = listed.lines().map(PathBuf::from).collect();
+        files.retain(|file| repository.join(file).is_file());
+        let copies = files.iter().map(|file| workspace.root.join(file));
+        let generated = [DRIVER, SWITCHES].map(|file| workspace.root.join(file));
+        remove_others(&workspace.root, &copies.chain(generated).collect())?;
+        for file in files {
             // The crate root is written once, below, to avoid a needless rebuild.
-            if !from.is_file() || file == Path::new(LIBRARY) {
+            if file == Path::new(LIBRARY) {
                 continue;
             }
+            let from = repository.join(&file);
             let bytes = fs::read(&from).map_err(file_error(&from))?;
             if let Some(domain) = domain(&file) {
                 workspace.read(&domain, &file, String::from_utf8_lossy(&bytes).into_owned())?;
@@ -99,10 +110,9 @@ impl Workspace {
         let text = text.replacen("pub mod boot;", "mod mutant;\npub mod boot;", 1);
         let text = format!("#![allow(warnings)]\n{text}");
         workspace.write(library, text.as_bytes())?;
-        let driver = Path::new("scenarios/src/bin/run_seed.rs");
-        workspace.write(driver, include_bytes!("run_seed.rs.txt"))?;
+        workspace.write(Path::new(DRIVER), include_bytes!("run_seed.rs.txt"))?;
         let count = workspace.mutants.len() as u32;
-        workspace.write(Path::new("core/src/mutant.rs"), module(count).as_bytes())?;
+        workspace.write(Path::new(SWITCHES), module(count).as_bytes())?;
         Ok(workspace)
     }
 
@@ -263,6 +273,24 @@ impl Workspace {
     }
 }
 
+/// Removes the files below `folder` that are not in `kept`. A module that has moved would
+/// otherwise exist twice in the copy.
+fn remove_others(folder: &Path, kept: &BTreeSet<PathBuf>) -> Result<(), ToolError> {
+    if !folder.exists() {
+        return Ok(());
+    }
+    for entry in fs::read_dir(folder).map_err(file_error(folder))? {
+        let entry = entry.map_err(file_error(folder))?;
+        let path = entry.path();
+        if entry.file_type().map_err(file_error(&path))?.is_dir() {
+            remove_others(&path, kept)?;
+        } else if !kept.contains(&path) {
+            fs::remove_file(&path).map_err(file_error(&path))?;
+        }
+    }
+    Ok(())
+}
+
 #[derive(Deserialize)]
 struct Line {
     message: Option<Message>,
@@ -342,4 +370,28 @@ fn domain(file: &Path) -> Option<String> {
         _ => domain.to_owned(),
     };
     (!skipped).then_some(domain)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_that_left_the_repository_is_removed_from_the_copy() {
+        let [repository, folder] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [repository, folder] = [repository.path(), folder.path()];
+        output(Command::new("git").arg("init").current_dir(repository)).unwrap();
+        fs::create_dir_all(repository.join("core/src")).unwrap();
+        let [old, new] = ["core/src/old.md", "core/src/new.md"];
+        for file in [LIBRARY, old] {
+            fs::write(repository.join(file), "").unwrap();
+        }
+        let copied = || {
+            let root = Workspace::new(repository, folder).unwrap().root;
+            [old, new].map(|file| root.join(file).exists())
+        };
+        assert_eq!(copied(), [true, false]);
+        fs::rename(repository.join(old), repository.join(new)).unwrap();
+        assert_eq!(copied(), [false, true]);
+    }
 }
