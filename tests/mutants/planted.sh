@@ -69,6 +69,7 @@ purge_before_snapshot store_lagging_node
 restore_without_barrier store_disk_loss
 silent_voter_is_ignored store_disk_loss
 mark_is_ignored store_corruption
+suspect_vote_counts store_corruption
 large_message_skips_the_window store_slow_link
 transfer_has_a_deadline store_large_state
 compaction_ignores_bytes store_large_state

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Corruption, Episode, ExtendedFault};
+use steadfast_sim::fault::{Corruption, Delay, Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
@@ -15,7 +15,22 @@ use crate::store::workload::{
 };
 
 /// The number of times that a node is damaged.
-const ROUNDS: u32 = 3;
+const ROUNDS: u32 = 5;
+
+/// The rounds from this one on keep the damaged node's log busy, so that its mark lags.
+const FIRST_BUSY_ROUND: u32 = 4;
+
+/// The duration of a sync in a busy round. [`BUSY_WRITES`] of them make a log busy.
+const SLOW_SYNC: Duration = Duration::from_millis(20);
+const BUSY_WRITES: u32 = 8;
+
+/// The damage that a busy log must survive. A truncation between two unmarked writes is a
+/// documented exception.
+const BUSY_DAMAGE: &[Corruption] = &[
+    Corruption::FlipBit,
+    Corruption::ZeroPage,
+    Corruption::RemoveFile,
+];
 
 const LOAD: Load = Load {
     pause_max: 250,
@@ -26,6 +41,8 @@ const LOAD: Load = Load {
 /// One case of damage and its repair.
 struct Round {
     damaged: NodeId,
+    /// In a busy round, the leader and the cue that slows the damaged node's disk.
+    busy: Option<(NodeId, Cue)>,
     /// The start of the round, from which one node may miss writes.
     lag: Cue,
     /// The time from that cue to the next.
@@ -44,7 +61,14 @@ impl Round {
         let mut time = |low, high| Duration::from_millis(rng.between(low, high));
         let (lag_time, down_time, absence) = (time(100, 900), time(20, 300), time(900, 1_500));
         let mut episodes = vec![restart.starts(CRASH, damaged, down_time)];
-        let how = rng.one_of(Corruption::ALL);
+        let busy = (number >= FIRST_BUSY_ROUND).then(|| {
+            let slow = Cue::new(plan, &format!("round {number} slows a disk"));
+            let (min, max) = (SLOW_SYNC / 2, SLOW_SYNC);
+            let delay = Fault::Delay(Delay::Uniform { min, max });
+            episodes.push(slow.starts_on(delay, Target::disk(damaged), Duration::from_secs(1)));
+            (rng.one_of(&[damaged, intact]), slow)
+        });
+        let how = rng.one_of(tolerated_damage(busy.is_some()));
         // Media errors also happen under a running node.
         let is_media = matches!(how, Corruption::FlipBit | Corruption::ZeroPage);
         let cue = if is_media && rng.chance(0.25) {
@@ -62,6 +86,7 @@ impl Round {
         }
         Self {
             damaged,
+            busy,
             lag,
             lag_time,
             restart,
@@ -70,8 +95,8 @@ impl Round {
     }
 
     /// Returns whether the plan, which may have been shrunk or mutated, damages only this
-    /// round's node and restarts it. Otherwise the damage could go unnoticed until another
-    /// node is damaged too.
+    /// round's node, in a way that it must survive, and restarts it. Otherwise the damage could
+    /// go unnoticed until another node is damaged too.
     fn is_tolerable(&self, plan: &Plan) -> bool {
         let starts = [self.lag.start(), self.restart.start()];
         let episodes = plan.episodes.iter();
@@ -79,8 +104,42 @@ impl Round {
         let restarts = ours.clone().any(|it| {
             it.fault == CRASH && it.start == starts[1] && it.target.nodes() == [self.damaged]
         });
+        let tolerated = tolerated_damage(self.busy.is_some());
         restarts
-            && ours.all(|it| it.fault.extended().is_none() || it.target.nodes() == [self.damaged])
+            && ours.all(|it| match it.fault.extended() {
+                Some(ExtendedFault::Corrupt(how)) if !tolerated.contains(&how) => false,
+                Some(_) => it.target.nodes() == [self.damaged],
+                None => true,
+            })
+    }
+
+    /// Runs the round up to the restart.
+    async fn run(&self, world: &World) -> Result<(), TestError> {
+        let replicas = Replicas(world);
+        if let Some((leader, slow)) = &self.busy {
+            replicas.lead(*leader).await?;
+            slow.fire(world);
+            for _ in 0..BUSY_WRITES {
+                replicas.write(1).await?;
+                world.sleep(SLOW_SYNC).await;
+            }
+            // The restart follows before the leader notices the lag and has the write marked.
+            self.lag.fire(world);
+            replicas.write(LOAD.len_max as usize).await?;
+        } else {
+            self.lag.fire(world);
+            world.sleep(self.lag_time).await;
+        }
+        self.restart.fire(world);
+        Ok(())
+    }
+}
+
+const fn tolerated_damage(is_busy: bool) -> &'static [Corruption] {
+    if is_busy {
+        BUSY_DAMAGE
+    } else {
+        Corruption::ALL
     }
 }
 
@@ -107,9 +166,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     let rounds = (1..=ROUNDS).map(|number| Round::new(world.plan(), number));
     let rounds: Vec<_> = rounds.filter(|it| it.is_tolerable(world.plan())).collect();
     for round in rounds {
-        round.lag.fire(&world);
-        world.sleep(round.lag_time).await;
-        round.restart.fire(&world);
+        round.run(&world).await?;
         world.sleep(Duration::from_millis(10)).await;
         replicas.converge().await?;
         replicas.check_data().await?;
