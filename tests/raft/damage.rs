@@ -1,16 +1,17 @@
-//! Damage that a node cannot detect by itself. The scenario `store_corruption` covers the rest.
+//! Damage that a node cannot detect by itself, and damage on a single voter. The scenario
+//! `store_corruption` covers the rest.
 
 use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::{FileName, Identity as _, NodeId, Storage as _};
-use steadfast::store::{RaftStatus, ReadError, Unavailable};
+use steadfast::store::{RaftOptions, RaftStatus, ReadError, Unavailable};
 use steadfast_sim::check::standard;
 use steadfast_sim::fault::{Delay, Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    NODES, Replica, SimReplicas, leader, make_leader, options, put, replicas, simulation,
+    NODES, Replica, SimReplicas, ensure, leader, make_leader, options, put, replicas, simulation,
     until_status,
 };
 
@@ -89,6 +90,15 @@ async fn overwrite(replica: &SimReplica, files: &Files) -> Result<(), TestError>
     Ok(())
 }
 
+/// Returns a copy of a replica's log with a flipped bit in the write of `paid`.
+async fn damaged_log(replica: &SimReplica) -> Result<Files, TestError> {
+    let mut log = copy(replica, "store/log").await?;
+    let (_, bytes) = log.last_mut().ok_or("there is no log")?;
+    let paid = bytes.windows(4).rposition(|it| it == b"paid");
+    bytes[paid.ok_or("the write is not in the log")?] ^= 4;
+    Ok(log)
+}
+
 /// Returns a consistent copy of a replica's files.
 async fn backup_files(replica: &SimReplica) -> Result<Files, TestError> {
     stop(replica).await?;
@@ -126,10 +136,7 @@ fn node_that_may_have_lost_the_last_write_elects_no_leader_that_lacks_it() {
         put(&world, NODES[0], "paid").await?;
         stop(&second).await?;
         stop(&first).await?;
-        let mut log = copy(&second, "store/log").await?;
-        let (_, bytes) = log.last_mut().ok_or("there is no log")?;
-        let paid = bytes.windows(4).rposition(|it| it == b"paid");
-        bytes[paid.ok_or("the write is not in the log")?] ^= 4;
+        let log = damaged_log(&second).await?;
         overwrite(&second, &[log, lagging_mark].concat()).await?;
         start(&second).await?;
         start(&third).await?;
@@ -159,6 +166,34 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
         .await?;
         expect_write_everywhere(&world).await
     });
+}
+
+#[test]
+fn single_voter_that_has_lost_marked_data_does_not_start() {
+    simulation("raft_unrepairable", 0..3)
+        .nodes(1)
+        .boot(|node| async move {
+            let replicas = node.runtime().shared_state::<SimReplicas>();
+            replicas.add(Replica::start(node, RaftOptions::new([NODES[0]])).await?);
+            Ok::<(), TestError>(())
+        })
+        .run(|world| async move {
+            let only = leader(&world).await?;
+            put(&world, NODES[0], "paid").await?;
+            // Even a lagging mark covers the write after this time.
+            world.sleep(LIMIT / 10).await;
+            stop(&only).await?;
+            overwrite(&only, &damaged_log(&only).await?).await?;
+            let error = start(&only).await.err().ok_or("the store has started")?;
+            let message = error.to_string();
+            for words in [
+                "n1 has lost synced data: the log is damaged",
+                "It has no other member to get a snapshot from: restore a backup",
+            ] {
+                ensure!(message.contains(words), "the error: {message}");
+            }
+            Ok(())
+        });
 }
 
 /// Checks that a node has stopped serving, also after a restart, and that the others have not.
