@@ -14,4 +14,5 @@ mod members;
 mod on_tokio;
 mod roles;
 mod stalls;
+mod system;
 mod transfers;

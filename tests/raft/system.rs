@@ -1,0 +1,200 @@
+//! The effect of the settings in `SystemConfig` on the store: the start limit and the sizes.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{Clock as _, Identity as _, NodeId};
+use steadfast::store::TransactError;
+use steadfast::{StoreSettings, System, SystemConfig, SystemError};
+use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
+use steadfast_sim::{SimRuntime, Test, TestError, World};
+
+use crate::fixture::{NODES, ensure, lock, on_note, simulation};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The size of a large value, in bytes.
+const VALUE_LEN: usize = 64 << 10;
+
+/// A quota that one large value exceeds, in bytes.
+const QUOTA: usize = VALUE_LEN / 2;
+
+/// The note at which the faults start.
+const CRASH: &str = "crash the node";
+
+/// The result and the duration of a start.
+type Start = (Result<System, SystemError>, Duration);
+
+#[derive(Default)]
+struct Starts(Mutex<BTreeMap<NodeId, Start>>);
+
+/// Starts a system once. `Test::system` would hide a failed start by retrying it.
+async fn boot(node: Node<SimRuntime>, nodes: u32, config: SystemConfig) -> Result<(), TestError> {
+    let runtime = node.runtime();
+    let mut builder = System::from_config(config).nodes(1..=nodes);
+    if nodes > 1 && runtime.incarnation().0 > 1 {
+        builder = builder.join();
+    }
+    let started_at = runtime.now();
+    let result = builder.start_on(&node).await;
+    let start = (result, runtime.now().since(started_at));
+    lock(&runtime.shared_state::<Starts>().0).insert(runtime.node(), start);
+    Ok(())
+}
+
+/// Returns a test of systems with a Raft store and the settings that `change` makes.
+#[track_caller]
+fn systems(name: &'static str, nodes: u32, change: impl FnOnce(&mut SystemConfig)) -> Test {
+    let mut config = SystemConfig::default();
+    config.store = Some(StoreSettings::raft());
+    change(&mut config);
+    simulation(name, 0..2)
+        .nodes(nodes)
+        .boot(move |node| boot(node, nodes, config.clone()))
+}
+
+/// Waits until the next start of a node has succeeded or failed.
+async fn next_start(world: &World, node: NodeId) -> Start {
+    let starts = world.shared_state::<Starts>();
+    loop {
+        let start = lock(&starts.0).remove(&node);
+        if let Some(start) = start {
+            return start;
+        }
+        world.sleep(SECOND / 100).await;
+    }
+}
+
+/// Writes `count` values of `len` bytes.
+async fn fill(system: &System, count: u8, len: usize) -> Result<(), TestError> {
+    for key in 0..count {
+        system.store()?.put(vec![key], vec![key; len]).await?;
+    }
+    Ok(())
+}
+
+/// Returns the episodes that restart a node and throttle it for `time`.
+fn restart(node: NodeId, wipe_disk: bool, throttle: ExtendedFault, time: Duration) -> Vec<Episode> {
+    let crash = Fault::Crash { wipe_disk };
+    vec![
+        on_note(CRASH, throttle.into(), Target::Node(node), time),
+        on_note(CRASH, crash, Target::Node(node), SECOND / 10),
+    ]
+}
+
+#[test]
+fn join_that_makes_progress_outlasts_the_start_limit() {
+    let limit = SECOND * 3;
+    // The transfer of 2 MiB takes over 8 s, and that of each piece of 128 KiB about 0.5 s.
+    let bytes_per_second = 250_000;
+    let slow = ExtendedFault::LinkBandwidth { bytes_per_second };
+    systems("raft_slow_join", 3, |config| {
+        config.start_limit = limit;
+        config.snapshot_bytes = Some(4 << 20);
+    })
+    .faults(move |_| restart(NODES[2], true, slow, SECOND * 50))
+    .run(move |world| async move {
+        let system = next_start(&world, NODES[2]).await.0?;
+        fill(&system, 32, VALUE_LEN).await?;
+        world.note(CRASH);
+        let (result, elapsed) = next_start(&world, NODES[2]).await;
+        result?;
+        ensure!(elapsed > limit * 2, "the join took only {elapsed:?}");
+        Ok(())
+    });
+}
+
+/// Restarts a single voter that needs `open` to read its files, and checks that it starts only if
+/// `limit` is longer.
+#[track_caller]
+fn open_slowly(name: &'static str, open: Duration, limit: Duration) {
+    // Reading the log would take over two minutes, so it completes when the episode ends.
+    let bytes_per_second = 1_000;
+    let slow = ExtendedFault::DiskThroughput { bytes_per_second };
+    systems(name, 1, |config| config.start_limit = limit)
+        .plan(move |plan| plan.limits.safety = open * 2)
+        .faults(move |_| restart(NODES[0], false, slow, open))
+        .run(move |world| async move {
+            let system = next_start(&world, NODES[0]).await.0?;
+            fill(&system, 2, VALUE_LEN).await?;
+            world.note(CRASH);
+            let (result, elapsed) = next_start(&world, NODES[0]).await;
+            let is_expected = if limit > open {
+                result.is_ok() && elapsed > open - SECOND
+            } else {
+                let has_failed = matches!(result, Err(SystemError::Start { part: "store", .. }));
+                has_failed && elapsed >= limit
+            };
+            ensure!(is_expected, "after {elapsed:?}: {result:?}");
+            Ok(())
+        });
+}
+
+#[test]
+fn store_that_opens_within_the_start_limit_starts() {
+    open_slowly("raft_slow_open", SECOND * 20, SECOND * 25);
+}
+
+#[test]
+fn store_that_does_not_open_within_the_start_limit_fails_to_start() {
+    open_slowly("raft_open_timeout", SECOND * 20, SECOND * 5);
+}
+
+async fn exceed_quota(world: World) -> Result<(), TestError> {
+    let system = next_start(&world, NODES[0]).await.0?;
+    // A Raft leader proposes its quota in the background.
+    world.sleep(SECOND).await;
+    let result = system.store()?.put("large", vec![0_u8; VALUE_LEN]).await;
+    let is_full =
+        matches!(result, Err(TransactError::Full { bytes_max, .. }) if bytes_max == QUOTA);
+    ensure!(is_full, "a write above the quota: {result:?}");
+    Ok(())
+}
+
+#[test]
+fn write_above_quota_bytes_fails_in_a_raft_store() {
+    systems("raft_quota_bytes", 1, |config| {
+        config.quota_bytes = Some(QUOTA)
+    })
+    .run(exceed_quota);
+}
+
+#[test]
+fn write_above_quota_bytes_fails_in_a_memory_store() {
+    systems("memory_quota_bytes", 1, |config| {
+        config.store = Some(StoreSettings::Memory {});
+        config.quota_bytes = Some(QUOTA);
+    })
+    .run(exceed_quota);
+}
+
+/// Checks that a snapshot is taken after `count` values of `len` bytes, and not after one.
+async fn expect_snapshot(world: World, count: u8, len: usize) -> Result<(), TestError> {
+    let system = next_start(&world, NODES[0]).await.0?;
+    for (count, is_due) in [(1, false), (count, true)] {
+        fill(&system, count, len).await?;
+        world.sleep(SECOND).await;
+        let status = system.raft()?.status().ok_or("the store is not running")?;
+        let has_snapshot = status.snapshot_index.is_some();
+        ensure!(has_snapshot == is_due, "after {count} writes: {status:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn snapshot_is_taken_after_snapshot_entries() {
+    systems("raft_snapshot_entries", 1, |config| {
+        config.snapshot_entries = Some(50)
+    })
+    .run(|world| expect_snapshot(world, 50, 1));
+}
+
+#[test]
+fn snapshot_is_taken_after_snapshot_bytes() {
+    systems("raft_snapshot_bytes", 1, |config| {
+        config.snapshot_bytes = Some(4 * VALUE_LEN as u64)
+    })
+    .run(|world| expect_snapshot(world, 4, VALUE_LEN));
+}
