@@ -7,7 +7,7 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, Storage as _};
 use steadfast::store::{Limits, RaftOptions};
-use steadfast_sim::fault::{ExtendedFault, Target};
+use steadfast_sim::fault::{Episode, ExtendedFault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use super::slow_link::ten_megabits;
@@ -125,6 +125,9 @@ async fn drive(world: World) -> Result<(), TestError> {
             replicas.converge().await?;
             loaded(world.plan()).fire(&world);
             world.sleep(Duration::from_millis(10)).await;
+            if case == Case::Join {
+                expect_progress(&replicas).await?;
+            }
         }
         Case::Overwrite => overwrite(&replicas).await?,
         Case::Snapshot => take_snapshots(&replicas).await?,
@@ -132,6 +135,29 @@ async fn drive(world: World) -> Result<(), TestError> {
     replicas.converge().await?;
     replicas.check_no_election(before)?;
     replicas.check_data().await
+}
+
+/// Waits until the follower reports the progress of its snapshot. The state has at least two
+/// pieces, so the report lasts for over a second on the slow disk.
+async fn expect_progress(replicas: &Replicas<'_>) -> Result<(), TestError> {
+    // With faults that shrinking or a guided sweep has changed, there may be no slow transfer.
+    let actual = replicas.0.plan();
+    if actual.episodes != generated_episodes(actual) {
+        return Ok(());
+    }
+    let is_receiving = || async {
+        let problem = replicas.status(FOLLOWER)?.problem;
+        let progress = problem.filter(|it| it.contains("is receiving a snapshot"));
+        progress.ok_or_else(|| format!("{FOLLOWER} has reported no progress of a snapshot"))
+    };
+    replicas.eventually(is_receiving).await.map(drop)
+}
+
+/// Returns the episodes that the seed of a plan generates.
+fn generated_episodes(actual: &Plan) -> Vec<Episode> {
+    let mut generated = actual.clone();
+    plan(&mut generated);
+    generated.episodes
 }
 
 async fn overwrite(replicas: &Replicas<'_>) -> Result<(), TestError> {
