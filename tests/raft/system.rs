@@ -142,6 +142,11 @@ fn store_that_does_not_open_within_the_start_limit_fails_to_start() {
     open_slowly("raft_open_timeout", SECOND * 20, SECOND * 5);
 }
 
+#[test]
+fn raised_start_limit_lets_the_store_open_for_over_a_minute() {
+    open_slowly("raft_long_open", SECOND * 70, SECOND * 90);
+}
+
 async fn exceed_quota(world: World) -> Result<(), TestError> {
     let system = next_start(&world, NODES[0]).await.0?;
     // A Raft leader proposes its quota in the background.
