@@ -267,20 +267,4 @@ mod tests {
             assert!(!query.matches(&entry), "{query:?}");
         }
     }
-
-    #[test]
-    fn invalid_query_is_rejected() {
-        let invalid = [
-            Query::all().limit(0),
-            Query::all().is("", 1),
-            Query::all().field("tier", Condition::Less(Value::Null)),
-            Query::all().field("tier", Condition::NoneOf(Vec::new())),
-            (0..=Query::CONDITIONS_MAX).fold(Query::all(), |query, _| query.is("tier", 1)),
-        ];
-        for query in invalid {
-            let rejected = matches!(query.check(), Err(RegistryError::InvalidQuery { .. }));
-            assert!(rejected, "{query:?}");
-        }
-        assert_eq!(Query::all().is("tier", 1).limit(1).check(), Ok(()));
-    }
 }

@@ -115,8 +115,10 @@ async fn rejected_registrations_use_no_memory(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register("k", p).await;
     let before = fixture.registry.stats();
-    for _ in 0..1_000 {
-        let registration = Registration::new(NAMES, "k", q);
+    for tier in 0..1_000_i64 {
+        // The field is indexed, so a leaked index entry would add to the size.
+        let metadata = Metadata::new().with("tier", tier);
+        let registration = Registration::new(NAMES, "k", q).metadata(metadata);
         assert_taken(&fixture.registry.register(registration).await, p);
     }
     let after = fixture.registry.stats();

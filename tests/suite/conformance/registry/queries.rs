@@ -142,6 +142,8 @@ async fn invalid_query_is_rejected(fixture: Fixture) {
         Query::all().is("", 1),
         Query::all().field("tier", Condition::Greater(MetadataValue::List(Vec::new()))),
         Query::all().field("tier", Condition::NoneOf(Vec::new())),
+        Query::all().field("tier", Condition::Less(MetadataValue::Null)),
+        (0..=Query::CONDITIONS_MAX).fold(Query::all(), |query, _| query.is("tier", 1)),
     ];
     let rejected = |result: Option<RegistryError>| {
         assert_matches!(result, Some(RegistryError::InvalidQuery { .. }));
@@ -158,6 +160,7 @@ async fn invalid_query_is_rejected(fixture: Fixture) {
         );
     }
     assert_eq!(fixture.entries().len(), 40);
+    assert_eq!(Query::all().is("tier", 1).limit(1).check(), Ok(()));
 }
 
 async fn prefix_limit_applies_across_partitions(fixture: Fixture) {

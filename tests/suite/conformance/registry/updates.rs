@@ -31,6 +31,7 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     let fixture = fixture.owner_only().await;
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register_with("k", p, tier(1)).await;
+    fixture.join("g", p).await;
     let before = fixture.entries();
     let not_owner = |by| {
         Err(RegistryError::NotOwner {
@@ -53,12 +54,21 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     let on_behalf = Registration::new(NAMES, "other", p).by(Some(q));
     let rejected = fixture.registry.register(on_behalf).await;
     assert_matches!(rejected, Err(RegistryError::NotOwner { .. }));
+    for removal in [
+        Removal::new(NAMES, "k").of(q),
+        Removal::new(GROUPS, "g").of(p).by(None),
+    ] {
+        let rejected = fixture.registry.unregister(removal).await;
+        assert_matches!(rejected, Err(RegistryError::NotOwner { .. }));
+    }
     assert_eq!(fixture.entries(), before);
     let update = Update::replace(NAMES, "k", tier(2)).of(p);
     assert!(fixture.registry.update(update).await.is_ok());
     let removal = Removal::new(NAMES, "k").of(p);
     let gone = fixture.registry.unregister(removal).await;
     assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
+    let removal = Removal::new(GROUPS, "g").of(p);
+    assert!(fixture.registry.unregister(removal).await.is_ok());
 }
 
 async fn default_mode_allows_changes_by_others(fixture: Fixture) {

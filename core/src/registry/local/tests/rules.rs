@@ -3,8 +3,7 @@
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::registry::Backend;
 use crate::registry::data::{
-    Cause, Handle, Key, Metadata, MetadataUpdate, Query, RegistryChange, RegistryError, Removal,
-    Update,
+    Cause, Handle, Key, Metadata, MetadataUpdate, Query, RegistryChange, RegistryError, Update,
 };
 use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{
@@ -77,23 +76,6 @@ fn registering_again_keeps_the_priority() {
 }
 
 #[test]
-fn rejected_registrations_use_no_memory() {
-    for (_, backend) in local_backends(&MemoryOptions::new().indexed("tier")) {
-        ready(backend.register(named("a", 1))).unwrap();
-        let before = backend.stats();
-        for other in 2..1000 {
-            let metadata = Metadata::new().with("tier", other as i64);
-            let rejected = ready(backend.register(named("a", other).metadata(metadata)));
-            assert!(rejected.is_err());
-        }
-        let after = backend.stats();
-        assert_eq!((before.bytes, before.scopes), (after.bytes, after.scopes));
-        assert_eq!(backend.held_by(process(2)), []);
-        assert_audit_passes(&backend);
-    }
-}
-
-#[test]
 fn exit_is_reported_as_one_batch_per_partition() {
     for (mock, backend) in local_backends(&MemoryOptions::new()) {
         for number in 0..100 {
@@ -155,30 +137,6 @@ fn registering_again_replaces_metadata_and_handle() {
             "an identical registration is not reported"
         );
         assert_audit_passes(&backend);
-    }
-}
-
-#[test]
-fn owner_only_mode_rejects_changes_by_others() {
-    for (_, backend) in local_backends(&MemoryOptions::new().owner_only()) {
-        let foreign = ready(backend.register(named("a", 1).by(Some(process(2)))));
-        assert!(matches!(foreign, Err(RegistryError::NotOwner { .. })));
-        ready(backend.register(named("a", 1))).unwrap();
-        ready(backend.register(joining("a", 1))).unwrap();
-        let errors = [
-            ready(backend.unregister(Removal::new("s", "a"))).err(),
-            ready(backend.unregister(Removal::new("s", "a").of(process(2)))).err(),
-            ready(backend.unregister(Removal::new("g", "a").of(process(1)).by(None))).err(),
-            ready(backend.update(Update::replace("s", "a", Metadata::new()))).err(),
-        ];
-        for error in errors {
-            assert!(
-                matches!(error, Some(RegistryError::NotOwner { .. })),
-                "{error:?}"
-            );
-        }
-        assert!(ready(backend.unregister(Removal::new("s", "a").of(process(1)))).is_ok());
-        assert!(ready(backend.unregister(Removal::new("g", "a").of(process(1)))).is_ok());
     }
 }
 

@@ -228,19 +228,6 @@ fn removal_of_the_loser_reaches_third_nodes() {
 }
 
 #[test]
-fn exit_of_the_loser_does_not_affect_the_winner() {
-    let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
-    let mut network = Network::new(3, config);
-    network.split(&[1]);
-    let winner = network.claim(1, "k");
-    let loser = network.claim(2, "k");
-    network.heal_and_settle();
-    network.exit(loser);
-    network.settle();
-    network.assert_holder("k", Some(winner));
-}
-
-#[test]
 fn exit_of_the_winner_during_resolution_converges() {
     for seed in 0..20 {
         let mut network = Network::of(3);

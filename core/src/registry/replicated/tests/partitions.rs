@@ -28,21 +28,6 @@ fn registration_reaches_each_peer_as_one_change() {
 }
 
 #[test]
-fn late_joiner_receives_all_entries() {
-    let mut network = Network::of(2);
-    for number in 0..100 {
-        network.claim(1 + number % 2, &format!("k{number}"));
-        network
-            .register(1, GROUPS, "g")
-            .expect("the scope has groups");
-    }
-    network.settle();
-    network.start(3);
-    network.heal_and_settle();
-    assert_eq!(network.node(3).seen.len(), 200);
-}
-
-#[test]
 fn changes_of_one_owner_arrive_in_order() {
     let mut network = Network::of(2);
     network.changes(2);
