@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
-use steadfast::failure::Severity;
+use steadfast::failure::{Settlement, Severity};
 use steadfast::process::{Context, ExitReason, IntoExit, ProcessId, ProcessSpec};
 use steadfast::supervision::{
     Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Strategy,
@@ -200,6 +200,19 @@ impl Bench {
                 Some((*severity, what.to_string()))
             });
             incidents.collect()
+        })
+    }
+
+    /// Returns the settlement of each failure since `mark`, in order.
+    pub(crate) fn settlements(&self, mark: Mark) -> Vec<Settlement> {
+        self.since(mark, |entries| {
+            let settlements = entries.iter().filter_map(|entry| {
+                let Event::Failure(FailureEvent::Settled { how, .. }) = &entry.event else {
+                    return None;
+                };
+                Some(*how)
+            });
+            settlements.collect()
         })
     }
 

@@ -1,6 +1,6 @@
 //! Tasks: ownership, failure propagation and termination.
 
-use steadfast::failure::Severity;
+use steadfast::failure::{Settlement, Severity};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
@@ -94,6 +94,7 @@ async fn linked_task_panic_fails_its_caller(bench: Bench) {
     // The link delivered the failure, so no incident is reported.
     assert_eq!(bench.exits(mark).len(), 2);
     assert_eq!(bench.incidents(mark), []);
+    assert_eq!(bench.settlements(mark), [Settlement::Escalated]);
 }
 
 async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
@@ -139,6 +140,7 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
         })
         .await;
     assert_eq!(bench.incidents(mark), []);
+    assert_eq!(bench.settlements(mark), [Settlement::Returned]);
 
     // Without a waiter, the supervisor reports the failure.
     let tasks = task_supervisor(&bench);

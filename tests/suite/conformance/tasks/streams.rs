@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use steadfast::event::{Event, ProcessEvent};
+use steadfast::failure::Settlement;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
@@ -167,6 +168,7 @@ async fn dropped_stream_stops_its_tasks_silently(bench: Bench) {
         })
         .await;
     assert_eq!(bench.incidents(mark), []);
+    assert_eq!(bench.settlements(mark), []);
 }
 
 async fn crashed_consumer_stops_the_remaining_tasks(bench: Bench) {
@@ -242,13 +244,14 @@ async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
     let killed = killed.filter(|(_, reason)| *reason == ExitReason::Killed);
     assert_eq!(killed.count(), 4);
     assert_eq!(bench.incidents(mark), []);
+    assert_eq!(bench.settlements(mark), [Settlement::Returned; 4]);
 }
 
 async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     // The default, as in Elixir: five seconds, then the caller exits.
     let streaming = tasks.clone();
-    let started_at = bench.now();
+    let (mark, started_at) = (bench.mark(), bench.now());
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = streaming
             .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
@@ -258,10 +261,12 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     });
     let reason = bench.exit_of(caller).await;
     let text = reason.to_string();
+    assert_matches!(reason, ExitReason::Error(_));
     assert!(text.contains("timed out after 5s"), "{text}");
     bench.assert_elapsed(started_at, 5 * SECOND);
     bench.settle().await;
     assert_eq!(tasks.task_count(), 0);
+    assert_eq!(bench.settlements(mark), [Settlement::Escalated]);
 
     // A caller that traps exits sees the failure and receives an exit request.
     bench
@@ -314,6 +319,7 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
             assert_eq!(result, [Ok(1), Err(Some(2)), Ok(3)]);
         })
         .await;
+    let mark = bench.mark();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = tasks
             .stream(&context, [1, 2, 3], options(1), fails_on_two)
@@ -321,6 +327,9 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
         while stream.next().await.is_some() {}
     });
     assert_eq!(bench.exit_of(caller).await, reason);
+    bench.settle().await;
+    // The caller and two tasks have exited. The third task never started.
+    assert_eq!(bench.exits(mark).len(), 3);
 }
 
 async fn invalid_options_are_rejected_and_start_nothing(bench: Bench) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason, ProcessSpec};
 use steadfast::runtime::{AnyRuntime, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
@@ -164,6 +165,7 @@ async fn shutdown_returns_an_available_result(bench: Bench) {
         assert_eq!(result, Ok(Some(8)));
     })
     .await;
+    assert_eq!(bench.settlements(Mark::default()), []);
 }
 
 async fn shutdown_without_a_result_returns_none(bench: Bench) {
@@ -185,6 +187,7 @@ async fn shutdown_without_a_result_returns_none(bench: Bench) {
     })
     .await;
     assert_eq!(bench.incidents(Mark::default()), []);
+    assert_eq!(bench.settlements(Mark::default()), []);
 }
 
 async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
@@ -247,6 +250,8 @@ async fn shutdown_timeout_kills_the_task(bench: Bench) {
         assert_eq!(context.try_signal(), None);
     })
     .await;
+    let is_kill = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildKilled { .. });
+    assert_eq!(bench.count_supervision(Mark::default(), is_kill), 1);
 }
 
 /// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners

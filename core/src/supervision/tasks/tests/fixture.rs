@@ -80,7 +80,7 @@ pub(super) fn exit_reasons(events: &[Event]) -> Vec<(ProcessId, ExitReason)> {
     reasons
 }
 
-pub(super) fn settlements(events: &[Event]) -> Vec<Settlement> {
+fn settlements(events: &[Event]) -> Vec<Settlement> {
     let mut settlements = Vec::new();
     for event in events {
         if let Event::Failure(FailureEvent::Settled { how, .. }) = event {

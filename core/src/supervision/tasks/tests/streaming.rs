@@ -2,13 +2,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use super::fixture::{
-    LONG, SHORT, each_seed, exit_reasons, exits_normally, forever, settlements, settles,
-};
+use super::fixture::{LONG, SHORT, each_seed, exits_normally};
 use crate::event::{Event, ProcessEvent, SupervisionEvent};
-use crate::failure::Settlement;
 use crate::process::{Context, ExitReason};
 use crate::runtime::Clock;
 use crate::supervision::tasks::*;
@@ -80,70 +76,6 @@ impl Drop for RunningGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
-}
-
-#[test]
-fn dropped_stream_stops_its_tasks_without_failures() {
-    settles(&[], |context, tasks| async move {
-        let mut stream = tasks.stream(&context, 1.., options(8), pause).unwrap();
-        assert_eq!(stream.next().await, Some(Ok(1)));
-        drop(stream);
-        context.runtime().sleep(Duration::from_nanos(1)).await;
-        assert_eq!(tasks.task_count(), 0);
-        assert_eq!(context.try_signal(), None);
-    });
-}
-
-#[test]
-fn timed_out_task_yields_an_error_with_its_input() {
-    settles(&[Settlement::Returned], |context, tasks| async move {
-        let options = options(2).timeout(SHORT * 2, OnTimeout::Kill).keep_inputs();
-        let mut stream = tasks.stream(&context, [1, 9, 1], options, pause).unwrap();
-        assert_eq!(stream.next().await, Some(Ok(1)));
-        let late = stream.next().await.unwrap().unwrap_err();
-        assert_eq!(late.input, Some(9));
-        assert!(matches!(late.error, TaskError::TimedOut { .. }), "{late:?}");
-        assert_eq!(stream.next().await, Some(Ok(1)));
-        assert_eq!(stream.next().await, None);
-    });
-}
-
-#[test]
-fn timeout_under_exit_policy_terminates_the_caller() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let options = options(2).timeout(SHORT, OnTimeout::Exit);
-            let mut stream = tasks.stream(&context, [9, 9], options, pause).unwrap();
-            while stream.next().await.is_some() {}
-            forever().await;
-        },
-        |events, reason| {
-            let ExitReason::Error(cause) = reason else {
-                panic!("{reason}");
-            };
-            assert!(cause.message.contains("timed out after"), "{cause}");
-            assert_eq!(settlements(events), [Settlement::Escalated]);
-        },
-    );
-}
-
-#[test]
-fn failed_task_of_a_linked_stream_fails_the_caller() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let work =
-                |_: TaskContext, number: u32| async move { assert!(number != 2, "two is bad") };
-            let mut stream = tasks.stream(&context, [1, 2, 3], options(1), work).unwrap();
-            while stream.next().await.is_some() {}
-            unreachable!("the caller has exited");
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Panic("two is bad".into()));
-            assert_eq!(exit_reasons(events).len(), 4);
-        },
-    );
 }
 
 #[test]
