@@ -1,7 +1,7 @@
 //! Services with dependencies: start order and validation errors.
 
-use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
-use steadfast::event::{BootEvent, Event};
+use steadfast::boot::{Boot, BootError, BootSpec, BootState, PlanError, ServiceSpec};
+use steadfast::event::{BootEvent, Event, HealthStatus};
 use steadfast::process::ExitReason;
 
 use super::harness::{Bench, LONG, Mark, OnStart, STOP_LIMIT, cases};
@@ -42,7 +42,8 @@ fn shop(bench: &Bench) -> BootSpec {
 /// The expected start order: by phase, then dependencies, then declaration.
 const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", "web"];
 
-/// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
+/// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop, `xa` for a failed
+/// start.
 fn boot_log(bench: &Bench, mark: Mark) -> Vec<String> {
     bench.since(mark, |entries| {
         let words = entries.iter().filter_map(|entry| {
@@ -52,12 +53,12 @@ fn boot_log(bench: &Bench, mark: Mark) -> Vec<String> {
             match event {
                 BootEvent::ServiceStarted { service, .. } => Some(format!("+{service}")),
                 BootEvent::ServiceStopped { service } => Some(format!("-{service}")),
+                BootEvent::Failed { service, .. } => Some(format!("x{service}")),
                 BootEvent::Planned { .. }
                 | BootEvent::PhaseStarted { .. }
                 | BootEvent::DependentRestarted { .. }
                 | BootEvent::HealthChanged { .. }
-                | BootEvent::Completed
-                | BootEvent::Failed { .. } => None,
+                | BootEvent::Completed => None,
             }
         });
         words.collect()
@@ -125,11 +126,15 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
         assert_eq!(boot.plan().order(), ORDER);
         let started = "+mail +disk +store +clock +orders +search +web";
         assert_eq!(boot_log(&bench, mark), words(started));
+        assert_eq!(boot.status().state, BootState::Running);
+        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
 
         let mark = bench.mark();
         assert_eq!(boot.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         let stopped = "-web -search -orders -clock -store -disk -mail";
         assert_eq!(boot_log(&bench, mark), words(stopped));
+        assert_eq!(boot.status().state, BootState::Stopped);
+        assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
         assert_eq!(bench.node().process_count(), 0);
     }
 }
@@ -163,7 +168,7 @@ async fn failed_service_start_stops_earlier_services_in_reverse(bench: Bench) {
         reason: ExitReason::failed("no room"),
     };
     assert_eq!(result.err(), Some(expected));
-    let expected_log = "+mail +disk +store +clock -clock -store -disk -mail";
+    let expected_log = "+mail +disk +store +clock xorders -clock -store -disk -mail";
     assert_eq!(boot_log(&bench, Mark::default()), words(expected_log));
     assert_eq!(bench.node().process_count(), 0);
 }

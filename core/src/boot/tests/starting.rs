@@ -16,22 +16,6 @@ fn assert_ends_with(node: &Node<Rt>, expected: &str) {
 const BOOTED: &str = "disk,clock,mail,store,web [base +disk +clock [rest +mail +store +web done";
 
 #[test]
-fn services_start_in_order_and_stop_in_reverse() {
-    for_all_seeds(|node| async move {
-        let boot = Boot::start(&node, "shop", shop(&ServiceControl::default()));
-        let boot = boot.await.unwrap();
-        assert_eq!(summary(&node), BOOTED);
-        assert_eq!(boot.status().state, BootState::Running);
-        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
-        assert_eq!(boot.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
-        let down = " -web -store -mail -clock -disk";
-        assert_eq!(summary(&node), format!("{BOOTED}{down}"));
-        assert_eq!(boot.status().state, BootState::Stopped);
-        assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
-    });
-}
-
-#[test]
 fn hanging_service_is_killed_and_the_others_stop_in_order() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
@@ -42,24 +26,6 @@ fn hanging_service_is_killed_and_the_others_stop_in_order() {
         boot.stop(seconds(60)).await.unwrap();
         assert_eq!(node.runtime().now().since(before), seconds(2));
         assert_ends_with(&node, "-web -store -mail -clock -disk");
-    });
-}
-
-#[test]
-fn failed_start_stops_earlier_services_and_names_the_service() {
-    for_all_seeds(|node| async move {
-        let control = ServiceControl::default();
-        let reason = ExitReason::failed("no room");
-        control.set("store", Action::Exit(reason.clone()));
-        let failed = Boot::start(&node, "shop", shop(&control)).await;
-        let service = "store".into();
-        assert_eq!(
-            failed.unwrap_err(),
-            BootError::ServiceFailed { service, reason }
-        );
-        let expected = "[base +disk +clock [rest +mail failed store -mail -clock -disk";
-        assert_ends_with(&node, expected);
-        assert_eq!(node.process_count(), 0);
     });
 }
 
