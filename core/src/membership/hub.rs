@@ -19,7 +19,7 @@ use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, NodeId, timeout};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 use crate::types::Member;
 
 /// The state of the driver.
@@ -309,10 +309,7 @@ impl Hub {
         if !state.leaving && !state.requests.join.is_empty() {
             return Poll::Ready(std::mem::take(&mut state.requests));
         }
-        match &state.driver {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.driver = Some(waker.clone()),
-        }
+        register_waker(&mut state.driver, waker);
         Poll::Pending
     }
 

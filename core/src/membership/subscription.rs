@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::hub::Hub;
 use super::roster::Peer;
 use crate::runtime::{AnyRuntime, Runtime};
+use crate::sync::register_waker;
 use crate::types::Member;
 
 /// A membership change or snapshot. It never refers to the local node.
@@ -89,10 +90,7 @@ impl Queue {
         if let Some(change) = self.take() {
             return Poll::Ready(change);
         }
-        match &self.reader {
-            Some(known) if known.will_wake(waker) => {}
-            _ => self.reader = Some(waker.clone()),
-        }
+        register_waker(&mut self.reader, waker);
         Poll::Pending
     }
 }

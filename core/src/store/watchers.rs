@@ -8,6 +8,7 @@ use super::error::WatchError;
 use super::machine::Machine;
 use super::range::KeyRange;
 use super::watch::Changes;
+use crate::sync::register_waker;
 
 struct Watcher {
     range: KeyRange,
@@ -75,10 +76,7 @@ impl Watchers {
         // The watcher is up to date, so compaction up to the current revision does not
         // affect it.
         watcher.next = watcher.next.max(machine.revision().next());
-        match &watcher.waker {
-            Some(known) if known.will_wake(waker) => {}
-            _ => watcher.waker = Some(waker.clone()),
-        }
+        register_waker(&mut watcher.waker, waker);
         Poll::Pending
     }
 

@@ -25,6 +25,7 @@ use crate::registry::data::{RegistryChange, RegistryEntry};
 use crate::registry::tables::{Hidden, Readers, RevealGuard, Table};
 use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Runtime, Timestamp};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
+use crate::sync::register_waker;
 
 /// Effects left to the driver, because they need the network or its process.
 #[derive(Debug, Default)]
@@ -438,10 +439,7 @@ impl Shared {
         if state.replica.has_unsent() || !state.outbox.is_empty() {
             return Poll::Ready(());
         }
-        match &state.driver {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.driver = Some(waker.clone()),
-        }
+        register_waker(&mut state.driver, waker);
         Poll::Pending
     }
 }

@@ -6,7 +6,7 @@ use std::task::Waker;
 use super::filter::Filter;
 use crate::label::Label;
 use crate::registry::data::{Query, RegistryChange, RegistryEntry};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 /// The registrations that match one filter of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -254,10 +254,7 @@ impl Queue {
         if state.closed {
             return Polled::Closed;
         }
-        match &state.waker {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.waker = Some(waker.clone()),
-        }
+        register_waker(&mut state.waker, waker);
         Polled::Pending
     }
 
