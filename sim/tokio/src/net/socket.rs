@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LockResult, Mutex, PoisonError};
 use std::time::Duration;
 
 use steadfast_sim::SimRuntime;
@@ -43,6 +43,12 @@ impl Settings {
             .as_ref()
             .map_or(self.any, PortReservation::local_addr)
     }
+}
+
+/// Unwraps a lock result even if the lock is poisoned: a panic cannot leave [`Settings`]
+/// inconsistent, because each write sets one field.
+fn ignore_poison<T>(result: LockResult<T>) -> T {
+    result.unwrap_or_else(PoisonError::into_inner)
 }
 
 impl TcpSocket {
@@ -98,7 +104,7 @@ impl TcpSocket {
         match &self.0 {
             Socket::System(socket) => socket.bind(addr),
             Socket::Simulated { runtime, settings } => {
-                let mut settings = settings.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut settings = ignore_poison(settings.lock());
                 settings.bound = Some(PortReservation::bind(runtime, addr, settings.reuseaddr)?);
                 Ok(())
             }
@@ -114,7 +120,7 @@ impl TcpSocket {
         match &self.0 {
             Socket::System(socket) => socket.local_addr(),
             Socket::Simulated { settings, .. } => {
-                let settings = settings.lock().unwrap_or_else(PoisonError::into_inner);
+                let settings = ignore_poison(settings.lock());
                 Ok(settings.local_addr())
             }
         }
@@ -130,9 +136,7 @@ impl TcpSocket {
             Socket::System(socket) => return socket.connect(addr).await.map(TcpStream::system),
             Socket::Simulated { runtime, settings } => (runtime, settings),
         };
-        let settings = settings
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner);
+        let settings = ignore_poison(settings.into_inner());
         let from = settings.bound.as_ref().map(PortReservation::local_addr);
         let stream = TcpStream::connect_simulated(&runtime, from, addr).await?;
         if settings.keepalive {
@@ -153,9 +157,7 @@ impl TcpSocket {
         let listener = match self.0 {
             Socket::System(socket) => Listener::System(socket.listen(backlog)?),
             Socket::Simulated { runtime, settings } => {
-                let settings = settings
-                    .into_inner()
-                    .unwrap_or_else(PoisonError::into_inner);
+                let settings = ignore_poison(settings.into_inner());
                 let address = settings.local_addr();
                 // The listener takes over the reserved port.
                 drop(settings.bound);
@@ -187,8 +189,7 @@ macro_rules! settings {
                 match &self.0 {
                     Socket::System(socket) => socket.$set($name),
                     Socket::Simulated { settings, .. } => {
-                        let mut settings =
-                            settings.lock().unwrap_or_else(PoisonError::into_inner);
+                        let mut settings = ignore_poison(settings.lock());
                         settings.$name = $name;
                         Ok(())
                     }
@@ -204,7 +205,7 @@ macro_rules! settings {
                 match &self.0 {
                     Socket::System(socket) => socket.$name(),
                     Socket::Simulated { settings, .. } => {
-                        Ok(settings.lock().unwrap_or_else(PoisonError::into_inner).$name)
+                        Ok(ignore_poison(settings.lock()).$name)
                     }
                 }
             }
@@ -231,7 +232,7 @@ impl TcpSocket {
         match &self.0 {
             Socket::System(socket) => socket2::SockRef::from(socket).set_linger(dur),
             Socket::Simulated { settings, .. } => {
-                let mut settings = settings.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut settings = ignore_poison(settings.lock());
                 settings.linger = dur;
                 Ok(())
             }
@@ -255,10 +256,7 @@ impl TcpSocket {
     pub fn linger(&self) -> io::Result<Option<Duration>> {
         match &self.0 {
             Socket::System(socket) => socket.linger(),
-            Socket::Simulated { settings, .. } => Ok(settings
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .linger),
+            Socket::Simulated { settings, .. } => Ok(ignore_poison(settings.lock()).linger),
         }
     }
 }
