@@ -3,20 +3,20 @@
 //! | file | contents |
 //! |---|---|
 //! | `traits.rs` | the traits of a backend and of its host |
-//! | `answer.rs` | the immediate or deferred result of a write |
+//! | `write_result.rs` | the immediate or deferred result of a write |
 //! | `spec.rs` | construction of a backend and its driver |
 //! | `takeover.rs` | the state transferred in a switch, and the reservation of names |
 //! | `report.rs` | health and statistics |
 
-mod answer;
 mod report;
 mod spec;
 mod takeover;
 mod traits;
+mod write_result;
 
-pub use answer::Answer;
 pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
 pub(super) use spec::BackendParts;
 pub use spec::BackendSpec;
 pub use takeover::{BackendSnapshot, NameConflict, PrepareTakeover, TransferEntry};
 pub use traits::{Backend, Host, SharedHost};
+pub use write_result::Answer;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::answer::Answer;
+use super::write_result::Answer;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::data::{Key, Keys, RegistryEntry, RegistryError, Stamp, Value};

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::answer::Answer;
 use super::report::{BackendHealth, BackendStats};
 use super::takeover::{BackendSnapshot, PrepareTakeover};
+use super::write_result::Answer;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};

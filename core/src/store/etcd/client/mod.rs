@@ -9,12 +9,12 @@
 //! | `cluster.rs` | endpoints, credentials and TLS |
 //! | `wire.rs` | connections and calls |
 //! | `request.rs`, `response.rs` | conversion of requests and responses |
-//! | `refusal.rs` | error classification |
+//! | `errors.rs` | error classification |
 //! | `single_flight.rs` | a shared client and its token |
 //! | `watch.rs` | a watch on one stream |
 
 mod cluster;
-mod refusal;
+mod errors;
 mod request;
 mod response;
 mod single_flight;

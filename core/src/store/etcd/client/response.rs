@@ -7,7 +7,7 @@ use etcd_client::{
     TxnOpResponse, TxnResponse,
 };
 
-use super::refusal::unexpected;
+use super::errors::unexpected;
 use crate::store::etcd::wire::WireError;
 use crate::store::{
     Change, Changes, Done, Entry, LeaseId, LeaseInfo, Reading, Revision, Transacted,

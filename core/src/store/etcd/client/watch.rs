@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use etcd_client::{Client, WatchResponse, WatchStream};
 
-use super::refusal::{Failure, classify, classify_cancellation, unexpected};
+use super::errors::{Failure, classify, classify_cancellation, unexpected};
 use super::request;
 use super::response::{changes, revision};
 use crate::store::etcd::wire::{WireError, WireEvent, WireWatch};

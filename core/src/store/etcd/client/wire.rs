@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_client::{Client, Error, KvClient, LeaseGrantOptions, LeaseTimeToLiveOptions};
 
 use super::cluster::EtcdCluster;
-use super::refusal::{Failure, classify, is_auth_disabled, not_connected, unexpected};
+use super::errors::{Failure, classify, is_auth_disabled, not_connected, unexpected};
 use super::single_flight::SingleFlight;
 use super::{request, response, watch};
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};

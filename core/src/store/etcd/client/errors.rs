@@ -235,5 +235,5 @@ fn never_sent(status: &Status) -> bool {
 }
 
 #[cfg(test)]
-#[path = "refusal_tests.rs"]
+#[path = "errors_tests.rs"]
 mod tests;
