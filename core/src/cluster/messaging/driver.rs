@@ -201,7 +201,7 @@ impl Driver {
                 self.streams.insert(node, stream);
                 self.incoming.extend(incoming.map(|it| (node, it)));
             }
-            Err(end) => self.close(node, end),
+            Err(reason) => self.close(node, reason),
         }
     }
 
@@ -325,20 +325,20 @@ impl Driver {
                 Err(error) => ended.push((node, CloseReason::Network(error))),
             }
         }
-        for (node, end) in ended {
-            self.close(node, end);
+        for (node, reason) in ended {
+            self.close(node, reason);
         }
         deadline
     }
 
     /// Ends a link, with all requests in both directions.
-    fn close(&mut self, node: NodeId, end: CloseReason) {
+    fn close(&mut self, node: NodeId, reason: CloseReason) {
         self.incoming.remove(&node);
         self.streams.remove(&node);
         let Some(mut peer) = self.hub.lock().peers.remove(&node) else {
             return;
         };
-        if let CloseReason::Goodbye(last_seen) = end {
+        if let CloseReason::Goodbye(last_seen) = reason {
             let runtime = self.hub.runtime();
             peer.link.schedule_ack(Timestamp::ZERO);
             peer.link.transmit(runtime.now(), |packet| {
@@ -354,7 +354,10 @@ impl Driver {
         peer.close(u64::MAX, &mut self.effects);
         if self.stopping.is_none() {
             self.hub.lock().counts.links_lost += 1;
-            let lost = LinkLost { node, source: end };
+            let lost = LinkLost {
+                node,
+                source: reason,
+            };
             self.hub.node.failure(lost).report(Severity::Warning);
         }
     }

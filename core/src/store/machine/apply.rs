@@ -150,7 +150,7 @@ impl Machine {
     /// Returns the cached response to the command with this stamp, if any.
     #[must_use]
     pub fn answer(&self, stamp: Stamp) -> Option<Result<Response, Refusal>> {
-        self.sessions.answer(stamp).cloned()
+        self.sessions.cached_response(stamp).cloned()
     }
 
     /// Returns the TTL of a lease, if it exists.

@@ -87,7 +87,7 @@ impl Sessions {
     }
 
     /// Returns the cached response to a stamped command, if any.
-    pub(super) fn answer(&self, stamp: Stamp) -> Option<&CachedResponse> {
+    pub(super) fn cached_response(&self, stamp: Stamp) -> Option<&CachedResponse> {
         self.sessions
             .get(&stamp.session)?
             .answers

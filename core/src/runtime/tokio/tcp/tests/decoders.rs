@@ -14,7 +14,7 @@ use crate::runtime::tokio::tcp::response::{self, Response, ResponseDecoder};
 use crate::testing::read_damaged;
 
 /// Runs a decoder that reads from memory, and so never waits.
-fn now<T>(work: impl Future<Output = T>) -> T {
+fn poll_once<T>(work: impl Future<Output = T>) -> T {
     match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(response) => response,
         Poll::Pending => panic!("reads from memory never wait"),
@@ -22,13 +22,13 @@ fn now<T>(work: impl Future<Output = T>) -> T {
 }
 
 /// Feeds corrupted inputs to a decoder, which must accept some but not all.
-fn damaged(valid: &[Vec<u8>], decode: impl Fn(&[u8]) -> bool) {
-    let (mut inputs, mut taken) = (0, 0);
+fn fuzz_decoder(valid: &[Vec<u8>], decode: impl Fn(&[u8]) -> bool) {
+    let (mut inputs, mut accepted) = (0, 0);
     read_damaged(valid, |input| {
         inputs += 1;
-        taken += u32::from(decode(input));
+        accepted += u32::from(decode(input));
     });
-    assert!(0 < taken && taken < inputs, "{taken} of {inputs}");
+    assert!(0 < accepted && accepted < inputs, "{accepted} of {inputs}");
 }
 
 fn controls() -> [Control; 2] {
@@ -56,8 +56,8 @@ fn controls() -> [Control; 2] {
 #[test]
 fn corrupted_hellos_do_not_panic() {
     let valid = [frame::hello(ONE)];
-    damaged(&valid, |mut input| {
-        now(frame::read_hello(&mut input)).is_ok()
+    fuzz_decoder(&valid, |mut input| {
+        poll_once(frame::read_hello(&mut input)).is_ok()
     });
 }
 
@@ -68,13 +68,13 @@ fn corrupted_frames_are_decoded_in_bounded_memory() {
     frame::write_heartbeat(&mut valid[1]);
     frame::write_control(&mut valid[2], &controls()[0]);
     let max = TokioRuntime::PAYLOAD_LEN_MAX;
-    damaged(&valid, |mut input| {
+    fuzz_decoder(&valid, |mut input| {
         let given = input.len();
-        let Ok(Some((port, len))) = now(frame::read_header(&mut input, max)) else {
+        let Ok(Some((port, len))) = poll_once(frame::read_header(&mut input, max)) else {
             return false;
         };
         assert!(len <= max);
-        let payload = now(frame::read_payload(&mut input, len));
+        let payload = poll_once(frame::read_payload(&mut input, len));
         let Ok(payload) = payload else {
             return false;
         };
@@ -91,7 +91,7 @@ fn control_messages_round_trip_and_tolerate_corruption() {
         // Trailing data from a later release is ignored.
         let longer = [&valid[..], b"more"].concat();
         assert_eq!(Control::decode(&longer), Control::decode(&valid));
-        damaged(&[valid], |input| {
+        fuzz_decoder(&[valid], |input| {
             matches!(Control::decode(input), Ok(Some(_)))
         });
     }
@@ -102,10 +102,10 @@ fn control_messages_round_trip_and_tolerate_corruption() {
 #[test]
 fn corrupted_responses_yield_no_control_characters() {
     let valid = [vec![1, 2, 3, 1], response::rejection("another cluster")];
-    damaged(&valid, |input| {
+    fuzz_decoder(&valid, |input| {
         let mut responses = ResponseDecoder::default();
-        let taken = input.iter().filter_map(|byte| responses.take(*byte));
-        let mut rejected = taken.filter_map(|response| match response {
+        let decoded = input.iter().filter_map(|byte| responses.take(*byte));
+        let mut rejected = decoded.filter_map(|response| match response {
             Response::Rejected(text) => Some(text),
             Response::Alive | Response::Waiting | Response::Renew => None,
         });
@@ -116,7 +116,7 @@ fn corrupted_responses_yield_no_control_characters() {
 #[test]
 fn corrupted_addresses_do_not_panic() {
     let valid = ["n1.example:7100", "[::1]:7100", "10.0.0.1:7100"];
-    damaged(&valid.map(|it| it.as_bytes().to_vec()), |input| {
+    fuzz_decoder(&valid.map(|it| it.as_bytes().to_vec()), |input| {
         Address::parse(&String::from_utf8_lossy(input)).is_ok()
     });
 }
@@ -148,7 +148,7 @@ fn payload_buffer_grows_only_as_data_arrives() {
         rest: 20_000,
         capacity: 0,
     };
-    let read = now(frame::read_payload(
+    let read = poll_once(frame::read_payload(
         &mut stream,
         TokioRuntime::PAYLOAD_LEN_MAX,
     ));
