@@ -292,7 +292,7 @@ impl Supervisor {
             request: &call.asked,
             steps: &self.steps[call.from..],
             rules: &self.rules,
-            ended: self.ended.as_ref(),
+            exit_reason: self.ended.as_ref(),
             killed: self.killed || self.calls.values().any(kills),
             since: call.record,
         };

@@ -8,7 +8,7 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{AutoShutdown, ChildCount, ChildInfo, ChildKind, Strategy};
 
 use super::note::{
-    SupervisorAnswer as Answer, SupervisorCall as Call, SupervisorRefusal as Refusal,
+    SupervisorAnswer as Response, SupervisorCall as Call, SupervisorRefusal as CallError,
     SupervisorRules,
 };
 use super::view::{Child, View};
@@ -28,7 +28,7 @@ pub(super) struct CompletedCall<'a> {
     pub(super) steps: &'a [Step],
     pub(super) rules: &'a SupervisorRules,
     /// The supervisor's exit reason, if it has exited.
-    pub(super) ended: Option<&'a ExitReason>,
+    pub(super) exit_reason: Option<&'a ExitReason>,
     /// Whether the supervisor was killed. It then stops responding, and its exit is
     /// recorded later.
     pub(super) killed: bool,
@@ -38,19 +38,19 @@ pub(super) struct CompletedCall<'a> {
 
 impl CompletedCall<'_> {
     /// Checks a response and returns the reason if it is invalid.
-    pub(super) fn check(&self, response: &Answer) -> Result<(), String> {
+    pub(super) fn check(&self, response: &Response) -> Result<(), String> {
         let is_valid = match response {
-            Answer::Refused(error) => self.is_valid_error(error),
-            Answer::Done => self.is_done(),
-            Answer::Started(process) => self.has_started(*process),
-            Answer::Children(infos) => self.at_any_step(|view| {
+            Response::Refused(error) => self.is_valid_error(error),
+            Response::Done => self.is_done(),
+            Response::Started(process) => self.has_started(*process),
+            Response::Children(infos) => self.at_any_step(|view| {
                 let children = view.children.iter().rev();
                 children.len() == infos.len()
                     && children
                         .zip(infos)
                         .all(|(child, info)| self.matches_info(child, info))
             }),
-            Answer::Child(info) => {
+            Response::Child(info) => {
                 let Call::WhichChild(id) = self.request else {
                     return Err("the call did not request a child".to_owned());
                 };
@@ -59,11 +59,11 @@ impl CompletedCall<'_> {
                         .is_some_and(|child| self.matches_info(child, info))
                 })
             }
-            Answer::Count(count) => self.at_any_step(|view| self.count(view) == *count),
-            Answer::Found(process) => {
+            Response::Count(count) => self.at_any_step(|view| self.count(view) == *count),
+            Response::Found(process) => {
                 self.at_any_step(|view| view.of_process(*process).is_some_and(Child::runs))
             }
-            Answer::Ended(reason) => self.ended == Some(reason),
+            Response::Ended(reason) => self.exit_reason == Some(reason),
         };
         let last = self.steps.last().map(|step| &step.view.children);
         is_valid
@@ -275,7 +275,7 @@ impl CompletedCall<'_> {
         }
     }
 
-    fn is_valid_error(&self, error: &Refusal) -> bool {
+    fn is_valid_error(&self, error: &CallError) -> bool {
         let last = self.steps.last().map(|step| &step.view);
         let id = match self.request {
             Call::StartChild { id, .. }
@@ -295,32 +295,34 @@ impl CompletedCall<'_> {
             id.is_some_and(|id| self.at_any_step(|view| holds(view, id)))
         };
         match error {
-            Refusal::Gone => {
-                self.killed || self.ended.is_some() || last.is_some_and(|view| view.stopped)
+            CallError::Gone => {
+                self.killed || self.exit_reason.is_some() || last.is_some_and(|view| view.stopped)
             }
-            Refusal::Stopping => last.is_some_and(|view| view.stopping) || self.ended.is_some(),
+            CallError::Stopping => {
+                last.is_some_and(|view| view.stopping) || self.exit_reason.is_some()
+            }
             // The timing is checked elsewhere.
-            Refusal::TimedOut(_) => true,
+            CallError::TimedOut(_) => true,
             // Callers are few and run outside the supervisor, so neither overload nor
             // deadlock can occur.
-            Refusal::NotTaken => false,
-            Refusal::NotFound => self.may_be_missing(),
-            Refusal::Running(process) => at_any_step(&|view, id| {
+            CallError::NotTaken => false,
+            CallError::NotFound => self.may_be_missing(),
+            CallError::Running(process) => at_any_step(&|view, id| {
                 let running = view.child(id).and_then(|child| child.process);
                 running.is_some() && (process.is_none() || running == *process)
             }),
             // A child that is being restarted counts as present, as does a running child
             // while its siblings are stopped for a group restart.
-            Refusal::Present | Refusal::Restarting => at_any_step(&|view, id| {
+            CallError::Present | CallError::Restarting => at_any_step(&|view, id| {
                 let child = view.child(id);
                 child.is_some_and(|child| !child.runs() || view.is_busy())
             }),
-            Refusal::Invalid => self.may_be_invalid(),
-            Refusal::Ignored => self.happened(|event| {
+            CallError::Invalid => self.may_be_invalid(),
+            CallError::Ignored => self.happened(|event| {
                 matches!(event, SupervisionEvent::ChildIgnored { child, .. }
                     if id.is_some_and(|id| has_name(child, id)))
             }),
-            Refusal::Failed(failed, expected) => {
+            CallError::Failed(failed, expected) => {
                 let failed = failed.as_ref().or(id);
                 let is_match = |child: &Label| failed.is_some_and(|id| has_name(child, id));
                 let has_failed = self.happened(|event| {
@@ -331,11 +333,11 @@ impl CompletedCall<'_> {
                 let removed = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildRemoved { child, .. } if is_match(child));
                 has_failed || *expected == ExitReason::SHUTDOWN && self.happened(removed)
             }
-            Refusal::MaxChildren(max) => self
+            CallError::MaxChildren(max) => self
                 .steps
                 .iter()
                 .any(|step| step.max_children == Some(*max) && step.view.children.len() >= *max),
-            Refusal::Killed(_) => self.ended == Some(&ExitReason::Killed),
+            CallError::Killed(_) => self.exit_reason == Some(&ExitReason::Killed),
         }
     }
 }
