@@ -44,7 +44,8 @@ struct SpecimenResult {
     /// A seed that catches the specimen.
     example: Option<u64>,
     /// Outcomes other than the expected one, each with its first seed.
-    wrong: Vec<(String, u64)>,
+    #[serde(rename = "wrong")]
+    unexpected: Vec<(String, u64)>,
     /// Results of the alternative strategies.
     #[serde(flatten)]
     alternatives: Option<Alternatives>,
@@ -212,7 +213,7 @@ impl SpecimenResult {
             seeds: Vec::new(),
             median: None,
             example: None,
-            wrong: Vec::new(),
+            unexpected: Vec::new(),
             alternatives: None,
             sizes: None,
             first: None,
@@ -243,8 +244,8 @@ impl SpecimenResult {
             | Outcome::Diverged { .. }
             | Outcome::Panicked { .. } => outcome.key(),
         };
-        if self.wrong.iter().all(|(known, _)| *known != key) {
-            self.wrong.push((key, result.seed));
+        if self.unexpected.iter().all(|(known, _)| *known != key) {
+            self.unexpected.push((key, result.seed));
         }
     }
 
@@ -342,8 +343,8 @@ fn write_details<'a>(results: impl Iterator<Item = &'a SpecimenResult>, output: 
     ];
     let mut table = Table::new(&headings, 2..6);
     for specimen in results {
-        let wrong: Vec<_> = specimen
-            .wrong
+        let unexpected: Vec<_> = specimen
+            .unexpected
             .iter()
             .map(|(key, seed)| format!("{key} (seed {seed})"))
             .collect();
@@ -354,7 +355,7 @@ fn write_details<'a>(results: impl Iterator<Item = &'a SpecimenResult>, output: 
             number(specimen.median),
             number(specimen.seeds.last().copied()),
             number(specimen.example),
-            wrong.join(", "),
+            unexpected.join(", "),
         ]);
     }
     output.table(table);
