@@ -170,8 +170,8 @@ async fn drain(
 
 async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     let (addresses, handled) = (SharedLog::default(), SharedLog::default());
-    let (handed, writer) = (addresses.clone(), handled.clone());
-    let body = move |context| drain(context, handed.clone(), writer.clone());
+    let (address_writer, writer) = (addresses.clone(), handled.clone());
+    let body = move |context| drain(context, address_writer.clone(), writer.clone());
     let child = ChildSpec::worker("a", body)
         .trap_exit(true)
         .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
@@ -218,8 +218,8 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
 
 /// Returns the process of the child `a`.
 fn child_of(bench: &Bench) -> ProcessId {
-    let living = bench.live_processes();
-    let child = living.into_iter().find(|process| {
+    let live = bench.live_processes();
+    let child = live.into_iter().find(|process| {
         let path = bench.node().path(*process);
         path.is_some_and(|path| &*path == "top/a")
     });
