@@ -32,7 +32,7 @@ pub enum Severity {
     Error,
 }
 
-/// How a failure was settled.
+/// The way in which a failure was settled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Settlement {
     /// Returned to the caller as an error value.

@@ -10,7 +10,7 @@ use crate::specimen::{CaughtBy, Specimen};
 /// Minimum similarity for a name to be suggested.
 const SIMILARITY_MIN: f64 = 0.75;
 
-/// How much less similar than the best match another suggested name may be.
+/// Maximum difference in similarity between the best match and another suggested name.
 const SIMILARITY_GAP_MAX: f64 = 0.1;
 
 /// Maximum number of suggested names.

@@ -112,7 +112,7 @@ async fn open(
     Ok((Arc::new(session), keep_alive))
 }
 
-/// How a session ended for its process.
+/// The outcome of a session, as seen by its process.
 struct Termination {
     end: SessionEnd,
     /// The exit reason, if the process received an exit signal.

@@ -13,7 +13,7 @@ use crate::sync::{Latch, Mutex};
 use crate::telemetry::spans;
 use crate::types::{FencingToken, LockKind, LossCause};
 
-/// How a hold ended.
+/// The reason why a hold ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HoldEnd {
     Released,

@@ -111,7 +111,7 @@ pub(super) struct Spawn<F> {
     pub(super) factory: F,
 }
 
-/// How a failure is settled.
+/// The action that settles a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Handling {
     /// Reported as an incident.

@@ -25,7 +25,7 @@ pub(crate) const REPORTS_MAX: usize = 8;
 const RED: Style = AnsiColor::Red.on_default().bold();
 const GREEN: Style = AnsiColor::Green.on_default();
 
-/// How a sweep ended, and how much of it to print.
+/// The completion status of a sweep and the verbosity of its summary.
 #[derive(Default)]
 pub(crate) struct SummaryOptions {
     /// Number of planned runs, if the sweep is incomplete.

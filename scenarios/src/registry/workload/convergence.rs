@@ -21,7 +21,7 @@ use crate::common::tree;
 /// Polling interval, in simulated time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Time limit for the healed nodes to converge once every client holds its private name.
+/// Timeout for the healed nodes to converge once every client holds its private name.
 const CONVERGED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Timeout of a backend switch. Unhealed faults may delay every message.
@@ -47,7 +47,7 @@ pub(super) async fn settled(world: &World, clients: u64) -> Result<(), TestError
     Ok(())
 }
 
-/// Like [`settled`], but for a shared registry: also waits, up to a time limit, until the
+/// Like [`settled`], but for a shared registry: also waits, up to a timeout, until the
 /// nodes converge. The checkers decide whether they did.
 pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestError> {
     await_private_names(world, clients).await?;
@@ -55,7 +55,7 @@ pub(super) async fn converged(world: &World, clients: u64) -> Result<(), TestErr
         start_sharing(world, node).await;
     }
     if is_on_processes(world) {
-        // Only the local node is visible here, so wait for the full time limit.
+        // Only the local node is visible here, so wait for the full timeout.
         world.sleep(CONVERGED_WITHIN).await;
         read_all(world, clients);
         return Ok(());

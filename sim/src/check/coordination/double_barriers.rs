@@ -41,7 +41,7 @@ impl<'a> Leaving<'a> {
     }
 }
 
-/// How long a participant may still be counted after its node crashed or it withdrew
+/// Maximum time that a participant is still counted after its node crashed or it withdrew
 /// without a response. In these scenarios, no session outlives its lease by more than this.
 const SESSION_TTL_MAX: Duration = Duration::from_secs(10);
 

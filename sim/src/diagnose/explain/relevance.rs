@@ -51,7 +51,7 @@ pub(super) struct Ranked {
 struct Subjects {
     /// Number of records per subject.
     counts: Vec<u32>,
-    /// How strongly the failure refers to each subject, in percent.
+    /// The relevance of each subject to the failure, in percent.
     shares: Vec<u32>,
     /// Pairs of record position and subject number, in trace order.
     links: Vec<(usize, usize)>,

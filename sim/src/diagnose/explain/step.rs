@@ -56,7 +56,7 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
     positions.zip((0..u32::MAX).rev()).map(ranked).collect()
 }
 
-/// How much an event reveals about a step.
+/// The significance of an event for a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Significant,

@@ -20,7 +20,7 @@ use crate::sweep::shard::Shard;
 /// Default directory for capsules.
 const OUT: &str = "capsules";
 
-/// Default time limit for shrinking each distinct failure.
+/// Default timeout for shrinking each distinct failure.
 const SHRINK: Duration = Duration::from_secs(10);
 
 /// Section headings in the help text.
@@ -163,12 +163,12 @@ impl RunArguments {
         self.out.as_deref().unwrap_or_else(|| Path::new(OUT))
     }
 
-    /// Returns the time limit for shrinking one run of each specimen, if requested.
+    /// Returns the timeout for shrinking one run of each specimen, if requested.
     pub(crate) fn shrink_specimens(&self) -> Option<Duration> {
         self.shrink.filter(|time| self.specimens && !time.is_zero())
     }
 
-    /// Returns the time limit for shrinking each distinct failure.
+    /// Returns the timeout for shrinking each distinct failure.
     pub(crate) fn shrink(&self) -> Duration {
         self.shrink.unwrap_or(SHRINK)
     }

@@ -16,7 +16,7 @@ use crate::check::linearizability::{
 };
 use crate::history::{Moment, Operation, Outcome, Value};
 
-/// How an operation of a small history ends.
+/// The outcome of an operation in a small history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
     Ok,
