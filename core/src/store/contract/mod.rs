@@ -4,6 +4,8 @@
 //! [`run_all`] or individually, as for [`runtime::contract`](crate::runtime::contract).
 //! Cases run in both real and simulated time, without injected faults.
 //!
+//! Case IDs, such as `contention.g21_conflict`, are stable identifiers.
+//!
 //! `verdict.rs` has the assertions, and each other file has the cases of one topic.
 
 mod contention;
