@@ -6,7 +6,8 @@ use steadfast_sim::ScenarioBuilder;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-/// Every intentional panic message contains one of these strings.
+/// Every intentional panic message contains one of these strings. They appear in traces and
+/// must not change.
 const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
 
 /// Returns a scenario builder with the standard checkers and a check for unintended panics.

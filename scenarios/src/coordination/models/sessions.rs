@@ -67,14 +67,14 @@ impl Model<'_> {
         };
         for (ttl, delay) in [(ms(0), ms(0)), (TTL, TTL + ms(1))] {
             expect_matches!(
-                "wrong options",
+                "invalid options",
                 open(ttl, delay).await,
                 Err(SessionError::Options { .. })
             )?;
         }
         self.store.fail_always(Fault::LostAnswer);
         expect_matches!(
-            "a session without answers",
+            "open with lost responses",
             open(TTL, TTL).await,
             Err(SessionError::Key(_))
         )?;

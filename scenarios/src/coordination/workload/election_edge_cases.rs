@@ -57,7 +57,9 @@ impl ElectionEdgeCases<'_> {
         let term = leadership.term();
         let again = election.campaign("two", WITHIN).await;
         let again = again.map(|again| again.term());
-        self.ensure("whoever leads goes on", &again, |again| *again == Ok(term));
+        self.ensure("campaigning again keeps the term", &again, |again| {
+            *again == Ok(term)
+        });
         if again.is_err() {
             // The indeterminate value may still be applied and observed.
             return;
@@ -79,11 +81,11 @@ impl ElectionEdgeCases<'_> {
             return;
         }
         let result = leadership.proclaim("four").await;
-        self.ensure("whoever resigned leads no more", &result, |result| {
+        self.ensure("resigning ends the leadership", &result, |result| {
             matches!(result, Err(ElectionError::NotLeader { cause: None, .. }))
         });
         let leader = election.leader().await;
-        self.ensure("whoever resigned leads no more", &leader, |leader| {
+        self.ensure("resigning ends the leadership", &leader, |leader| {
             matches!(leader, Err(ElectionError::NoLeader { .. }))
         });
         if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {

@@ -58,7 +58,7 @@ impl LockEdgeCases<'_> {
             for again in [mutex.lock(WITHIN).await, mutex.try_lock().await] {
                 let result = matches!(again, Err(LockError::WouldDeadlock { .. }));
                 let lost = !guard.is_held();
-                self.ensure(result || lost, "nobody waits for itself", again);
+                self.ensure(result || lost, "a reentrant lock request fails", again);
             }
             // If the release fails, the lock is removed with the session.
             drop(guard.release().await);

@@ -32,7 +32,7 @@ impl Client {
                          was {before:?}",
                         self.id()
                     );
-                    self.fail("a winner is told what it won", detail);
+                    self.fail("a registration returns its entry", detail);
                 }
                 self.check_entry(&entry, &wanted);
             }
@@ -411,7 +411,7 @@ impl Client {
         let read = self.entry(&key.scope, &key.name);
         if read.as_ref() != Some(entry) {
             let detail = format!("{key} was returned as {entry:?}, but read as {read:?}");
-            self.fail("what was answered is read", detail);
+            self.fail("a read returns the written entry", detail);
         }
     }
 
@@ -484,7 +484,7 @@ impl Client {
             let sent = sent.map_err(|error| error.to_string());
             let detail = format!("to {scope}:{name} of {entry:?}: {sent:?}");
             self.reader
-                .fail("a message goes to whoever holds the name", detail);
+                .fail("a message reaches the holder of the name", detail);
         }
     }
 
@@ -501,7 +501,7 @@ impl Client {
                 command.value
             );
             self.reader
-                .fail("a message goes to whoever holds the name", detail);
+                .fail("a message reaches the holder of the name", detail);
         }
     }
 
@@ -515,13 +515,14 @@ impl Client {
             .dispatch(GROUPS, &group, &Command { action, value })
         {
             Ok(deliveries) => deliveries,
-            Err(error) => return self.reader.fail("a group can be told", error),
+            Err(error) => return self.reader.fail("a dispatch to a group succeeds", error),
         };
         let reached: Vec<ProcessId> = deliveries.iter().map(|delivery| delivery.process).collect();
         if reached != members {
             let detail =
                 format!("{group} has members {members:?}, but the dispatch reached {reached:?}");
-            self.reader.fail("every member is told once", detail);
+            self.reader
+                .fail("a dispatch reaches each member once", detail);
         }
         for delivery in deliveries {
             let outcome = &delivery.outcome;
@@ -535,7 +536,8 @@ impl Client {
             };
             if !is_valid {
                 let detail = format!("{} of {group}: {:?}", delivery.process, delivery.outcome);
-                self.reader.fail("every member is told once", detail);
+                self.reader
+                    .fail("a dispatch reaches each member once", detail);
             }
         }
     }

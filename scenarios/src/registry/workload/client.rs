@@ -82,8 +82,7 @@ impl Client {
                 self.private_name,
                 self.id()
             );
-            self.reader
-                .fail("a name stays with whoever holds it", detail);
+            self.reader.fail("a holder keeps its name", detail);
         }
     }
 

@@ -160,7 +160,7 @@ impl EdgeCases<'_> {
         };
         self.ensure(
             is_valid,
-            "whoever waits for a name finds it",
+            "a waiter finds the registered name",
             (before, found),
         );
     }

@@ -69,7 +69,8 @@ impl ProcessTree {
     }
 
     /// Opens the registry of a node, then starts the groups `players` and `watchers` under
-    /// the top supervisor.
+    /// the top supervisor. The clients are the children `player0`, `player1`, … of `players`;
+    /// these names appear in traces and must not change.
     pub(crate) async fn start(
         self,
         node: &Node<SimRuntime>,
@@ -133,8 +134,9 @@ impl ProcessTree {
 
 /// Executes a plan operation. Most actions are sent to one client. `race` makes all clients
 /// of a node register the same name at once, and `rush` does so on all nodes. `kill` kills
-/// one client and `fell` all of them. `switch` changes the backend, and `ail` and `heal`
-/// set its health.
+/// one client and `fell` all of them. `vacate` clears a scope. `switch` changes the backend,
+/// `ail` makes it unhealthy and `heal` healthy. Action names are stored in plans and must not
+/// change.
 pub(crate) async fn perform(world: &World, operation: &Operation, clients: u64) {
     let fixture = world.shared_state::<Fixture>();
     let (node, value) = (operation.node, operation.value);
@@ -179,7 +181,7 @@ async fn clear_scope(world: &World, node: NodeId) {
     let left = registry.scopes().iter().any(|(scope, _)| &**scope == TEST);
     if cleared.is_ok() && left {
         let detail = format!("clearing returned {cleared:?}, but scope {TEST} still exists");
-        Reader::new(registry.clone()).fail("a cleared scope is gone", detail);
+        Reader::new(registry.clone()).fail("clearing a scope removes it", detail);
     }
     let opened = registry.open_scope(TEST, Keys::Unique);
     // Ignore the result, because the node may be down.
@@ -226,6 +228,6 @@ pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Durat
                 RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. },
             ),
         ) if is_consistent => {}
-        Err(error) => reader.fail("a switch that may happen does", error),
+        Err(error) => reader.fail("a valid backend switch succeeds", error),
     }
 }

@@ -92,7 +92,11 @@ impl<'a> Model<'a> {
             self.world.sleep(ms(30)).await;
         }
         self.counts.late += 1;
-        expect_eq!("of two answers", pending.output(), Some(Ok(vec![expected])))
+        expect_eq!(
+            "one of two responses",
+            pending.output(),
+            Some(Ok(vec![expected]))
+        )
     }
 
     async fn perform(&mut self, action: &str) -> Checked {
@@ -108,7 +112,7 @@ impl<'a> Model<'a> {
                         .map(|()| Err(RequestError::Declined { peer }))?,
                 };
                 self.world.sleep(ms(30)).await;
-                expect_eq!("an answer", pending.output(), Some(expected))?;
+                expect_eq!("a response", pending.output(), Some(expected))?;
                 // The responder has read all earlier messages.
                 expect_eq!(
                     "garbage",
@@ -120,7 +124,7 @@ impl<'a> Model<'a> {
                 let (limit, started_at) = (ms(700), self.world.time());
                 let response = self.requester.request(peer, REQUESTS, vec![1], limit).await;
                 expect_eq!(
-                    "no answer",
+                    "a request timeout",
                     response,
                     Err(RequestError::TimedOut { peer, limit }),
                 )?;
@@ -185,7 +189,7 @@ async fn lose_network(world: &World, closes: bool) -> Checked {
         world.sleep(ms(110)).await;
         RequestError::NoConnection { peer }
     };
-    expect_eq!("a request under way", pending.output(), Some(Err(error)))?;
+    expect_eq!("an in-flight request", pending.output(), Some(Err(error)))?;
     expect_eq!("the next request", request().output(), Some(Err(error)))
 }
 

@@ -179,7 +179,7 @@ async fn call(context: &Context, rng: &mut Rng) -> Checked {
     match rng.between(0, 2) {
         0 => {
             reply.answer(7);
-            expect_matches!("an answered call", call.output(), Some(Ok(7)))
+            expect_matches!("a call with a reply", call.output(), Some(Ok(7)))
         }
         1 => {
             drop(reply);
@@ -196,7 +196,7 @@ async fn call(context: &Context, rng: &mut Rng) -> Checked {
                 call.output(),
                 Some(Err(CallError::TimedOut { .. }))
             )?;
-            expect_eq!("a late answer", reply.try_answer(7), Err(7))
+            expect_eq!("a late reply", reply.try_answer(7), Err(7))
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::common::model::{
 /// Task durations in seconds. All subset sums are distinct.
 const SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
 
+/// The action `late` checks task timeouts. Action names are stored in plans and must not change.
 const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 4,
@@ -68,7 +69,7 @@ impl Model<'_> {
                 (Some(seconds), due),
             )?;
         }
-        expect_matches!("the end", stream.next().await, None)
+        expect_matches!("end of stream", stream.next().await, None)
     }
 
     /// Checks that a task that times out is killed, or terminates the stream and its
@@ -89,7 +90,7 @@ impl Model<'_> {
             options().waiting_max(0),
             options().timeout(ms(0), on_timeout),
         ] {
-            expect_matches!("wrong options", stream(invalid), Err(_))?;
+            expect_matches!("invalid options", stream(invalid), Err(_))?;
         }
         let mut stream = stream(options())?;
         for seconds in self.inputs {
@@ -99,7 +100,7 @@ impl Model<'_> {
                 .await
                 .map(|it| it.map_err(|error| error.input));
             expect_eq!(
-                "a result",
+                "stream item",
                 result,
                 Some(if seconds < 5 {
                     Ok(seconds)
@@ -108,7 +109,7 @@ impl Model<'_> {
                 }),
             )?;
             expect_eq!(
-                "its seconds",
+                "task duration in seconds",
                 (self.world.time() - started_at).as_secs(),
                 seconds.min(5),
             )?;
@@ -121,9 +122,13 @@ impl Model<'_> {
                 break;
             }
         }
-        expect_matches!("the end", stream.next().await, None)?;
+        expect_matches!("end of stream", stream.next().await, None)?;
         self.context.sleep(ms(5)).await;
-        expect_eq!("tasks after the end", self.tasks.task_count(), 0)
+        expect_eq!(
+            "tasks after the end of the stream",
+            self.tasks.task_count(),
+            0
+        )
     }
 
     async fn wait_many(&self, rng: &mut Rng) -> Checked {
@@ -160,7 +165,11 @@ impl Model<'_> {
         let running = SECONDS
             .iter()
             .filter(|it| **it > end && late != LateTasks::Kill);
-        expect_eq!("tasks that go on", self.tasks.task_count(), running.count())
+        expect_eq!(
+            "tasks still running",
+            self.tasks.task_count(),
+            running.count()
+        )
     }
 }
 

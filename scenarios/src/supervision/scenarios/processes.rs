@@ -219,7 +219,7 @@ impl Actor {
             ("trap", _) => {
                 let before = self.context.trap_exit(value.is_multiple_of(2));
                 if before != self.traps {
-                    let text = "failed: trap_exit answers what held before: it does not";
+                    let text = "failed: trap_exit returns the previous setting: the result differs";
                     self.context.runtime().note(text);
                 }
                 self.traps = value.is_multiple_of(2);

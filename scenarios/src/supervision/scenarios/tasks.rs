@@ -231,7 +231,7 @@ impl Caller {
                     let again = task.poll_for(Duration::from_millis(1)).await;
                     self.ensure(
                         matches!(again, Some(Err(TaskError::AnswerTaken { .. }))),
-                        "an answer is given once",
+                        "a result is returned once",
                         || format!("{again:?}"),
                     );
                     (result.map(Some), false)
@@ -374,7 +374,7 @@ impl Caller {
             let known = from.is_some_and(|from| self.linked.remove(&from));
             self.ensure(
                 known && reason != ExitReason::Normal,
-                "only the failure of a linked task is told",
+                "only the failure of a linked task sends a signal",
                 || format!("{from:?} ended: {reason}"),
             );
         }

@@ -292,7 +292,7 @@ impl<T: Send> CheckedAddress<T> {
         let waits = model.waiting.contains(&number);
         let open = model.open;
         match result {
-            Ok(value) => model.expect("an answer", (value, true), (reply_to(number), replied)),
+            Ok(value) => model.expect("a reply", (value, true), (reply_to(number), replied)),
             Err(CallError::Full(_)) => {
                 let is_valid = admitted == Some(SendOutcome::Full)
                     || admitted.is_none() && waits && has_expired;
@@ -311,11 +311,7 @@ impl<T: Send> CheckedAddress<T> {
             }
             Err(_) => {
                 let queued = model.queue.contains(&number);
-                model.expect(
-                    "a call without an answer",
-                    (replied, queued),
-                    (false, false),
-                );
+                model.expect("a call without a reply", (replied, queued), (false, false));
             }
         }
     }
@@ -478,7 +474,7 @@ impl<T: Send + 'static> CheckedDurableMailbox<T> {
             let left: VecDeque<_> = left.collect();
             let queue = expected.lock().queue.clone();
             let same = left == queue;
-            expected.lock().expect("what nobody received", same, true);
+            expected.lock().expect("undelivered messages", same, true);
             expected.report_mismatches(&runtime);
         });
         let address = CheckedAddress {
