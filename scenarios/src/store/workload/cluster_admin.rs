@@ -19,9 +19,6 @@ const SLACK: Duration = Duration::from_millis(100);
 /// Interval at which the leader is polled for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Minimum number of voters.
-const VOTERS_MIN: usize = 2;
-
 /// The plan actions of the administrator.
 pub(crate) const CHANGES: [&str; 6] = ["follow", "decide", "decide", "leave", "abdicate", "lead"];
 
@@ -69,7 +66,7 @@ impl<'a> ClusterAdmin<'a> {
                     "leave" => voters.remove(&node),
                     _ => voters.remove(&leader),
                 };
-                if voters.len() >= VOTERS_MIN {
+                if !voters.is_empty() {
                     self.change_voters(&replica, &voters).await;
                 }
             }

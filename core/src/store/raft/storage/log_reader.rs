@@ -59,9 +59,12 @@ impl LogReader {
     pub(crate) fn committed_conflict(&self, other: LogId) -> Option<LogId> {
         let content = self.0.lock();
         content.committed.filter(|it| other.index <= it.index)?;
-        let own = content.entries.get(&other.index).map(|it| it.entry.log_id);
-        let own = own.or(content.purged.filter(|it| it.index == other.index));
-        own.filter(|own| *own != other)
+        log_id_at(&content, other.index).filter(|own| *own != other)
+    }
+
+    /// Returns `true` if this log has the entry, or was purged exactly up to it.
+    pub(crate) fn contains(&self, log_id: LogId) -> bool {
+        log_id_at(&self.0.lock(), log_id.index) == Some(log_id)
     }
 
     /// Returns `true` if this node may have lost entries that it acknowledged.
@@ -115,6 +118,11 @@ impl LogReader {
         });
         fitting.map(|(_, stored)| stored.entry.clone()).collect()
     }
+}
+
+fn log_id_at(content: &LogContent, index: u64) -> Option<LogId> {
+    let stored = content.entries.get(&index).map(|it| it.entry.log_id);
+    stored.or(content.purged.filter(|it| it.index == index))
 }
 
 fn is_empty(start: Bound<u64>, end: Bound<u64>) -> bool {
