@@ -50,6 +50,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         store::scenarios::disk_loss::scenario(),
         store::scenarios::lagging_node::scenario(),
         store::scenarios::slow_link::scenario(),
+        store::scenarios::slow_disk::scenario(),
         store::scenarios::large_state::scenario(),
         store::scenarios::lease_churn::scenario(),
         store::scenarios::outages::scenario(),

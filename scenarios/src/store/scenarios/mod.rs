@@ -12,4 +12,5 @@ pub(crate) mod outages;
 pub(crate) mod power_loss;
 pub(crate) mod registers;
 pub(crate) mod rolling_restart;
+pub(crate) mod slow_disk;
 pub(crate) mod slow_link;

@@ -24,6 +24,9 @@ use crate::sync::Mutex;
 /// members for it. Most elections have finished by then.
 const SEARCH_AFTER: u32 = 2;
 
+/// The longest wait for the leader's response to one attempt, in election timeouts.
+const ATTEMPT_ELECTIONS_MAX: u32 = 4;
+
 /// The deduplication identity of this node, under which each of its proposals is applied at most
 /// once. It is unrelated to the sessions of `coordination`, which are leases.
 #[derive(Default)]
@@ -263,6 +266,9 @@ impl RaftEngine {
         let mut unknown = false;
         let mut hint = None;
         let mut busy = false;
+        // A lost message must not consume the whole timeout, but a commit on slow disks can take
+        // longer than the first attempt.
+        let mut elections = 1;
         let search_at = self.runtime.now() + self.options.election * SEARCH_AFTER;
         for attempt in 0.. {
             let replica = match self.ready(deadline).await {
@@ -277,7 +283,14 @@ impl RaftEngine {
             let known = replica.leader();
             let target = replica.leadership.hint(known).or(known);
             let response = match target {
-                Some(target) => self.attempt(&replica, target, request(), remaining).await,
+                Some(target) if target == replica.id() => {
+                    self.attempt_locally(&replica, request(), remaining).await
+                }
+                Some(target) => {
+                    let limit = self.options.election * elections;
+                    self.forward(&replica, target, request(), limit, remaining)
+                        .await
+                }
                 None if self.runtime.now() >= search_at => Err(RpcError::NotLeader(
                     find_leader(&replica, attempt, remaining).await,
                 )),
@@ -292,6 +305,7 @@ impl RaftEngine {
                 }
                 Err(RpcError::Unknown | RpcError::Applied) => {
                     unknown = true;
+                    elections = ATTEMPT_ELECTIONS_MAX.min(elections + 1);
                     replica.leadership.set_hint(known, None);
                 }
                 Err(RpcError::Busy) => busy = true,
@@ -336,29 +350,28 @@ impl RaftEngine {
         timeout(&self.runtime, limit, elected).await.unwrap_or(());
     }
 
-    async fn attempt(
+    /// Sends a request to another node, which has `limit` to respond. Gives up early if a
+    /// different leader is elected: every request is safe to retry.
+    async fn forward(
         &self,
         replica: &Replica,
         leader: u32,
         request: Request,
+        limit: Duration,
         remaining: Duration,
     ) -> Result<Response, RpcError> {
-        if leader == replica.id() {
-            return self.attempt_locally(replica, request, remaining).await;
-        }
-        // A failed leader or a lost message must not consume the whole timeout: every
-        // request is safe to retry.
-        let limit = remaining.min(self.options.election);
+        let (limit, known) = (limit.min(remaining), replica.leader());
+        let is_new = |current: u32| current != leader && Some(current) != known;
         let response = replica.transport.request(NodeId(leader), &request, limit);
         // The transfer of a large request is not bounded by `limit`.
         let deadline = self.runtime.now() + remaining;
         let mut response = pin!(response);
         let response = loop {
             let remaining = deadline.since(self.runtime.now());
-            let slice = remaining.min(self.options.election * 2);
+            let slice = remaining.min(self.options.heartbeat);
             match timeout(&self.runtime, slice, response.as_mut()).await {
                 Ok(response) => break response,
-                Err(_) if slice == remaining || replica.leader().is_some_and(|it| it != leader) => {
+                Err(_) if slice == remaining || replica.leader().is_some_and(is_new) => {
                     return Err(RpcError::Unknown);
                 }
                 Err(_) => {}

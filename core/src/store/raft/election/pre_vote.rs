@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Timestamp};
-use crate::store::raft::adapter::LogId;
+use crate::store::raft::adapter::{LogId, Vote};
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::Replica;
 use crate::store::raft::replication::{Grants, is_safe};
@@ -100,7 +100,11 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         let Some(since_leader) = replica.time_since_leader().await else {
             return ExitReason::Normal;
         };
-        let remaining = election_timeout.saturating_sub(since_leader);
+        // The winner sends its first heartbeat up to six fsyncs after this node's vote.
+        let is_pending = |vote: Vote| !vote.committed && vote.leader_id.node_id != replica.id();
+        let has_voted = replica.log.vote().is_some_and(is_pending);
+        let grace = timeouts.election * u32::from(has_voted);
+        let remaining = (election_timeout + grace).saturating_sub(since_leader);
         if !remaining.is_zero() {
             runtime.sleep(remaining).await;
             continue;
