@@ -10,14 +10,14 @@ use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, timeout};
 use steadfast::store::{
     Backup, ChangeMembersError, ClusterId, FoundError, KeyRange, Limits, RaftOptions, RaftStatus,
-    RaftStore,
+    RaftStore, WatchError,
 };
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World, test};
 
 use crate::fixture::{
-    Replica, SimReplicas, WATCHDOG, ensure, leader, lock, on_note, put, replica_of, simulation,
-    status, until_status,
+    Replica, SimReplicas, WATCHDOG, ensure, leader, lock, make_leader, on_note, put, replica_of,
+    simulation, status, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -161,6 +161,56 @@ fn nodes_join_automatically_and_can_be_replaced_or_removed() {
         .run(add_and_remove_nodes);
 }
 
+/// The time at which the fifth node starts.
+const LATE: Duration = Duration::from_secs(4);
+
+/// Removes the leader while the fifth node joins. The transfer of leadership fails, which
+/// leaves time for a promotion in the middle of the removal.
+async fn remove_during_a_join(world: World) -> Result<(), TestError> {
+    until(&world, 1, "three voters", |it| {
+        it.voters.len() == 3 && it.changing_to.is_none()
+    })
+    .await?;
+    make_leader(&world, FIRST).await?;
+    world.sleep_until(LATE).await;
+    let has_joined = || status(&world, FIRST).is_ok_and(|it| it.learners.len() == 2);
+    ensure!(world.until(LIMIT, has_joined).await, "n5 did not join");
+    // Some seeds start the removal shortly before its request for promotion.
+    world
+        .sleep(Duration::from_millis(world.plan().seed * 200))
+        .await;
+    let last = status(&world, FIRST)?.voters.pop_last();
+    world.note(format!("cut {}", last.ok_or("no voter")?));
+    let first = replica_of(&world, FIRST)?;
+    first.raft.remove_node(FIRST, LIMIT).await?;
+    until(&world, 2, "all other nodes as members", |it| {
+        &it.voters | &it.learners == nodes(2..=5) && it.changing_to.is_none()
+    })
+    .await
+}
+
+#[test]
+fn removal_keeps_a_node_that_joins_at_the_same_time() {
+    simulation("raft_removal_and_join", 0..5)
+        .nodes(5)
+        .boot(boot)
+        .faults(|_| {
+            let (crash, cut) = (
+                Fault::Crash { wipe_disk: true },
+                Fault::Cut { in_flight: true },
+            );
+            let late = Episode::during(crash, Target::Node(NodeId(5)), Duration::ZERO..LATE);
+            let link = |to| Target::Link {
+                from: FIRST,
+                to: NodeId(to),
+            };
+            let cuts = [("cut n3", 3), ("cut n4", 4)];
+            let cuts = cuts.map(|(note, to)| on_note(note, cut, link(to), LIMIT / 10));
+            [late].into_iter().chain(cuts).collect()
+        })
+        .run(remove_during_a_join);
+}
+
 async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
     let shared = world.shared_state::<SharedState>();
     until(&world, 3, "three voters", votes(&nodes(1..=3))).await?;
@@ -192,6 +242,9 @@ async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
     let store = replica.raft.store();
     let (kept, lost) = (store.get("kept").await?, store.get("lost").await?);
     ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");
+    let resumed = store.watch_from(KeyRange::all(), last).await;
+    let is_compacted = matches!(resumed, Err(WatchError::Compacted { .. }));
+    ensure!(is_compacted, "a watch from before the restore: {resumed:?}");
     let next = put(&world, NodeId(2), "next").await?;
     ensure!(next > last, "{next} was reissued after {last}");
     Ok(())

@@ -108,6 +108,9 @@ pub(crate) async fn admit(replica: &Replica, request: JoinRequest) -> Result<Joi
 pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), String>, RpcError> {
     // Only a leader with a quorum knows the current membership.
     replica.read_index().await?;
+    // The voters that are chosen below would undo a promotion that completes in the meantime.
+    let exclusive = replica.candidates.promotion.try_acquire(1);
+    let _exclusive = exclusive.ok_or(RpcError::Busy)?;
     let members = replica.membership();
     let is_committed = replica.shared.lock().membership.log_id() >= members.log_id();
     if !is_committed || changing_to(members.membership()).is_some() {

@@ -1,4 +1,4 @@
-//! How nodes enter and leave a cluster.
+//! Joining and leaving a cluster.
 //!
 //! | file | contents |
 //! |---|---|
