@@ -83,7 +83,9 @@ impl Incoming {
             let mut state = self.state.lock();
             (state.unfinished.take(), state.progress.take())
         };
-        discard(unfinished, Weight(progress.map_or(0, |it| it.received)));
+        // The writer is dropped here, so that the next transfer can remove its files.
+        let assembler = unfinished.map(|it| it.assembler);
+        discard(assembler, Weight(progress.map_or(0, |it| it.received)));
     }
 }
 

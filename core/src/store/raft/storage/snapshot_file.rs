@@ -119,6 +119,8 @@ impl SnapshotFiles {
                 return Err(SnapshotFileError::Version { file, found });
             }
         };
+        // The parts of a damaged store stay until another snapshot replaces them.
+        self.state.lock().finished.insert(manifest.id);
         let mut assembler = Assembler::new();
         for (number, checksum) in manifest.parts.iter().enumerate() {
             let part = self.part(manifest.id, number)?;
@@ -168,14 +170,10 @@ impl SnapshotFiles {
 
     /// Returns an ID that no part file has, and protects its files from removal.
     async fn allocate_id(&self) -> Result<u64, StorageError> {
-        let mut listed = 0;
-        if self.state.lock().last_id.is_none() {
-            let parts = self.files.list("part-").await?;
-            let ids = parts.iter().map(|part| self.files.number(part, "part-"));
-            listed = ids.max().unwrap_or(0);
-        }
+        // Repeatedly interrupted snapshots would otherwise fill the disk.
+        self.remove_unneeded_parts().await?;
         let mut state = self.state.lock();
-        let id = state.last_id.unwrap_or(listed) + 1;
+        let id = state.last_id.unwrap_or(0) + 1;
         state.last_id = Some(id);
         state.unfinished.insert(id);
         Ok(id)
@@ -219,6 +217,10 @@ impl SnapshotFiles {
         if !std::mem::take(&mut self.state.lock().has_garbage) {
             return Ok(());
         }
+        self.remove_unneeded_parts().await
+    }
+
+    async fn remove_unneeded_parts(&self) -> Result<(), StorageError> {
         let parts = self.files.list("part-").await?;
         let ids = parts.iter().map(|part| self.files.number(part, "part-"));
         {

@@ -207,3 +207,23 @@ fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
         assert!(!log.reader().is_suspect());
     });
 }
+
+#[test]
+fn parts_of_interrupted_snapshots_are_removed_before_the_next_is_written() {
+    run(0, async |node| {
+        let node = node.erased();
+        let (_, snapshots) = start(&node).await.unwrap();
+        save(&snapshots, log_id(1, 1)).await;
+        let saved = files(&node).list("part-").await.unwrap();
+        assert!(!saved.is_empty());
+        // Each of these runs only reads its files, like a node that waits for a repair.
+        for _ in 0..2 {
+            let (_, _, snapshots) = recover(&node).await;
+            for _ in 0..2 {
+                snapshots.writer().add(b"piece").await.unwrap();
+                let parts = files(&node).list("part-").await.unwrap();
+                assert_eq!(parts.split_last().unwrap().1, saved);
+            }
+        }
+    });
+}
