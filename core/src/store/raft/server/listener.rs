@@ -84,7 +84,7 @@ async fn respond(
         }
         let arrived = transport
             .buffers()
-            .add((from, id), offset, chunk, runtime.now());
+            .add((from, id), offset, chunk, runtime.now())?;
         return Some((encode(&Response::Chunk(arrived)), Metadata::default()));
     }
     if let rpc::Request::Fetch(id, offset, len) = request {

@@ -79,15 +79,17 @@ impl MessageBuffers {
         partial
     }
 
-    /// Adds a chunk of a request; see [`Partial::add`].
+    /// Adds a chunk of a request; see [`Partial::add`]. Returns `None` if the chunk ends beyond
+    /// the length of its message, which is all that counts against [`BYTES_MAX`].
     pub(crate) fn add(
         &mut self,
         key: (NodeId, MessageId),
         offset: usize,
         chunk: Value,
         now: Timestamp,
-    ) -> usize {
-        self.open(key, now).add(offset, chunk)
+    ) -> Option<usize> {
+        let fits = offset.saturating_add(chunk.len()) <= key.1.len;
+        fits.then(|| self.open(key, now).add(offset, chunk))
     }
 
     /// Returns a request if all of it has arrived.
@@ -146,5 +148,16 @@ mod tests {
             buffers.add(key(hash), 0, "a".into(), Timestamp(time));
         }
         assert!(buffers.0.keys().eq(&[key(1), key(3)]));
+    }
+
+    #[test]
+    fn chunk_beyond_the_end_of_its_message_is_rejected() {
+        let mut buffers = MessageBuffers::default();
+        let key = (NodeId(1), MessageId::of(b"ab"));
+        let mut add = |offset| buffers.add(key, offset, "a".into(), Timestamp(1));
+        assert_eq!(
+            [0, 1, 2, usize::MAX].map(&mut add),
+            [Some(1), Some(2), None, None]
+        );
     }
 }
