@@ -135,7 +135,8 @@ pub trait Storage {
     /// rewritten.
     fn sync(&self, file: &FileName) -> impl Future<Output = Result<(), StorageError>> + Send;
 
-    /// Returns the names of all files that start with `prefix`, in ascending order.
+    /// Returns the names of all files that start with `prefix`, in ascending order. No
+    /// earlier operation takes effect later, even if it was cancelled.
     ///
     /// # Errors
     ///

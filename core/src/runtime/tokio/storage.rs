@@ -173,6 +173,10 @@ impl Directory {
     }
 
     pub(super) async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
+        // A cancelled operation may still be creating or removing a file.
+        for stripe in &self.stripes {
+            drop(stripe.lock().await);
+        }
         let (root, wanted) = (self.root.clone(), prefix.to_owned());
         let work = move || {
             let mut found = Vec::new();
@@ -346,6 +350,8 @@ fn io_error(operation: StorageOperation, file: &str, error: &io::Error) -> Stora
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
+    use futures_util::FutureExt as _;
+
     use super::*;
 
     fn mode(path: &Path) -> u32 {
@@ -392,5 +398,16 @@ mod tests {
         let (above, a, b) = (top.parent().unwrap(), top.join("a"), top.join("a/b"));
         assert_eq!(synced(), [above, &top, &a, &b]);
         assert_eq!(synced(), [b]);
+    }
+
+    #[tokio::test]
+    async fn list_includes_the_file_of_a_cancelled_replacement() {
+        let root = tempfile::tempdir().unwrap();
+        let Ok(directory) = Directory::open(root.path(), 1, Handle::current()) else {
+            panic!("cannot open {}", root.path().display());
+        };
+        let (log, data) = (FileName::new("log").unwrap(), vec![1; 1 << 23]);
+        drop(directory.replace(&log, &data).now_or_never());
+        assert_eq!(directory.list("").await.unwrap(), [log]);
     }
 }
