@@ -243,7 +243,11 @@ impl Components {
                 options.snapshot_after = config.snapshot_entries.unwrap_or(options.snapshot_after);
                 options.snapshot_bytes = config.snapshot_bytes.unwrap_or(options.snapshot_bytes);
                 let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-                self.start_child("store", child).await?;
+                // The call must outlast the child's own timeout, which is the start limit.
+                let limit = config.start_limit.saturating_mul(2);
+                let supervisor = self.supervisor.clone().with_limit(limit);
+                let started = supervisor.start_child(child).await;
+                started.map_err(|error| SystemError::start("store", error))?;
                 let store = raft.store();
                 self.sources.set_raft(&raft);
                 self.raft = Some(raft);
