@@ -212,7 +212,8 @@ fn documented_metrics_match_the_exported_ones() {
     assert_eq!(names, documented);
 }
 
-/// Skipped with a notice if `promtool` is not on the path.
+/// Skipped with a notice if `promtool` is not on the path, unless `STEADFAST_REQUIRE_PROMTOOL` is
+/// set.
 #[test]
 fn promtool_accepts_the_metrics() {
     let metrics = crate::telemetry::Metrics::new();
@@ -228,6 +229,8 @@ fn promtool_accepts_the_metrics() {
                 "\nskipped: cannot run promtool ({error}); install it with `sudo apt-get install \
                  prometheus`\n"
             );
+            let required = std::env::var_os("STEADFAST_REQUIRE_PROMTOOL").is_some();
+            assert!(!required, "{notice}");
             // Output of `eprintln!` would be shown only for failed tests.
             std::io::stderr().write_all(notice.as_bytes()).unwrap();
         }
