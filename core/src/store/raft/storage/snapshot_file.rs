@@ -119,7 +119,7 @@ impl SnapshotFiles {
                 return Err(SnapshotFileError::Version { file, found });
             }
         };
-        // The parts of a damaged store stay until another snapshot replaces them.
+        // Even if other files are damaged, its parts stay until another snapshot replaces it.
         self.state.lock().finished.insert(manifest.id);
         let mut assembler = Assembler::new();
         for (number, checksum) in manifest.parts.iter().enumerate() {
