@@ -114,7 +114,10 @@ async fn lose_leader(
         .await?;
     model.members.iter().for_each(|member| member.heal());
     model.converge().await?;
-    expect_emitted(model.world, both_ways.into(), "store.truncated");
+    // Without that write, the old leader may or may not have logged an entry of its own.
+    if both_ways {
+        expect_emitted(model.world, 1, "store.truncated");
+    }
     Ok(())
 }
 
