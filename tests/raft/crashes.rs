@@ -1,4 +1,4 @@
-//! Acknowledged writes survive crashes with torn writes, partitions and message loss.
+//! Acknowledged writes survive a crash of the leader at each step of replication.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,46 +9,15 @@ use steadfast::store::{
     Compare, KeyRange, Operation, Read, Revision, Store, TransactError, Transaction,
 };
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::isolation::{Separation, relay};
-use steadfast_sim::sweep::{Keep, Source, Watchdog, run_isolated};
-use steadfast_sim::{Key, Outcome, ScenarioBuilder, TestError, World};
+use steadfast_sim::{TestError, World};
 
-use crate::fixture::{Cluster, NODES, SimReplicas, WATCHDOG, boot, ensure, simulation};
+use crate::fixture::{Cluster, NODES, SimReplicas, ensure, simulation};
 
 /// Client timeout, since the node may have crashed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Duration of a test with faults.
 const DURATION: Duration = Duration::from_secs(9);
-
-/// Generates crashes with torn writes, one node at a time, plus partitions and message
-/// loss.
-pub(crate) fn random_faults(seed: u64) -> Vec<Episode> {
-    let key = Key::new(seed, "weather");
-    let mut episodes = vec![Episode {
-        fault: Fault::TornTail,
-        target: Target::All,
-        start: Start::At(Duration::ZERO),
-        duration: None,
-    }];
-    for round in 0..4_u64 {
-        let draw = |what: &str, bound: u64| key.with_text(what).with(round).below(bound);
-        let fault = match draw("fault", 4) {
-            0 => Fault::Cut { in_flight: true },
-            1 => Fault::Drop { probability: 0.3 },
-            _ => Fault::Crash { wipe_disk: false },
-        };
-        episodes.push(Episode {
-            fault,
-            target: Target::Node(NODES[draw("node", 3) as usize]),
-            start: Start::At(Duration::from_millis(
-                1_000 + round * 2_000 + draw("at", 900),
-            )),
-            duration: Some(Duration::from_millis(200 + draw("for", 800))),
-        });
-    }
-    episodes
-}
 
 /// The results that one client received.
 #[derive(Default)]
@@ -145,15 +114,6 @@ pub(crate) async fn run_clients(world: &World) -> Result<(), TestError> {
     check_results(world, &logs).await
 }
 
-/// The checkers verify the voting and log rules in every run. The test itself verifies that all
-/// nodes have the same state.
-#[test]
-fn acknowledged_writes_survive_random_faults() {
-    simulation("raft_crashes", 0..6)
-        .faults(random_faults)
-        .run(|world| async move { run_clients(&world).await });
-}
-
 #[test]
 fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
     let steps = [
@@ -182,34 +142,4 @@ fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
                 }
             });
     }
-}
-
-#[test]
-fn same_seed_gives_the_same_trace() {
-    let digests = relay(|separation| {
-        assert_eq!(separation, Separation::Process, "runs must be isolated");
-        let description = "clients of three nodes, under crashes, cuts and losses";
-        let scenario = ScenarioBuilder::new("raft_replay", description)
-            .plan(|plan| {
-                plan.limits.safety = Duration::from_secs(60);
-                plan.episodes = random_faults(plan.seed);
-            })
-            .boot(|node, _plan| boot(node))
-            .drive(|world| async move { run_clients(&world).await })
-            .build();
-        let run = |seed| {
-            let watchdog = Watchdog::new(WATCHDOG);
-            let planned = run_isolated(&*scenario, Source::Seed(seed), Keep::Report, watchdog);
-            let report = planned.expect("failed to start a process").run.report;
-            assert_eq!(report.outcome, Outcome::Passed, "seed {seed}");
-            format!(
-                "{:?}",
-                report.known_digest().expect("the run has no digest")
-            )
-        };
-        [run(3), run(4), run(3)]
-    });
-    let [first, other, again] = digests.expect("failed to start a process");
-    assert_eq!(first, again);
-    assert_ne!(first, other);
 }

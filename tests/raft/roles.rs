@@ -10,9 +10,8 @@ use steadfast::store::{
     Consistency, KeyRange, Operation, Read, TransactError, Transaction, Unavailable,
 };
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{TestError, World};
+use steadfast_sim::{Key, TestError, World};
 
-use crate::crashes::random_faults;
 use crate::fixture::{
     Cluster, NODES, SimReplicas, cut, ensure, leader, put, replica_of, simulation, status,
 };
@@ -213,6 +212,35 @@ async fn recover(world: World) -> Result<(), TestError> {
     } else {
         Err(format!("the nodes disagree: {:?}", replicas.statuses()).into())
     }
+}
+
+/// Generates crashes with torn writes, one node at a time, plus partitions and message
+/// loss.
+fn random_faults(seed: u64) -> Vec<Episode> {
+    let key = Key::new(seed, "weather");
+    let mut episodes = vec![Episode {
+        fault: Fault::TornTail,
+        target: Target::All,
+        start: Start::At(Duration::ZERO),
+        duration: None,
+    }];
+    for round in 0..4_u64 {
+        let draw = |what: &str, bound: u64| key.with_text(what).with(round).below(bound);
+        let fault = match draw("fault", 4) {
+            0 => Fault::Cut { in_flight: true },
+            1 => Fault::Drop { probability: 0.3 },
+            _ => Fault::Crash { wipe_disk: false },
+        };
+        episodes.push(Episode {
+            fault,
+            target: Target::Node(NODES[draw("node", 3) as usize]),
+            start: Start::At(Duration::from_millis(
+                1_000 + round * 2_000 + draw("at", 900),
+            )),
+            duration: Some(Duration::from_millis(200 + draw("for", 800))),
+        });
+    }
+    episodes
 }
 
 #[test]
