@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
-use steadfast::store::TransactError;
+use steadfast::store::{KeyRange, TransactError};
 use steadfast::{StoreSettings, System, SystemConfig, SystemError};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
@@ -90,18 +90,58 @@ fn join_that_makes_progress_outlasts_the_start_limit() {
     // The transfer of 2 MiB takes over 8 s, and that of each piece of 128 KiB about 0.5 s.
     let bytes_per_second = 250_000;
     let slow = ExtendedFault::LinkBandwidth { bytes_per_second };
-    systems("raft_slow_join", 3, |config| {
+    // Neither of the two nodes can wait for the other's transfer.
+    let joiners = [NodeId(4), NodeId(5)];
+    systems("raft_slow_join", 5, |config| {
         config.start_limit = limit;
         config.snapshot_bytes = Some(4 << 20);
     })
-    .faults(move |_| restart(NODES[2], true, slow, SECOND * 50))
+    .faults(move |_| {
+        joiners
+            .map(|it| restart(it, true, slow, SECOND * 50))
+            .concat()
+    })
     .run(move |world| async move {
-        let system = next_start(&world, NODES[2]).await.0?;
+        next_start(&world, joiners[0]).await.0?;
+        let system = next_start(&world, joiners[1]).await.0?;
         fill(&system, 32, VALUE_LEN).await?;
         world.note(CRASH);
+        for node in joiners {
+            let (result, elapsed) = next_start(&world, node).await;
+            result?;
+            ensure!(elapsed > limit * 2, "{node} took only {elapsed:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn start_waits_until_a_lagging_node_has_caught_up() {
+    let bytes_per_second = 250_000;
+    let slow = ExtendedFault::LinkBandwidth { bytes_per_second };
+    let third = || Target::Node(NODES[2]);
+    systems("raft_slow_catch_up", 3, |config| {
+        config.snapshot_bytes = Some(1 << 20);
+    })
+    .faults(move |_| {
+        let crash = Fault::Crash { wipe_disk: false };
+        vec![
+            on_note(CRASH, slow.into(), third(), SECOND * 50),
+            on_note(CRASH, crash, third(), SECOND * 3),
+        ]
+    })
+    .run(|world| async move {
+        next_start(&world, NODES[2]).await.0?;
+        let system = next_start(&world, NODES[0]).await.0?;
+        world.note(CRASH);
+        fill(&system, 32, VALUE_LEN).await?;
         let (result, elapsed) = next_start(&world, NODES[2]).await;
-        result?;
-        ensure!(elapsed > limit * 2, "the join took only {elapsed:?}");
+        result?
+            .store()?
+            .within(SECOND)
+            .watch(KeyRange::all())
+            .await?;
+        ensure!(elapsed > SECOND * 6, "the start took only {elapsed:?}");
         Ok(())
     });
 }

@@ -171,6 +171,11 @@ impl Components {
             let end = node.runtime().now() + interval;
             // The read returns as soon as the store is available.
             let Err(error) = store.within(interval).get(SYSTEM).await else {
+                // The leader serves the reads of a node that lags, but not its watches.
+                #[cfg(feature = "raft")]
+                if let Some(raft) = &self.raft {
+                    raft.catch_up(PROBE_INTERVAL).await;
+                }
                 return Ok(());
             };
             let now = node.runtime().now();

@@ -1,18 +1,22 @@
 //! Administrative operations: bootstrap, backup, restore and node removal.
 
 use std::error::Error;
+use std::pin::pin;
 use std::time::Duration;
 
 use super::backup::{self, Backup, BackupError};
 use super::handle::RaftStore;
 use super::new_cluster::{FoundError, create_cluster};
-use crate::runtime::{AnyRuntime, NodeId, Runtime};
+use crate::runtime::{AnyRuntime, NodeId, Runtime, timeout};
 use crate::store::Unavailable;
 use crate::store::raft::client::leader_calls;
 use crate::store::raft::identity::ClusterId;
 use crate::store::raft::membership::ChangeMembersError;
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::replica::{Problem, health};
+
+/// The longest wait for a node that is still catching up.
+const CATCH_UP_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The reason why a node cannot participate in its cluster.
 pub(crate) struct Obstacle {
@@ -130,5 +134,25 @@ impl<R: Runtime> RaftStore<R> {
     pub(crate) fn snapshot_received(&self) -> Option<u64> {
         let progress = self.engine().replica().ok()?.incoming.progress();
         progress.map(|progress| progress.received)
+    }
+
+    /// Waits until this node has applied all acknowledged writes, or has made no progress for
+    /// `stall`. A node that was removed from its cluster makes none.
+    pub(crate) async fn catch_up(&self, stall: Duration) {
+        let engine = self.engine();
+        let progress = || {
+            let applied = engine.shared.lock().applied;
+            (applied, self.snapshot_received())
+        };
+        let mut caught_up = pin!(engine.with_state(true, CATCH_UP_MAX, |_| ()));
+        let mut last = progress();
+        while timeout(&engine.runtime, stall, caught_up.as_mut())
+            .await
+            .is_err()
+        {
+            if std::mem::replace(&mut last, progress()) == last {
+                return;
+            }
+        }
     }
 }

@@ -10,31 +10,38 @@
 //! If the others have no quorum without the node, it waits: it may have been the only one
 //! that knew of a committed entry.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::ready;
 
 use crate::process::ExitReason;
-use crate::runtime::{Clock, NodeId};
+use crate::runtime::{BoxFuture, Clock, NodeId};
 use crate::store::raft::adapter::Batch;
 use crate::store::raft::identity::Affiliation;
 use crate::store::raft::replica::{Replica, snapshot_receiver};
 use crate::store::raft::replication::SnapshotTransfer;
 use crate::store::raft::transport::{PieceStatus, Request, Response};
 
-/// Sends snapshots to nodes without data, one at a time, while this node is the leader.
+/// Sends snapshots to nodes without data while this node is the leader. The transfers run
+/// concurrently, because a starting node gives up if its own does not begin.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
-    let mut last = NodeId(replica.id());
-    loop {
-        let next = |task: &mut std::task::Context<'_>| {
-            replica.transport.poll_without_data(last, task.waker())
-        };
-        let (node, run) = std::future::poll_fn(next).await;
-        last = node;
-        if repair(&replica, node, run).await.is_none() {
-            // There is no quorum without that node, or it is unreachable again.
-            let delay = replica.timeouts.election;
-            replica.runtime().sleep(delay).await;
+    let replica = &*replica;
+    let mut repairs: BTreeMap<NodeId, BoxFuture<'_, ()>> = BTreeMap::new();
+    std::future::poll_fn(|task| {
+        loop {
+            repairs.retain(|_, repair| repair.as_mut().poll(task).is_pending());
+            let is_idle = |node| !repairs.contains_key(&node);
+            let (node, run) = ready!(replica.transport.poll_without_data(is_idle, task.waker()));
+            let attempt = async move {
+                if repair(replica, node, run).await.is_none() {
+                    // There is no quorum without that node, or it is unreachable again.
+                    replica.runtime().sleep(replica.timeouts.election).await;
+                }
+            };
+            repairs.insert(node, Box::pin(attempt));
         }
-    }
+    })
+    .await
 }
 
 /// Sends a snapshot to a node if it is a member and this node is the leader.

@@ -205,15 +205,14 @@ impl Transport {
         self.table.lock().peers.get(&peer).copied()
     }
 
-    /// Polls for the next node after `after` that has no data. Returns the node and its run
-    /// ID.
-    pub(crate) fn poll_without_data(&self, after: NodeId, waker: &Waker) -> Poll<(NodeId, u64)> {
+    /// Polls for a node that has no data and satisfies `filter`. Returns the node and its run ID.
+    pub(crate) fn poll_without_data(
+        &self,
+        filter: impl Fn(NodeId) -> bool,
+        waker: &Waker,
+    ) -> Poll<(NodeId, u64)> {
         let mut table = self.table.lock();
-        let (until, since) = table
-            .peers
-            .iter()
-            .partition::<Vec<_>, _>(|(id, _)| **id <= after);
-        let mut peers = since.into_iter().chain(until);
+        let mut peers = table.peers.iter().filter(|(peer, _)| filter(**peer));
         let found = peers.find_map(|(peer, theirs)| match theirs {
             Affiliation::New { run, .. } => Some((*peer, *run)),
             Affiliation::Bootstrapping(_) | Affiliation::Upgrading(_) | Affiliation::Member(_) => {
