@@ -13,6 +13,7 @@ use super::identity;
 use crate::runtime::AnyRuntime;
 use crate::runtime::tokio::TokioRuntime;
 use crate::store::{Backup, BackupError, ClusterId, RaftOptions, RaftStore};
+use crate::sync::Mutex;
 
 /// Bootstraps a cluster in a node's data directory, either empty or from a backup.
 pub(super) async fn bootstrap(
@@ -117,6 +118,9 @@ pub(super) async fn write(path: &Path, backup: Backup) -> io::Result<()> {
 }
 
 fn replace(path: &Path, backup: Backup) -> io::Result<()> {
+    // Overlapping backups to one path would rename each other's unfinished file.
+    static WRITER: Mutex<()> = Mutex::new(());
+    let _writer = WRITER.lock();
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push("~");
     // An existing file would keep its permissions. If it cannot be removed, creating it fails.

@@ -143,7 +143,9 @@ async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
 
     let file = files.path().join("backup");
     third.store().unwrap().put("shop", "tea").await.unwrap();
-    second.backup(&file).await.unwrap();
+    // Backups to one path may overlap.
+    let backups = [(); 4].map(|()| second.backup(&file));
+    futures_util::future::try_join_all(backups).await.unwrap();
     let held = first.lock("archive", LIMIT).await.unwrap();
     let mut last_token = held.token();
     held.release().await.unwrap();
