@@ -318,17 +318,34 @@ fn child_of_a_partitioned_node_restarts_elsewhere_from_its_stored_state() {
     });
 }
 
+fn stall_third_disk(_seed: u64) -> Vec<Episode> {
+    vec![Episode {
+        fault: Fault::Hold,
+        target: Target::disk(NodeId(3)),
+        start: Start::At(CUT),
+        duration: Some(SECOND * 40),
+    }]
+}
+
+#[test]
+fn lagging_host_whose_writes_conflict_gives_up_its_children() {
+    let test = three_nodes("conflicting_host", supervising).faults(stall_third_disk);
+    test.run(async |world| {
+        let cluster = first(&world).await?;
+        cluster.start_child("counters", "a", LIMIT, 7_usize).await?;
+        world.sleep_until(CUT + SECOND).await;
+        // This changes the record without the host seeing it.
+        let stopped = cluster.stop_child("counters", "a", SECOND).await;
+        assert!(matches!(stopped, Err(ChildError::TimedOut(_))));
+        let child = cluster.address("counters", "a");
+        child.send(LIMIT, Request::Fail).await?;
+        Ok(cluster.stop_child("counters", "a", CUT * 3).await?)
+    });
+}
+
 #[test]
 fn host_that_cannot_follow_the_store_gives_up_its_children() {
-    let stalled_disk = |_| {
-        vec![Episode {
-            fault: Fault::Hold,
-            target: Target::disk(NodeId(3)),
-            start: Start::At(CUT),
-            duration: Some(SECOND * 40),
-        }]
-    };
-    let test = three_nodes("lagging_host", supervising).faults(stalled_disk);
+    let test = three_nodes("lagging_host", supervising).faults(stall_third_disk);
     test.run(async |world| {
         let cluster = first(&world).await?;
         cluster.start_child("counters", "a", LIMIT, 7_usize).await?;
@@ -369,6 +386,22 @@ fn children_are_started_once_given_up_revived_and_removed() {
             panic!("{:?}", cluster.children());
         };
         assert!(singleton.name == "idle" && matches!(singleton.location, ChildLocation::Node(_)));
+        Ok(())
+    });
+}
+
+#[test]
+fn cast_just_before_a_graceful_stop_is_not_reported_as_failed() {
+    three_nodes("cast_before_stop", messaging).run(async |world| {
+        let to = first(&world).await?.address("names", "waits-2");
+        to.send(LIMIT, add(0)).await?;
+        to.cast(LIMIT, add(0)).await?;
+        let sender = world.system(NodeId(1)).await;
+        sender.stop().await;
+        let third = world.system(NodeId(3)).await;
+        let to = third.cluster()?.address("names", "waits-2");
+        assert_eq!(to.call(LIMIT, Request::Count).await?, 2);
+        assert!(!has_incident(&sender.status().await, "cast messages"));
         Ok(())
     });
 }

@@ -201,7 +201,14 @@ impl Driver {
                 self.streams.insert(node, stream);
                 self.incoming.extend(incoming.map(|it| (node, it)));
             }
-            Err(reason) => self.close(node, reason),
+            Err(reason) => {
+                // Without the last acknowledgements, a stopping peer reports delivered casts as lost.
+                if let (CloseReason::Goodbye(_), Some(incoming)) = (&reason, incoming) {
+                    let frames = incoming.finish(&self.hub, now);
+                    self.with_peer(node, |peer, _| peer.link.queue().extend(frames));
+                }
+                self.close(node, reason);
+            }
         }
     }
 

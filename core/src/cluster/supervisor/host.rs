@@ -310,6 +310,7 @@ impl<'a> Host<'a> {
     fn take_changes(&mut self, task: &Waker) -> bool {
         let directory = &self.settings.directory;
         let mut view = directory.view.lock();
+        self.writes.seen = view.revision.unwrap_or(Revision::NONE);
         let next = PendingChanges {
             waker: Some(task.clone()),
             ..PendingChanges::default()
@@ -431,7 +432,13 @@ impl<'a> Host<'a> {
             return Some(Record::new(state.clone()));
         };
         let has_failed = matches!(record.phase, Phase::GivenUp(_)) && !record.lost_node;
-        (self.revivable.remove(key) && has_failed).then(|| Record::new(record.state.clone()))
+        // The write may fail, so the singleton stays revivable until the view shows the restart.
+        if !has_failed {
+            self.revivable.remove(key);
+        }
+        self.revivable
+            .contains(key)
+            .then(|| Record::new(record.state.clone()))
     }
 
     /// Claims an unowned child if it is placed here, or has waited too long for its node.

@@ -23,8 +23,13 @@ const CONFLICT_DELAY: Duration = Duration::from_millis(20);
 #[error("cannot update the records of cluster children; retrying")]
 struct WriteFailed(#[source] TransactError);
 
-/// The revision of a transaction, or `None` if a comparison failed.
-type Outcome = Result<Option<Revision>, TransactError>;
+/// The result of a transaction, with a revision that the view must reach.
+enum Outcome {
+    Written(Revision),
+    /// A comparison failed, so a key has changed since the view that the batch was planned from.
+    Conflict(Revision),
+    Failed(TransactError),
+}
 
 #[derive(Default)]
 struct Batch {
@@ -42,7 +47,9 @@ pub(super) struct Writes {
     sent: u64,
     /// The revision that each written record replaces, until the view has caught up.
     replaced: BTreeMap<Key, Revision>,
-    /// The confirmed writes that the view may not have reached, oldest first.
+    /// The revision of the view before the current batch was planned.
+    pub(super) seen: Revision,
+    /// The confirmed changes that the view may not have reached, oldest first.
     unseen: Vec<(Revision, Timestamp)>,
     is_failing: bool,
 }
@@ -56,6 +63,7 @@ impl Writes {
             in_flight: Jobs::new(),
             sent: 0,
             replaced: BTreeMap::new(),
+            seen: Revision::NONE,
             unseen: Vec::new(),
             is_failing: false,
         }
@@ -70,7 +78,7 @@ impl Writes {
         self.replaced.is_empty()
     }
 
-    /// Returns the time since which the view has been behind a confirmed write, if it is.
+    /// Returns the time since which the view has been behind a confirmed change, if it is.
     pub(super) fn lagging_since(&mut self, view: Option<Revision>) -> Option<Timestamp> {
         self.unseen.retain(|(revision, _)| Some(*revision) > view);
         self.unseen.first().map(|(_, since)| *since)
@@ -119,13 +127,15 @@ impl Writes {
         let (store, mut batch) = (self.store.clone(), std::mem::take(&mut self.batch));
         let host = Compare::exists(record::host_key(self.lease));
         batch.compares.push(host);
+        let seen = self.seen;
         let transact = async move {
             let transaction = Transaction::when(batch.compares).then(batch.operations);
-            let done = store.transact(transaction).await;
-            (
-                batch.keys,
-                done.map(|it| it.succeeded.then_some(it.revision)),
-            )
+            let outcome = match store.transact(transaction).await {
+                Ok(done) if done.succeeded => Outcome::Written(done.revision),
+                Ok(_) => Outcome::Conflict(seen.next()),
+                Err(error) => Outcome::Failed(error),
+            };
+            (batch.keys, outcome)
         };
         self.sent += 1;
         self.in_flight.insert(self.sent, Box::pin(transact));
@@ -141,18 +151,22 @@ impl Writes {
         task: &Waker,
     ) -> Vec<(Key, Duration)> {
         let mut failed = Vec::new();
-        while let Some((_, (mut keys, result))) = self.in_flight.next(task) {
-            let was_failing = std::mem::replace(&mut self.is_failing, result.is_err());
-            let delay = match result {
-                Ok(Some(revision)) => {
+        while let Some((_, (mut keys, outcome))) = self.in_flight.next(task) {
+            let has_failed = matches!(outcome, Outcome::Failed(_));
+            let was_failing = std::mem::replace(&mut self.is_failing, has_failed);
+            let delay = match outcome {
+                Outcome::Written(revision) => {
                     self.unseen.push((revision, now));
                     // A new record may be deleted again before the host has seen it.
                     keys.retain(|(_, revision)| *revision == Revision::NONE);
                     RETRY_DELAY
                 }
-                Ok(None) => CONFLICT_DELAY,
-                Err(_) if was_failing => RETRY_DELAY,
-                Err(error) => {
+                Outcome::Conflict(revision) => {
+                    self.unseen.push((revision, now));
+                    CONFLICT_DELAY
+                }
+                Outcome::Failed(_) if was_failing => RETRY_DELAY,
+                Outcome::Failed(error) => {
                     node.failure(WriteFailed(error)).report(Severity::Warning);
                     RETRY_DELAY
                 }
