@@ -258,8 +258,8 @@ impl System {
     }
 
     /// Stops all components in reverse start order: application, registry, coordination and
-    /// store. A component is killed if it exceeds [`SystemConfig::stop_limit`]. Returns
-    /// `true` if all stopped in time.
+    /// store. Those that exceed [`SystemConfig::stop_limit`] are killed. Returns `true` if
+    /// all stopped in time.
     pub async fn stop(&self) -> bool {
         let runtime = self.0.node.runtime();
         let started_at = runtime.now();
