@@ -201,7 +201,7 @@ async fn exceed_quota(world: World) -> Result<(), TestError> {
 #[test]
 fn write_above_quota_bytes_fails_in_a_raft_store() {
     systems("raft_quota_bytes", 1, |config| {
-        config.quota_bytes = Some(QUOTA)
+        config.quota_bytes = Some(QUOTA);
     })
     .run(exceed_quota);
 }
@@ -231,7 +231,7 @@ async fn expect_snapshot(world: World, count: u8, len: usize) -> Result<(), Test
 #[test]
 fn snapshot_is_taken_after_snapshot_entries() {
     systems("raft_snapshot_entries", 1, |config| {
-        config.snapshot_entries = Some(50)
+        config.snapshot_entries = Some(50);
     })
     .run(|world| expect_snapshot(world, 50, 1));
 }
@@ -239,7 +239,7 @@ fn snapshot_is_taken_after_snapshot_entries() {
 #[test]
 fn snapshot_is_taken_after_snapshot_bytes() {
     systems("raft_snapshot_bytes", 1, |config| {
-        config.snapshot_bytes = Some(4 * VALUE_LEN as u64)
+        config.snapshot_bytes = Some(4 * VALUE_LEN as u64);
     })
     .run(|world| expect_snapshot(world, 4, VALUE_LEN));
 }
