@@ -19,6 +19,10 @@ const FOLLOWED: &str = "followed";
 /// Delay before a watch is reopened.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// The number of successful operations from which some change must have reached a follower. The
+/// first few can complete before any watch has opened.
+const SUCCESSES_MIN: u32 = 50;
+
 /// Watches all registers forever, opening a new watch whenever the store terminates one.
 pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
@@ -43,13 +47,13 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
 /// | invariant | violated when |
 /// |---|---|
 /// | `every_change` | a watch reports a change that is not the next version of its key |
-/// | `told` | no watch reports any change, although a client operation succeeded |
+/// | `told` | no watch reports any change, although many client operations succeeded |
 #[derive(Default)]
 pub(crate) struct Followers {
     /// The last reported version, by watch and register.
     versions: BTreeMap<String, u64>,
-    /// Whether any client operation succeeded. Faults can prevent all of them.
-    was_available: bool,
+    /// The number of client operations that succeeded. Faults can prevent all of them.
+    successes: u32,
 }
 
 impl Followers {
@@ -71,7 +75,7 @@ impl Checker for Followers {
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             return;
         };
-        self.was_available |= text.contains(r#""type":"ok""#);
+        self.successes += u32::from(text.contains(r#""type":"ok""#));
         let Some((key, version)) = text
             .strip_prefix(FOLLOWED)
             .and_then(|noted| noted.trim_start().rsplit_once(' '))
@@ -90,7 +94,7 @@ impl Checker for Followers {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if self.was_available && self.versions.is_empty() {
+        if self.successes >= SUCCESSES_MIN && self.versions.is_empty() {
             findings.violated("told", "no follower received any change");
         }
     }
