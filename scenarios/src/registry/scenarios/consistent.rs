@@ -197,6 +197,8 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 
 async fn settle(world: World) -> Result<(), TestError> {
     Handles::retry_on_quorum(&world, accepts_writes).await;
+    // If there was no quorum until now, the clients have yet to start and to make a call.
+    world.sleep(Duration::from_millis(PAUSE_MAX * 3)).await;
     Ok(())
 }
 
