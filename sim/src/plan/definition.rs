@@ -218,7 +218,7 @@ impl Plan {
 /// Returns the first event name in `start` that matches no event kind.
 fn unknown_event(start: &Start) -> Option<&str> {
     let (first, last) = start.events()?;
-    let mut names = [first]
+    let mut names = first
         .into_iter()
         .chain(last)
         .map(|event| split_event(event).0);

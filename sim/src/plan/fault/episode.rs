@@ -289,7 +289,7 @@ pub enum Start {
 
 impl Start {
     /// See [`Trigger::events`].
-    pub(crate) fn events(&self) -> Option<(&str, Option<&str>)> {
+    pub(crate) fn events(&self) -> Option<(Vec<&str>, Option<&str>)> {
         match self {
             Self::At(_) => None,
             Self::On { event, .. } => event.events(),

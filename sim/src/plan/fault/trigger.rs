@@ -7,6 +7,10 @@ use steadfast::runtime::NodeId;
 /// The prefix that distinguishes an event trigger from the text of a note trigger.
 const MARK: &str = "@event ";
 
+/// The prefix of a trigger that is a sequence of events, and the separator of those events.
+const SEQUENCE_MARK: &str = "@sequence ";
+const THEN: &str = " then ";
+
 /// The separator between the start event and the end event.
 const UNTIL: &str = " until ";
 
@@ -49,7 +53,8 @@ impl Trigger {
     ///
     /// A name that ends with a dot matches all kinds with that prefix: `store.`. It may be
     /// followed by a space and a prefix of the name of the event's subject:
-    /// `disk.replace store/snapshot`, `child.started worker`.
+    /// `disk.replace store/snapshot`, `child.started worker`. The subject of `store.stored` is
+    /// `membership` or `data`, followed by `/leader` or `/follower`.
     ///
     /// ```
     /// use std::time::Duration;
@@ -87,23 +92,44 @@ impl Trigger {
         Self::Note(format!("{MARK}{first}{UNTIL}{last}").into())
     }
 
-    /// Returns the start event and the optional end event of a trigger created by
-    /// [`event`](Self::event) or [`between`](Self::between).
-    pub(crate) fn events(&self) -> Option<(&str, Option<&str>)> {
+    /// Creates a trigger for the last of several [events](Self::event) that occur in this order.
+    ///
+    /// The count of the episode's [start](super::Start::On) selects the occurrence of the first
+    /// event. Each later one is the next occurrence after its predecessor, on any node. Episodes
+    /// whose sequences begin alike form a chain of faults.
+    ///
+    /// ```
+    /// use steadfast_sim::fault::Trigger;
+    ///
+    /// // The first election after a leader has stored a membership entry.
+    /// let election = Trigger::sequence(&["store.stored membership/leader", "store.led"]);
+    /// # assert_ne!(election, Trigger::event("store.led"));
+    /// ```
+    #[must_use]
+    pub fn sequence(events: &[&str]) -> Self {
+        Self::Note(format!("{SEQUENCE_MARK}{}", events.join(THEN)).into())
+    }
+
+    /// Returns the start events and the optional end event of a trigger created by
+    /// [`event`](Self::event), [`between`](Self::between) or [`sequence`](Self::sequence).
+    pub(crate) fn events(&self) -> Option<(Vec<&str>, Option<&str>)> {
         let events = self.event_spec()?;
+        if matches!(self, Self::Note(text) if text.starts_with(SEQUENCE_MARK)) {
+            return Some((events.split(THEN).collect(), None));
+        }
         Some(match events.split_once(UNTIL) {
-            Some((first, last)) => (first, Some(last)),
-            None => (events, None),
+            Some((first, last)) => (vec![first], Some(last)),
+            None => (vec![events], None),
         })
     }
 
-    /// Returns the event specification of a trigger created by [`event`](Self::event) or
-    /// [`between`](Self::between).
+    /// Returns the text that names the events of such a trigger.
     pub(crate) fn event_spec(&self) -> Option<&str> {
         let Self::Note(text) = self else {
             return None;
         };
         text.strip_prefix(MARK)
+            .or_else(|| text.strip_prefix(SEQUENCE_MARK))
     }
 }
 

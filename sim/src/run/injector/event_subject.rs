@@ -2,18 +2,21 @@
 
 use steadfast::event::{
     BarrierEvent as B, BootEvent, ConsensusEvent as A, CoordinationEvent, CounterEvent as C,
-    ElectionEvent as E, Event, LockEvent as L, MembershipEvent as M, ProcessEvent, RegistryEvent,
-    StoreEvent,
+    ElectionEvent as E, Event, LockEvent as L, LogEntry, MembershipEvent as M, ProcessEvent,
+    RegistryEvent, StoreEvent,
 };
 use steadfast::runtime::NodeId;
 
 use crate::trace::subject::subject;
 use crate::trace::{DiskEvent, NetEvent, RunEvent, TaskEvent, TraceEvent};
 
-/// Returns the name of an event's subject, if it has one: a file, child, service,
-/// registered process, lock or similar, or the text of a note.
-pub(super) fn name(event: &TraceEvent) -> Option<&str> {
+/// Returns the name of the subject of an event of `node`, if it has one: a file, child, service,
+/// registered process, lock or similar, the kind of a log entry, or the text of a note.
+pub(super) fn name(node: Option<NodeId>, event: &TraceEvent) -> Option<&str> {
     match event {
+        TraceEvent::Core(Event::Store(StoreEvent::Stored { entries, .. })) => {
+            Some(name_of_entries(node?, entries))
+        }
         TraceEvent::Core(event) => name_in_core(event),
         TraceEvent::Run(RunEvent::Note { text }) => Some(text),
         TraceEvent::Task(TaskEvent::Spawned { name, .. }) => Some(name),
@@ -26,6 +29,18 @@ pub(super) fn name(event: &TraceEvent) -> Option<&str> {
         | TraceEvent::Task(_)
         | TraceEvent::Net(_)
         | TraceEvent::Fault(_) => None,
+    }
+}
+
+/// Returns whether the entries include a membership change, and whether `node` created them.
+fn name_of_entries(node: NodeId, entries: &[LogEntry]) -> &'static str {
+    let is_membership = entries.iter().any(|entry| entry.voters.is_some());
+    let is_own = entries.iter().any(|entry| entry.at.leader == node);
+    match (is_membership, is_own) {
+        (true, true) => "membership/leader",
+        (true, false) => "membership/follower",
+        (false, true) => "data/leader",
+        (false, false) => "data/follower",
     }
 }
 

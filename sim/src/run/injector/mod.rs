@@ -31,8 +31,8 @@ struct EpisodeState {
     /// therefore stable when other episodes are removed, or when its own start, duration or
     /// strength changes.
     key: u64,
-    /// The event that starts the episode, if any.
-    start_event: Option<EventPattern>,
+    /// The events that must still occur, in order, for the episode to start.
+    start_events: Vec<EventPattern>,
     /// The event that ends the episode, if any.
     end_event: Option<EventPattern>,
     armed: bool,
@@ -89,9 +89,9 @@ impl Injector {
             let before = counts.entry(identity.bits()).or_default();
             let key = identity.with(*before).bits();
             *before += 1;
-            let (start_event, end_event) = EventPattern::of(&episode.start);
+            let (start_events, end_event) = EventPattern::of(&episode.start);
             EpisodeState {
-                start_event,
+                start_events,
                 end_event,
                 placeholders: Placeholders::default(),
                 episode: episode.clone(),
@@ -160,6 +160,7 @@ impl Injector {
         }
         let is_leader = node.is_some() && node == self.leader;
         let mut transitions = Vec::new();
+        let mut has_advanced = false;
         for (index, state) in (0..).zip(&mut self.episodes) {
             let Some(awaited) = state.awaited() else {
                 continue;
@@ -173,7 +174,12 @@ impl Injector {
                 continue;
             }
             state.occurrences += 1;
-            if state.is_triggered() {
+            if state.is_triggered() && state.start_events.len() > 1 {
+                // One occurrence of the next event in the sequence is missing.
+                state.start_events.remove(0);
+                state.occurrences -= 1;
+                has_advanced = true;
+            } else if state.is_triggered() {
                 state.placeholders = Placeholders {
                     leader: None,
                     event_node: node,
@@ -184,7 +190,7 @@ impl Injector {
                 transitions.push(Transition::Start(index));
             }
         }
-        if !transitions.is_empty() {
+        if has_advanced || !transitions.is_empty() {
             self.update_awaited_kinds();
         }
         transitions
@@ -376,13 +382,13 @@ impl EpisodeState {
     }
 
     /// Returns the event that the episode is currently waiting for.
-    const fn awaited(&self) -> Option<&EventPattern> {
+    fn awaited(&self) -> Option<&EventPattern> {
         if !self.armed {
             None
         } else if self.is_triggered() {
             self.end_event.as_ref()
         } else {
-            self.start_event.as_ref()
+            self.start_events.first()
         }
     }
 

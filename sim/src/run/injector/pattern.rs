@@ -33,13 +33,15 @@ enum Filter {
 }
 
 impl EventPattern {
-    /// Returns the patterns of the events that start and end an episode.
-    pub(super) fn of(start: &Start) -> (Option<Self>, Option<Self>) {
+    /// Returns the patterns of the events that start an episode, in order, and of the one that
+    /// ends it.
+    pub(super) fn of(start: &Start) -> (Vec<Self>, Option<Self>) {
         let Start::On { event, .. } = start else {
-            return (None, None);
+            return (Vec::new(), None);
         };
-        if let Some((start_event, end_event)) = event.events() {
-            return (Some(Self::named(start_event)), end_event.map(Self::named));
+        if let Some((start_events, end_event)) = event.events() {
+            let start_events = start_events.into_iter().map(Self::named).collect();
+            return (start_events, end_event.map(Self::named));
         }
         let (kind, filter) = match event {
             Trigger::Restart => (Kind::ChildRestartScheduled, Filter::Any),
@@ -55,7 +57,7 @@ impl EventPattern {
             Trigger::Note(prefix) => (Kind::Note, Filter::Prefix(prefix.clone())),
         };
         let kinds = KindSet::of(&[kind]);
-        (Some(Self { kinds, filter }), None)
+        (vec![Self { kinds, filter }], None)
     }
 
     fn named(event: &str) -> Self {
@@ -78,8 +80,10 @@ impl EventPattern {
     ) -> bool {
         match &self.filter {
             Filter::Any => true,
-            Filter::Named(whole) => name(event) == Some(whole),
-            Filter::Prefix(prefix) => name(event).is_some_and(|name| name.starts_with(&**prefix)),
+            Filter::Named(whole) => name(node, event) == Some(whole),
+            Filter::Prefix(prefix) => {
+                name(node, event).is_some_and(|name| name.starts_with(&**prefix))
+            }
             Filter::OnNode(named) => node == Some(*named),
             Filter::OfLeader(wanted) => is_leader == *wanted,
             Filter::Abnormal => matches!(

@@ -108,6 +108,17 @@ fn end_event_ends_the_episode() {
 }
 
 #[test]
+fn sequence_counts_its_first_event_and_waits_for_the_others() {
+    let start = |events: &[&str], count| {
+        let episode = on(Trigger::sequence(events), count, Fault::Pause, Target::All);
+        timeline(&writes(episode)).1.first().copied()
+    };
+    assert_eq!(start(&["disk.sync", "disk.replace"], 1), Some(200));
+    assert_eq!(start(&["disk.sync", "disk.replace"], 2), Some(300));
+    assert_eq!(start(&["disk.replace copy/", "disk.sync log"], 1), None);
+}
+
+#[test]
 fn event_peer_is_the_named_node_or_a_random_other() {
     let link = Target::Link {
         from: Target::EVENT_NODE,
@@ -143,6 +154,7 @@ fn unknown_trigger_event_is_rejected() {
     for event in [
         Trigger::event("disk.replaced"),
         Trigger::between("disk.sync", "disk.replaced x"),
+        Trigger::sequence(&["disk.sync", "disk.replaced", "disk.sync"]),
     ] {
         let error = refused(on(event, 1, Fault::Pause, Target::All));
         let PlanError::UnknownEvent { episode: 0, name } = &error else {
