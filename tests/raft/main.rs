@@ -16,3 +16,4 @@ mod roles;
 mod stalls;
 mod system;
 mod transfers;
+mod unfinished_changes;

@@ -3,10 +3,10 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use steadfast::process::{Node, ProcessSpec};
+use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::ChangeMembersError;
-use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 /// The first node that is not an initial voter.
 const NEW: NodeId = NodeId(4);
 
-async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let replicas = node.runtime().shared_state::<SimReplicas>();
     let mut options = options();
     if node.runtime().node() >= NEW {
@@ -331,50 +331,4 @@ fn change_is_rejected_if_most_new_voters_are_down() {
         .boot(boot)
         .faults(move |_| vec![crash(4), crash(5)])
         .run(promote_crashed_nodes);
-}
-
-/// The leader of two voters removes itself, and crashes as the only node that has the second
-/// phase of the change in its log. The other node still needs its vote.
-async fn crash_during_own_removal(world: World) -> Result<(), TestError> {
-    let first = leader(&world).await?;
-    put(&world, first.node(), "a").await?;
-    let other = NODES.into_iter().find(|node| *node != first.node());
-    let other = other.ok_or("no other node")?;
-    first
-        .raft
-        .change_voters([first.node(), other], LIMIT)
-        .await?;
-    let (raft, spec) = (first.raft.clone(), ProcessSpec::new("removal"));
-    first.node.start(spec, move |_| async move {
-        drop(raft.change_voters([other], LIMIT).await);
-    })?;
-    let is_removed = || status(&world, first.node()).is_ok_and(|it| it.voters == [other].into());
-    ensure!(world.until(LIMIT, is_removed).await, "no second phase");
-    world.note("crash");
-    world.sleep(Duration::from_millis(50)).await;
-    let stale = status(&world, other)?;
-    ensure!(stale.changing_to.is_some(), "the crash was late: {stale:?}");
-    use_through(&world, other).await?;
-    let is_complete = || settled(&world) == Some(vec![other]);
-    ensure!(world.until(LIMIT, is_complete).await, "still changing");
-    Ok(())
-}
-
-#[test]
-fn leader_that_crashes_during_its_own_removal_votes_for_its_successor() {
-    simulation("raft_members_self_removal", 0..5)
-        .faults(|_| {
-            let (min, max) = (Duration::from_millis(15), Duration::from_millis(20));
-            let slow = Fault::Delay(Delay::Uniform { min, max });
-            let (crash, time) = (
-                Fault::Crash { wipe_disk: false },
-                Duration::from_millis(100),
-            );
-            vec![
-                Episode::during(slow, Target::All, Duration::ZERO..LIMIT * 10),
-                on_note("crash", Fault::Cut { in_flight: true }, Target::All, time),
-                on_note("crash", crash, Target::Leader, time),
-            ]
-        })
-        .run(crash_during_own_removal);
 }

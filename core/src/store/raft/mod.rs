@@ -32,9 +32,15 @@
 //! # Design notes
 //!
 //! - **openraft 0.9, at least 0.9.25.** Earlier releases could acknowledge a commit without
-//!   a quorum. 0.10 was rejected because its API is unstable, and raft-rs because it leaves
-//!   replication and snapshots to the user. openraft also depends on a command-line parser
-//!   and a date library, so it is behind the `raft` feature.
+//!   a quorum. raft-rs was rejected because it leaves replication and snapshots to the user.
+//!   openraft also depends on a command-line parser and a date library, so it is behind the
+//!   `raft` feature.
+//! - **What a move to openraft 0.10 must preserve.** Its `VoteRequest` has a new field, and
+//!   postcard is positional. It can change the voters with one entry, but the spare vote of
+//!   `replication/ballot.rs` assumes joint consensus. The mark assumes that disk writes run one
+//!   at a time.
+//! - **Votes follow openraft's rule without exception.** `membership/rules.rs` restricts what a
+//!   leader appends instead.
 //! - **It runs on this crate's runtime**, including in simulations. The runtime provides
 //!   time, tasks, random numbers, network and storage; only channels come from tokio.
 //! - **A term may have several successive leaders**, each with a higher node ID than the

@@ -208,7 +208,12 @@ impl<R: Runtime> RaftStore<R> {
     ///
     /// During the change, decisions require majorities of both the old and the new voters.
     /// Once begun, the leader completes the change even after this call returns; calling it
-    /// again with the same voters waits for completion.
+    /// again with the same voters waits for completion. A leader that is not among the new
+    /// voters transfers leadership to one of them, which completes the change. On that node, `Ok`
+    /// means that its removal is committed; a concurrent request may have changed the others.
+    ///
+    /// An unfinished change is reverted by requesting the old voters. That is refused on a leader
+    /// that is not one of them.
     ///
     /// # Errors
     ///
@@ -287,11 +292,14 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
     let metrics = replica.raft.metrics();
     let metrics = metrics.borrow();
     let members = metrics.membership_config.membership();
-    let changing_to = changing_to(members);
+    let left_by = *replica.changes.left_by.lock();
+    let mut changing_to = changing_to(members);
+    let completed = changing_to.take_if(|_| left_by == *metrics.membership_config.log_id());
+    let voters = completed.unwrap_or_else(|| members.voter_ids().collect());
     Some(RaftStatus {
         leader: leader.map(NodeId),
         term: metrics.current_term.max(term),
-        voters: members.voter_ids().map(NodeId).collect(),
+        voters: voters.into_iter().map(NodeId).collect(),
         changing_to: changing_to.map(|voters| voters.into_iter().map(NodeId).collect()),
         learners: members.learner_ids().map(NodeId).collect(),
         last_index: metrics.last_log_index,

@@ -5,12 +5,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use openraft::{ChangeMembers, EmptyNode};
-
 use super::engine::{RaftEngine, RequestFailure};
-use crate::runtime::{BoxFuture, Clock, NodeId, timeout};
+use crate::runtime::{BoxFuture, Clock, NodeId};
 use crate::store::raft::election::{TransferError, transfer};
-use crate::store::raft::membership::{ChangeMembersError, change, outcome};
+use crate::store::raft::membership::{ChangeMembersError, Edit, change, commit};
 use crate::store::raft::transport::{Request, Response};
 
 pub(crate) fn add_learner(
@@ -20,9 +18,8 @@ pub(crate) fn add_learner(
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let replica = engine.ready(engine.runtime.now() + limit).await?;
-        let change = replica.raft.add_learner(node.0, EmptyNode::new(), false);
-        let changed = timeout(&engine.runtime, limit, replica.enter(change)).await;
-        outcome(&replica, changed, limit)
+        let edit = Edit::AddLearner(node.0);
+        replica.enter(commit(&replica, &edit, limit)).await
     })
 }
 
@@ -33,10 +30,8 @@ pub(crate) fn remove_learner(
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let replica = engine.ready(engine.runtime.now() + limit).await?;
-        let removed = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-        let change = replica.raft.change_membership(removed, false);
-        let changed = timeout(&engine.runtime, limit, replica.enter(change)).await;
-        outcome(&replica, changed, limit)
+        let edit = Edit::RemoveLearner(node.0);
+        replica.enter(commit(&replica, &edit, limit)).await
     })
 }
 

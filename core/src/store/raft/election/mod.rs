@@ -4,16 +4,13 @@
 //! |---|---|
 //! | `pre_vote.rs` | the election timer and pre-vote |
 //! | `transfer.rs` | leadership transfer |
-//! | `removal.rs` | the vote of a leader whose own removal was interrupted |
 //! | `check_quorum.rs` | silencing a leader without a quorum |
 
 mod check_quorum;
 pub(super) mod pre_vote;
-mod removal;
 pub(super) mod transfer;
 
 pub(super) use check_quorum::CheckQuorum;
 pub(super) use pre_vote::{Voter, probe};
-pub(super) use removal::candidate_log;
 pub use transfer::TransferError;
 pub(super) use transfer::transfer;

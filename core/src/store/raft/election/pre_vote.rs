@@ -124,7 +124,7 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         if !starts {
             let delay = timeouts.retry_timeout(replica.host.random());
             runtime.sleep(delay).await;
-        } else if replica.raft.trigger().elect().await.is_err() {
+        } else if replica.elect().await.is_none() {
             return ExitReason::Normal;
         }
     }

@@ -62,6 +62,8 @@ enum TransferState {
     OtherLeader(Option<u32>),
     /// The transferee lacks entries.
     CatchingUp,
+    /// The transferee has acknowledged nothing to this leader.
+    Silent,
 }
 
 pub(crate) async fn transfer(
@@ -80,17 +82,25 @@ pub(crate) async fn transfer(
     if !replica.is_voter(to.0) {
         return Err(TransferError::NoVoter { node: to });
     }
+    let timed_out = TransferError::TimedOut { node: to, limit };
+    // A node without data can catch up only after a commit, so writes must not wait for it yet.
+    let has_responded = |state: &TransferState| !matches!(state, TransferState::Silent);
+    if wait_until(replica, to.0, deadline, has_responded)
+        .await
+        .is_none()
+    {
+        return Err(timed_out);
+    }
     let transfer = replica.leadership.begin_transfer(to.0);
     let _transfer = transfer.map_err(|other| TransferError::UnderWay {
         heir: NodeId(other),
     })?;
-    let timed_out = TransferError::TimedOut { node: to, limit };
     let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
     match wait_until(replica, to.0, deadline, has_caught_up).await {
         Some(TransferState::Ready) => {}
         Some(TransferState::Done) => return Ok(()),
         Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
-        Some(TransferState::CatchingUp) | None => return Err(timed_out),
+        Some(TransferState::CatchingUp | TransferState::Silent) | None => return Err(timed_out),
     }
     let vote = replica.raft.server_metrics().borrow().vote;
     let remaining = deadline.since(replica.runtime().now());
@@ -106,7 +116,9 @@ pub(crate) async fn transfer(
     match wait_until(replica, to.0, deadline, settled).await {
         Some(TransferState::Done) => Ok(()),
         Some(TransferState::OtherLeader(leader)) => Err(not_leader(replica, leader)),
-        Some(TransferState::Ready | TransferState::CatchingUp) | None => Err(timed_out),
+        Some(TransferState::Ready | TransferState::CatchingUp | TransferState::Silent) | None => {
+            Err(timed_out)
+        }
     }
 }
 
@@ -126,6 +138,8 @@ fn current_state(replica: &Replica, transferee: u32) -> TransferState {
             let matched = matched.copied().flatten().map(|log_id| log_id.index);
             if matched >= metrics.last_log_index {
                 TransferState::Ready
+            } else if matched.is_none() {
+                TransferState::Silent
             } else {
                 TransferState::CatchingUp
             }
@@ -168,7 +182,7 @@ pub(crate) async fn timeout_now(replica: &Replica, leader: Vote) -> Option<Respo
     if followed == leader && leader.committed && replica.is_voter(replica.id()) {
         let until = replica.runtime().now() + replica.timeouts.election;
         replica.leadership.replace(leader, until);
-        replica.raft.trigger().elect().await.ok()?;
+        replica.elect().await?;
     }
     Some(Response::TimeoutNow)
 }

@@ -23,7 +23,7 @@ use crate::store::raft::membership::{bootstrap, change, join, repair};
 use crate::store::raft::options::Timeouts;
 use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{
-    Candidates, Joining, Policy, Proposals, Replica, compaction, lease_expiry, proposals,
+    Candidates, Changes, Joining, Policy, Proposals, Replica, compaction, lease_expiry, proposals,
 };
 use crate::store::raft::replication::{Ballot, Followers, Leadership, Peers};
 use crate::store::raft::server::listener;
@@ -199,6 +199,7 @@ async fn assemble(
         initial_voters,
         joining,
         candidates: Candidates::new(options),
+        changes: Changes::default(),
         shared: engine.shared.clone(),
         proposals: Proposals::new(),
         health: opened.health,

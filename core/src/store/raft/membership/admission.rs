@@ -6,10 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use openraft::{ChangeMembers, EmptyNode};
-
-use super::change::{ChangeMembersError, change, outcome};
-use crate::runtime::{Clock, NodeId, timeout};
+use super::append::commit;
+use super::change::change;
+use super::error::ChangeMembersError;
+use super::rules::Edit;
+use crate::runtime::{Clock, NodeId};
 use crate::store::raft::election::transfer;
 use crate::store::raft::quorum::changing_to;
 use crate::store::raft::replica::Replica;
@@ -70,14 +71,16 @@ pub(crate) async fn admit(replica: &Replica, request: JoinRequest) -> Result<Joi
         // Only a leader with a quorum knows the current membership.
         replica.read_index().await?;
         if has_data && !replica.is_member(node) {
-            return Ok(JoinStatus::Removed);
+            // The next leader may discard a removal that is not committed.
+            let applied = replica.shared.lock().membership.clone();
+            return match applied.membership().get_node(&node) {
+                Some(_) => Err(RpcError::Busy),
+                None => Ok(JoinStatus::Removed),
+            };
         }
-        let added = replica.raft.add_learner(node, EmptyNode::new(), false);
-        let added = timeout(runtime, replica.timeouts.election * STEP_ELECTIONS, added).await;
-        return match added {
-            Ok(Ok(_)) => Ok(JoinStatus::Learner),
-            Ok(Err(_)) | Err(_) => Err(RpcError::Busy),
-        };
+        let limit = replica.timeouts.election * STEP_ELECTIONS;
+        let added = commit(replica, &Edit::AddLearner(node), limit).await;
+        return added.map(|()| JoinStatus::Learner).or(Err(RpcError::Busy));
     }
     if !has_data || !may_vote {
         return Ok(JoinStatus::Learner);
@@ -137,15 +140,13 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
         {
             match transfer(replica, NodeId(next), runtime.now() + limit, limit).await {
                 Ok(()) => return Err(RpcError::NotLeader(Some(next))),
-                // The leader removes itself; the others then elect a new one.
+                // The change includes another attempt, to any of the new voters.
                 Err(error) => drop(replica.node.failure(error).into_error()),
             }
         }
         change(replica, voters, limit).await
     } else {
-        let removed = ChangeMembers::RemoveNodes(BTreeSet::from([node]));
-        let removed = replica.raft.change_membership(removed, false);
-        outcome(replica, timeout(runtime, limit, removed).await, limit)
+        commit(replica, &Edit::RemoveLearner(node), limit).await
     };
     match removed {
         Ok(()) => Ok(Ok(())),

@@ -1,68 +1,33 @@
-//! Membership changes of a replicated store.
+//! Voter changes.
 //!
-//! A voter change has two phases (joint consensus): the first requires majorities of both
-//! the old and the new voters, the second only a majority of the new. The caller may be
-//! gone before the second phase, so the leader completes it.
+//! A change has two phases (joint consensus): the first requires majorities of both the old and
+//! the new voters, the second only a majority of the new. The caller may be gone before the second
+//! phase, so the leader completes it. A leader that is not among the new voters leaves that to one
+//! that is; see `rules.rs`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::EmptyNode;
-use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::raft::ClientWriteResponse;
-
+use super::append::{append, commit, not_leader};
+use super::error::ChangeMembersError;
+use super::join;
+use super::rules::Edit;
 use crate::process::ExitReason;
-use crate::runtime::{Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
-use crate::store::raft::adapter::Types;
-use crate::store::raft::election::probe;
+use crate::runtime::{Clock, NodeId, Timestamp, timeout};
+use crate::store::raft::adapter::Membership;
+use crate::store::raft::election::{probe, transfer};
 use crate::store::raft::quorum::{changing_to, is_majority, node_list};
-use crate::store::raft::replica::Replica;
+use crate::store::raft::replica::{Handover, Replica};
 use crate::store::{Unavailable, Unknown};
 
 /// The number of times that new voters are probed before the change is rejected.
 const ROUNDS_MAX: usize = 5;
 
-/// openraft's result of a membership change.
-type Changed = Result<ClientWriteResponse<Types>, RaftError<u32, ClientWriteError<u32, EmptyNode>>>;
+/// The longest pause between two transfers of leadership, in election timeouts.
+const HANDOVER_PAUSE_MAX: u32 = 32;
 
-/// A membership change failed. It had no effect, unless the error is [`Unknown`] or
-/// [`Unfinished`](Self::Unfinished).
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum ChangeMembersError {
-    /// This node is not the leader, or its store is not running. No effect.
-    #[error(transparent)]
-    Unavailable(#[from] Unavailable),
-    /// The change may have been applied, or may still be.
-    #[error(transparent)]
-    Unknown(#[from] Unknown),
-    /// The change is still in progress. Until it completes, decisions require majorities of
-    /// both the old and the new voters; the leader completes it as soon as both respond. No
-    /// retry is needed: [`RaftStatus::changing_to`] shows when it is complete. To undo the
-    /// change, change the voters back.
-    ///
-    /// [`RaftStatus::changing_to`]: crate::store::RaftStatus::changing_to
-    #[error(
-        "the change of voters to {} has begun, but did not complete within {limit:?}: the leader \
-         completes it once majorities of the old and the new voters respond",
-        node_list(.voters.iter().map(|node| &node.0))
-    )]
-    Unfinished {
-        /// The new voters.
-        voters: BTreeSet<NodeId>,
-        /// The timeout.
-        limit: Duration,
-    },
-    /// The change was rejected: another one is in progress, no voter would be left, a new
-    /// voter is not yet a learner, or no majority of the new voters responds. No effect.
-    #[error("membership change rejected: {reason}")]
-    Refused {
-        /// The reason for the rejection.
-        reason: String,
-    },
-}
-
+/// Changes the voters, and waits until the change is complete.
 pub(crate) async fn change(
     replica: &Replica,
     voters: BTreeSet<u32>,
@@ -70,10 +35,8 @@ pub(crate) async fn change(
 ) -> Result<(), ChangeMembersError> {
     let runtime = replica.runtime();
     let deadline = runtime.now() + limit;
-    let leader = replica.leader();
-    if leader != Some(replica.id()) {
-        let (node, leader) = (NodeId(replica.id()), leader.map(NodeId));
-        return Err(Unavailable::NotLeader { node, leader }.into());
+    if !replica.is_leader() {
+        return Err(not_leader(replica));
     }
     if !voters.is_empty()
         && let Some(absent) = absent_majority(replica, &voters, deadline).await
@@ -89,33 +52,119 @@ pub(crate) async fn change(
     if !await_replication(replica, &voters, remaining).await {
         return Err(Unavailable::TimedOut { limit }.into());
     }
-    let change = replica.raft.change_membership(voters.clone(), false);
-    let changed = timeout(runtime, deadline.since(runtime.now()), change).await;
-    let outcome = outcome(replica, changed, limit);
-    // The change may still proceed: an earlier call began it, or a new leader completes it.
-    if outcome.is_err() && progress(replica, &voters) != Progress::None {
-        let mut metrics = replica.raft.metrics();
-        while progress(replica, &voters) != Progress::Complete {
-            let remaining = deadline.since(runtime.now());
-            if !matches!(
-                timeout(runtime, remaining, metrics.changed()).await,
-                Ok(Ok(()))
-            ) {
-                break;
+    let edit = Edit::Voters(voters.clone());
+    match progress(replica, &voters) {
+        // Only a commit shows that this node is still the leader.
+        Progress::Complete => return commit(replica, &edit, deadline.since(runtime.now())).await,
+        Progress::None => {
+            let appended = append(replica, &edit, deadline, limit).await;
+            // A concurrent call may have begun the same change.
+            if progress(replica, &voters) == Progress::None {
+                appended?;
             }
         }
+        Progress::Proposed | Progress::Begun => {}
     }
-    match progress(replica, &voters) {
-        Progress::Complete => Ok(()),
-        Progress::Begun if outcome.is_err() => Err(ChangeMembersError::Unfinished {
+    let remaining = deadline.since(runtime.now());
+    let ended = timeout(runtime, remaining, finish(replica, &voters)).await;
+    match (progress(replica, &voters), ended) {
+        (Progress::Complete, _) => Ok(()),
+        (_, Ok(Some(()))) | (Progress::None, _) => Err(Unknown::LeaderChanged.into()),
+        (_, Ok(None)) => Err(Unknown::Stopped.into()),
+        (Progress::Proposed, Err(_)) => Err(Unknown::TimedOut { limit }.into()),
+        (Progress::Begun, Err(_)) => Err(ChangeMembersError::Unfinished {
             voters: voters.into_iter().map(NodeId).collect(),
             limit,
         }),
-        Progress::Proposed if matches!(outcome, Err(ChangeMembersError::Unavailable(_))) => {
-            Err(Unknown::LeaderChanged.into())
-        }
-        Progress::Begun | Progress::Proposed | Progress::None => outcome,
     }
+}
+
+/// Advances a change until it is complete or has been replaced. Returns `None` if the store stops.
+async fn finish(replica: &Replica, voters: &BTreeSet<u32>) -> Option<()> {
+    let (runtime, heartbeat) = (replica.runtime(), replica.timeouts.heartbeat);
+    for turn in 0.. {
+        let latest = replica.membership();
+        let is_joint = changing_to(latest.membership()).is_some();
+        match progress(replica, voters) {
+            Progress::None | Progress::Complete => break,
+            Progress::Begun if is_joint && is_committed(replica, &latest) => {
+                if replica.is_leader() && complete(replica, &latest).await {
+                    continue;
+                }
+                let has_handed_over = !voters.contains(&replica.id()) && !replica.is_leader();
+                if has_handed_over && join::confirm_removal(replica, turn).await {
+                    continue;
+                }
+                runtime.sleep(heartbeat / 4).await;
+            }
+            Progress::Proposed | Progress::Begun => {
+                let index = latest.log_id().map_or(0, |entry| entry.index);
+                // Another leader may shorten the log instead.
+                let applied = timeout(runtime, heartbeat, replica.shared.applied(index)).await;
+                match applied {
+                    Ok(false) => return None,
+                    // The membership may show the entry that was replaced a little longer.
+                    Ok(true) if !is_committed(replica, &latest) => runtime.sleep(heartbeat).await,
+                    Ok(true) | Err(_) => {}
+                }
+            }
+        }
+    }
+    Some(())
+}
+
+/// On the leader, appends the entry that ends the change in `joint`, or transfers leadership to a
+/// node that may. Returns whether that has succeeded.
+async fn complete(replica: &Replica, joint: &Membership) -> bool {
+    let Some(voters) = changing_to(joint.membership()) else {
+        return false;
+    };
+    // While the new voters have no quorum, the change must remain revertible.
+    let limit = replica.timeouts.election;
+    let responding = &replica.responding(limit) & &voters;
+    if !is_committed(replica, joint) || !is_majority(std::slice::from_ref(&voters), &responding) {
+        return false;
+    }
+    let deadline = replica.runtime().now() + limit * 2;
+    if voters.contains(&replica.id()) {
+        let edit = Edit::Complete(voters);
+        return append(replica, &edit, deadline, limit).await.is_ok();
+    }
+    let Some(successor) = successor(replica, joint, &responding) else {
+        return false;
+    };
+    begin_handover(replica, joint) && transfer(replica, successor, deadline, limit).await.is_ok()
+}
+
+/// Returns whether it is time for another transfer to complete `joint`. Writes wait during each
+/// attempt, so the pause between attempts doubles.
+fn begin_handover(replica: &Replica, joint: &Membership) -> bool {
+    let (now, entry) = (replica.runtime().now(), *joint.log_id());
+    let mut handover = replica.changes.handover.lock();
+    let pause = match handover.filter(|last| last.entry == entry) {
+        None => 1,
+        Some(last) if now < last.next_at => return false,
+        Some(last) => (last.pause * 2).min(HANDOVER_PAUSE_MAX),
+    };
+    let next_at = now + replica.timeouts.election * (2 + pause);
+    *handover = Some(Handover {
+        entry,
+        pause,
+        next_at,
+    });
+    true
+}
+
+/// Selects one of the `nodes` that have the entry `joint`. The choice is random, so that a retry
+/// can avoid a node that cannot be elected.
+fn successor(replica: &Replica, joint: &Membership, nodes: &BTreeSet<u32>) -> Option<NodeId> {
+    let metrics = replica.raft.metrics();
+    let metrics = metrics.borrow();
+    let followers = metrics.replication.as_ref()?.iter();
+    let eligible = followers.filter(|(node, last)| nodes.contains(node) && *last >= joint.log_id());
+    let eligible = Vec::from_iter(eligible.map(|(node, _)| NodeId(*node)));
+    let index = replica.host.random().checked_rem(eligible.len() as u64)?;
+    Some(eligible[index as usize])
 }
 
 /// Waits on the leader until it replicates to all learners in `nodes`. Returns `false` on
@@ -177,83 +226,50 @@ enum Progress {
     Complete,
 }
 
+fn is_committed(replica: &Replica, membership: &Membership) -> bool {
+    replica.shared.lock().membership.log_id() == membership.log_id()
+}
+
 fn progress(replica: &Replica, voters: &BTreeSet<u32>) -> Progress {
     let latest = replica.membership();
-    let is_committed = replica.shared.lock().membership.log_id() >= latest.log_id();
+    let has_left = *replica.changes.left_by.lock() == *latest.log_id();
+    let applied = replica.shared.lock().membership.clone();
+    let has_begun = applied.membership().get_joint_config().last() == Some(voters);
     let sets = latest.membership().get_joint_config();
-    match (sets.as_slice(), is_committed) {
+    match (sets.as_slice(), is_committed(replica, &latest)) {
+        ([.., last], _) if last == voters && has_left => Progress::Complete,
         ([only], true) if only == voters => Progress::Complete,
-        // The second phase is proposed only after the first is committed.
-        ([only], false) if only == voters => Progress::Begun,
-        ([.., last], true) if last == voters => Progress::Begun,
-        ([.., last], false) if last == voters => Progress::Proposed,
+        ([.., last], _) if last == voters && has_begun => Progress::Begun,
+        ([.., last], _) if last == voters => Progress::Proposed,
         _ => Progress::None,
-    }
-}
-
-pub(crate) fn outcome(
-    replica: &Replica,
-    changed: Result<Changed, Elapsed>,
-    limit: Duration,
-) -> Result<(), ChangeMembersError> {
-    match changed {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
-            Err(Unavailable::NotLeader {
-                node: replica.runtime().node(),
-                leader: forward.leader_id.map(NodeId),
-            }
-            .into())
-        }
-        Ok(Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error)))) => {
-            let reason = match error {
-                ChangeMembershipError::InProgress(_) => describe_pending_change(replica),
-                ChangeMembershipError::EmptyMembership(_)
-                | ChangeMembershipError::LearnerNotFound(_) => error.to_string(),
-            };
-            Err(ChangeMembersError::Refused { reason })
-        }
-        Ok(Err(RaftError::Fatal(_))) => Err(Unknown::Stopped.into()),
-        Err(_) => Err(Unknown::TimedOut { limit }.into()),
-    }
-}
-
-/// Describes the change that blocks a new one, and the remedy.
-fn describe_pending_change(replica: &Replica) -> String {
-    let latest = replica.membership();
-    match changing_to(latest.membership()) {
-        Some(voters) => format!(
-            "a change of voters to {} is in progress, which the leader completes once majorities \
-             of the old and the new voters respond: try again then",
-            node_list(&voters)
-        ),
-        None => "another change is not committed yet: retry once a quorum responds".to_owned(),
     }
 }
 
 /// Completes voter changes while this node is the leader, until openraft stops.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
-    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let (runtime, timeouts) = (replica.runtime(), replica.timeouts);
     let mut metrics = replica.raft.server_metrics();
-    let mut seen = None;
+    let mut waited_for = None;
     loop {
-        let members = metrics.borrow_and_update().membership_config.clone();
-        let is_leader = replica.is_leader();
-        let Some(voters) = changing_to(members.membership()).filter(|_| is_leader) else {
+        let (latest, vote) = {
+            let metrics = metrics.borrow_and_update();
+            (metrics.membership_config.clone(), metrics.vote)
+        };
+        let is_joint = changing_to(latest.membership()).is_some();
+        let Some(entry) = latest.log_id().filter(|_| is_joint && replica.is_leader()) else {
             if metrics.changed().await.is_err() {
                 return ExitReason::Normal;
             }
             continue;
         };
         // Normally the call that began the change completes it.
-        if seen == *members.log_id() {
-            let change = replica.raft.change_membership(voters, false);
-            let changed = timeout(runtime, election, change).await;
-            if let Ok(Err(RaftError::Fatal(_))) = changed {
+        if entry.leader_id == vote.leader_id && waited_for.replace(entry) != Some(entry) {
+            let changed = timeout(runtime, timeouts.election, metrics.changed()).await;
+            if let Ok(Err(_)) = changed {
                 return ExitReason::Normal;
             }
+        } else if !complete(&replica, &latest).await {
+            runtime.sleep(timeouts.heartbeat / 4).await;
         }
-        seen = *members.log_id();
-        runtime.sleep(election).await;
     }
 }

@@ -12,6 +12,7 @@ use super::admission::POLL_INTERVAL;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
+use crate::store::raft::quorum::changing_to;
 use crate::store::raft::replica::{JoinProblem, Problem, Replica, health};
 use crate::store::raft::transport::{JoinRequest, JoinStatus, Request, Response, RpcError};
 
@@ -65,6 +66,16 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
     }
 }
 
+/// Asks a member whether this node has been removed, and returns `true` if the leader confirms it.
+/// Successive values of `turn` select different members.
+pub(super) async fn confirm_removal(replica: &Replica, turn: usize) -> bool {
+    let mut status = request_join(replica, next_target(replica, turn)).await;
+    if let Some(Err(RpcError::NotLeader(leader))) = status {
+        status = request_join(replica, leader.filter(|leader| *leader != replica.id())).await;
+    }
+    status == Some(Ok(JoinStatus::Removed))
+}
+
 /// Records whether this node was removed, and reports a removal.
 fn set_removed(replica: &Replica, removed: bool) {
     if replica.shared.set_removed(removed)
@@ -97,6 +108,7 @@ fn next_target(replica: &Replica, turn: usize) -> Option<u32> {
     known.iter().nth(turn.checked_rem(known.len())?).copied()
 }
 
+/// Sends a join request. A removal that the response confirms completes this node's last change.
 async fn request_join(
     replica: &Replica,
     target: Option<u32>,
@@ -107,7 +119,7 @@ async fn request_join(
         has_data: replica.has_data(),
         may_vote: joining.is_some_and(|joining| joining.may_vote),
     });
-    let limit = replica.timeouts.election * 2;
+    let (limit, membership) = (replica.timeouts.election * 2, replica.membership());
     let envelope = replica.transport.try_call(target, &request, limit).await?;
     if let Some(joining) = joining {
         joining.affiliations.lock().insert(target, envelope.theirs);
@@ -115,5 +127,10 @@ async fn request_join(
     let Response::Joined(status) = envelope.response else {
         return None;
     };
+    let is_leaving =
+        changing_to(membership.membership()).is_some_and(|voters| !voters.contains(&replica.id()));
+    if is_leaving && status == Ok(JoinStatus::Removed) {
+        *replica.changes.left_by.lock() = *membership.log_id();
+    }
     Some(status)
 }

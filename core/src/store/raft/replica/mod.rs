@@ -25,6 +25,6 @@ pub(super) use compaction::Policy;
 pub(super) use health::{Health, Problem};
 pub(super) use joining::{Candidates, JoinProblem, Joining};
 pub(super) use proposals::{Outcome, PendingProposal, Proposals};
-pub(super) use run::Replica;
+pub(super) use run::{Changes, Handover, Replica};
 pub(super) use snapshot_receiver::Incoming;
 pub(super) use state_machine::StateMachine;

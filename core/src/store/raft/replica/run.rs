@@ -16,7 +16,7 @@ use super::proposals::Proposals;
 use super::snapshot_receiver::Incoming;
 use crate::failure::Severity;
 use crate::process::Node;
-use crate::runtime::{AnyRuntime, Clock, Identity as _, NodeId, StorageError, timeout};
+use crate::runtime::{AnyRuntime, Clock, Identity as _, NodeId, StorageError, Timestamp, timeout};
 use crate::store::raft::adapter::{
     Batch, Host, LogId, Membership, RaftHandle, RaftInstant, Types, Vote, WithRuntime,
 };
@@ -25,9 +25,11 @@ use crate::store::raft::log_events::LogEvents;
 use crate::store::raft::options::Timeouts;
 use crate::store::raft::quorum::{is_majority, is_majority_without};
 use crate::store::raft::replication::{Leadership, Peers};
+use crate::store::raft::semaphore::Semaphore;
 use crate::store::raft::state::SharedState;
 use crate::store::raft::storage::{Files, LogReader, SnapshotFiles};
 use crate::store::raft::transport::{RpcError, Transport};
+use crate::sync::Mutex;
 
 /// The interval at which a leader that waits for a commit checks its quorum, in election
 /// timeouts.
@@ -39,6 +41,28 @@ type Written = Result<ClientWriteResponse<Types>, RaftError<u32, ClientWriteErro
 /// The maximum number of uncommitted or unapplied log entries. A leader with a quorum has
 /// only the few that are in flight.
 const BACKLOG_MAX: u64 = 64;
+
+/// The state of membership changes during one run.
+#[derive(Default)]
+pub(crate) struct Changes {
+    /// Held while a membership entry or an election is submitted to openraft. A leader that has
+    /// checked its state is therefore not elected anew before its entry is appended.
+    pub(crate) submitting: Semaphore,
+    /// The joint entry of a change that is known to be complete, although this node will not
+    /// receive its last entry.
+    pub(crate) left_by: Mutex<Option<LogId>>,
+    pub(crate) handover: Mutex<Option<Handover>>,
+}
+
+/// The last attempt to transfer leadership to a node that can complete a change.
+#[derive(Clone, Copy)]
+pub(crate) struct Handover {
+    /// The joint entry of the change.
+    pub(crate) entry: Option<LogId>,
+    /// The pause after the attempt, in election timeouts.
+    pub(crate) pause: u32,
+    pub(crate) next_at: Timestamp,
+}
 
 /// This node's member of the store during one *run*: the time from a start of the store process
 /// to its exit.
@@ -54,6 +78,7 @@ pub(crate) struct Replica {
     pub(crate) joining: Option<Joining>,
     /// On the leader: the learners that have requested promotion.
     pub(crate) candidates: Candidates,
+    pub(crate) changes: Changes,
     pub(crate) shared: SharedState,
     pub(crate) proposals: Proposals,
     pub(crate) peers: Peers,
@@ -166,6 +191,12 @@ impl Replica {
                 return None;
             }
         }
+    }
+
+    /// Starts an election. Returns `None` if openraft has stopped.
+    pub(crate) async fn elect(&self) -> Option<()> {
+        let _exclusive = self.changes.submitting.acquire().await;
+        self.raft.trigger().elect().await.ok()
     }
 
     /// Returns `true` if too many entries are uncommitted to append more. Without this

@@ -8,7 +8,7 @@ use crate::runtime::Clock;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Control, Proposal};
 use crate::store::raft::adapter::Step;
-use crate::store::raft::election::{Voter, candidate_log, transfer};
+use crate::store::raft::election::{Voter, transfer};
 use crate::store::raft::identity::{Affiliation, Relation};
 use crate::store::raft::membership::{admission, repair};
 use crate::store::raft::replica::{Outcome, Replica, health, snapshot_receiver};
@@ -96,8 +96,7 @@ impl Replica {
                 self.leadership.observe(rpc.vote, self.runtime().now());
                 Response::Append(raft.append_entries(rpc).await.ok()?)
             }
-            Request::Vote(mut rpc, replaced) => {
-                rpc.last_log_id = candidate_log(self, rpc.last_log_id).await;
+            Request::Vote(rpc, replaced) => {
                 if let Some(leader) = replaced {
                     transfer::release_leader(self, &rpc, leader);
                 }
@@ -121,7 +120,6 @@ impl Replica {
             Request::KeepAlive(lease) => Response::KeptAlive(self.renew(lease).await),
             Request::Lease(lease) => Response::Lease(self.lease(lease).await),
             Request::PreVote(last) => {
-                let last = candidate_log(self, last).await;
                 let voter = Voter {
                     is_leader: self.is_leader() && !self.is_silent(),
                     since_leader: self.time_since_leader().await?,
