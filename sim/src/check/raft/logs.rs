@@ -14,6 +14,10 @@ use crate::trace::Record;
 /// The term and the leader of an entry.
 type Author = (u64, NodeId);
 
+const fn author(position: LogPosition) -> Author {
+    (position.term, position.leader)
+}
+
 /// The state of one store across all nodes.
 #[derive(Debug, Default)]
 struct Log {
@@ -27,6 +31,10 @@ struct Log {
     written: BTreeMap<LogPosition, (u64, Option<Author>)>,
     /// The entries that some node has treated as committed, without gaps.
     committed: BTreeMap<u64, LogEntry>,
+    /// For each of those entries, the latest leader that may have committed it.
+    committers: BTreeMap<u64, Option<Author>>,
+    /// The latest leader that has been elected or has committed.
+    latest_leader: Option<Author>,
     /// Nodes that truncated a committed entry and must install a snapshot next.
     truncated_committed: BTreeMap<NodeId, LogEntry>,
     /// The voters of the last committed configuration entry.
@@ -39,8 +47,10 @@ struct Log {
 /// |---|---|
 /// | `logs_match` | two logs have different entries, or different predecessors, at the same position |
 /// | `committed_by_a_quorum` | a node treats an entry as committed that no majority has stored |
-/// | `committed_stays` | an applied entry differs from the committed one, or a committed entry is truncated without a snapshot replacing it |
+/// | `committed_stays` | an applied entry or a later leader's entry differs from the committed one, or a node that follows the leader that committed an entry truncates it, and no snapshot replaces it |
+/// | `leader_has_committed_entries` | the latest leader lacks a committed entry when it is elected |
 /// | `one_change_at_a_time` | a leader changes the voters before the previous change is committed |
+/// | `own_term_commits_first` | a leader changes the membership before a quorum has an entry of its term |
 /// | `applied_in_order` | a node applies an entry twice, skips one, or applies one that it does not have |
 /// | `synced_survives` | a restarted node lacks an entry that it had on disk, and its files were not corrupted |
 ///
@@ -66,7 +76,7 @@ impl Log {
         for entry in entries {
             let before = entry.at.index.checked_sub(1);
             let before = before.and_then(|index| disk.entry(index));
-            let before = before.map(|entry| (entry.at.term, entry.at.leader));
+            let before = before.map(|entry| author(entry.at));
             let first = (entry.content, before);
             let (content, follows) = *self.written.entry(entry.at).or_insert(first);
             let differs = before.zip(follows).is_some_and(|(one, other)| one != other);
@@ -74,15 +84,26 @@ impl Log {
                 let detail = format!("{node} differs from another log at {}", at(entry.at));
                 findings.violated("logs_match", detail);
             }
+            let index = entry.at.index;
+            if let Some(committed) = self.committed.get(&index).filter(|it| it.at != entry.at)
+                && Some(author(entry.at)) >= self.committers[&index]
+            {
+                let (new, old) = (at(entry.at), at(committed.at));
+                let detail = format!("{node} stores {new} in place of {old}, which was committed");
+                findings.violated("committed_stays", detail);
+            }
             disk.store(entry);
         }
     }
 
     fn truncated(&mut self, node: NodeId, since: u64) {
         let disk = self.disks.entry(node).or_default();
-        let committed = disk
-            .since(since)
-            .find(|entry| self.committed.get(&entry.at.index) == Some(entry));
+        // A node outside the quorum can still obey an earlier leader, which may lack the entry.
+        let follows = disk.since(since).last().map(|entry| author(entry.at));
+        let committed = disk.since(since).find(|entry| {
+            let index = entry.at.index;
+            self.committed.get(&index) == Some(entry) && follows >= self.committers[&index]
+        });
         if let Some(entry) = committed {
             self.truncated_committed.insert(node, entry.clone());
         }
@@ -94,6 +115,23 @@ impl Log {
         if let Some(entry) = self.truncated_committed.remove(&node) {
             let detail = format!("{node} truncates {}, which was committed", at(entry.at));
             findings.violated("committed_stays", detail);
+        }
+    }
+
+    fn led(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
+        if Some((term, node)) <= self.latest_leader {
+            return;
+        }
+        self.latest_leader = Some((term, node));
+        let disk = self.disks.entry(node).or_default();
+        if let Some((_, last)) = self.committed.last_key_value()
+            && !disk.holds(last)
+        {
+            let detail = format!(
+                "{node} leads in term {term} without {}, which was committed",
+                at(last.at)
+            );
+            findings.violated("leader_has_committed_entries", detail);
         }
     }
 
@@ -118,6 +156,7 @@ impl Log {
             findings.violated("applied_in_order", detail);
         }
         disk.applied = Some(last.index);
+        self.latest_leader = self.latest_leader.max(Some(author(last)));
         for index in since..=last.index {
             let entry = self.disks[&node].entry(index).cloned();
             let Some(entry) = entry.filter(|entry| index < last.index || entry.at == last) else {
@@ -171,6 +210,21 @@ impl Log {
             );
             findings.violated("one_change_at_a_time", detail);
         }
+        let voters = change.map_or(&self.voters, |(_, voters)| voters);
+        let mut own = disk
+            .before(entry.at.index)
+            .filter(|earlier| author(earlier.at) == author(entry.at));
+        let is_new = entry.at.index > 0 && !self.written.contains_key(&entry.at);
+        // After a restart, the leader's log may no longer contain the entry that it committed.
+        let mut committed = self.committed.values().map(|entry| author(entry.at));
+        let has_committed = committed.next_back() == Some(author(entry.at));
+        if is_new && !has_committed && !own.any(|earlier| self.is_held(earlier, voters)) {
+            let detail = format!(
+                "{node} changes the membership in {} before a quorum has an entry of that term",
+                at(entry.at)
+            );
+            findings.violated("own_term_commits_first", detail);
+        }
     }
 
     /// Handles the first node that treats an entry as committed.
@@ -196,6 +250,7 @@ impl Log {
             );
             findings.violated("committed_by_a_quorum", detail);
         }
+        self.committers.insert(entry.at.index, self.latest_leader);
         self.committed.insert(entry.at.index, entry);
     }
 
@@ -273,7 +328,8 @@ impl Checker for RaftLogs {
             StoreEvent::Truncated { since, .. } => log.truncated(node, *since),
             StoreEvent::Installed { last, .. } => log.installed(node, *last, findings),
             StoreEvent::Applied { since, last, .. } => log.applied(node, *since, *last, findings),
-            StoreEvent::Voted { .. } | StoreEvent::Led { .. } => {}
+            StoreEvent::Led { term, .. } => log.led(node, *term, findings),
+            StoreEvent::Voted { .. } => {}
         }
     }
 }

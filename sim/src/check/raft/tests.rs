@@ -189,6 +189,43 @@ fn voter_change_requires_previous_change_on_a_majority() {
 }
 
 #[test]
+fn membership_change_requires_own_term_on_a_majority() {
+    let next = [change(2, 4, &[&[1, 2, 3], &[1, 2, 4]])];
+    let trace = group().on(1, 1).stored(&[entry(2, 3)]);
+    let early = trace.clone().stored(&next);
+    early.violates(RaftLogs::new(), "own_term_commits_first");
+    let agreed = trace.on(2, 1).stored(&[entry(2, 3)]).on(1, 1);
+    agreed.stored(&next).passes(RaftLogs::new());
+}
+
+#[test]
+fn leader_without_a_committed_entry_is_reported() {
+    let trace = group().on(1, 1).applied(0, at(1, 2));
+    trace.clone().on(2, 1).led(2).passes(RaftLogs::new());
+    let behind = trace.on(3, 1).led(2);
+    behind.violates(RaftLogs::new(), "leader_has_committed_entries");
+}
+
+#[test]
+fn node_outside_the_quorum_may_obey_an_earlier_leader() {
+    let entries = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(1, 2)];
+    let trace = group().on(3, 1).stored(&entries);
+    let trace = trace.on(2, 1).stored(&[entry(3, 3)]);
+    let trace = trace.on(1, 1).stored(&[entry(3, 3)]).applied(0, at(3, 3));
+    let replace = |node| {
+        trace
+            .clone()
+            .on(node, 1)
+            .truncated(2)
+            .stored(&[entry(2, 2)])
+    };
+    replace(3).passes(RaftLogs::new());
+    replace(2).violates(RaftLogs::new(), "committed_stays");
+    let later = trace.on(3, 1).truncated(2).stored(&[entry(4, 2)]);
+    later.violates(RaftLogs::new(), "committed_stays");
+}
+
+#[test]
 fn different_entries_at_one_position_are_reported() {
     let mut other = entry(1, 3);
     other.content = 0;
