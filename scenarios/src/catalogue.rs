@@ -44,6 +44,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         store::scenarios::registers::embedded(),
         store::scenarios::registers::etcd(),
         store::scenarios::members::scenario(),
+        store::scenarios::voters::scenario(),
         store::scenarios::operations::scenario(),
         store::scenarios::corruption::scenario(),
         store::scenarios::power_loss::scenario(),

@@ -14,3 +14,4 @@ pub(crate) mod registers;
 pub(crate) mod rolling_restart;
 pub(crate) mod slow_disk;
 pub(crate) mod slow_link;
+pub(crate) mod voters;

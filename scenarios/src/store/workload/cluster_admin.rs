@@ -73,7 +73,8 @@ impl<'a> ClusterAdmin<'a> {
         }
     }
 
-    async fn add_learner(&self, leader: &Replica, node: NodeId) -> bool {
+    /// Requests that the leader add a learner. Returns whether that was confirmed.
+    pub(crate) async fn add_learner(&self, leader: &Replica, node: NodeId) -> bool {
         let added = self
             .world
             .within(TIMEOUT + SLACK, leader.add_learner(node, TIMEOUT));

@@ -4,13 +4,16 @@
 //!   the registers.
 //! - `api_client` generates calls for the reference model, and `execute` performs them.
 //! - `replicas` and `writers` form a cluster whose driver starts faults step by step.
-//! - `cluster_admin` changes the voters, and `availability` bounds the gaps between writes.
+//! - `cluster_admin` changes the voters.
+//! - `availability` bounds the gaps between writes, and `quorum_progress` requires commits
+//!   whenever a quorum is connected.
 
 mod api_client;
 mod availability;
 mod cluster_admin;
 mod execute;
 mod follower;
+mod quorum_progress;
 mod registers;
 mod replicas;
 mod writers;
@@ -19,6 +22,7 @@ pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, 
 pub(crate) use availability::{Availability, hold_session};
 pub(crate) use cluster_admin::{CHANGES, ClusterAdmin};
 pub(crate) use follower::{Followers, follow};
+pub(crate) use quorum_progress::QuorumProgress;
 pub(crate) use registers::{ClientBehavior, HISTORY, register_client};
 pub(crate) use replicas::{
     CRASH, CUT, Cue, Replicas, SAFETY, VOTERS, WIPE, boot_replica, frequent_snapshots, scripted,

@@ -189,7 +189,7 @@ impl Replicas<'_> {
     pub(crate) async fn check_data(&self) -> Result<(), TestError> {
         let acknowledged = self.0.shared_state::<Acknowledged>().all();
         let mut earlier: Option<Reading> = None;
-        for node in VOTERS {
+        for node in (1..=self.0.plan().topology.nodes).map(NodeId) {
             let reading = self.read(node).await?;
             let found = |key| reading.entries.binary_search_by(|it| it.key.cmp(key));
             for (key, (revision, value)) in &acknowledged {

@@ -1,0 +1,254 @@
+//! Arbitrary voter sets are requested, retried and reverted, while membership entries and elections
+//! trigger partitions and crashes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{Identity as _, NodeId};
+use steadfast::store::{RaftOptions, RaftStore};
+use steadfast_sim::fault::{Episode, Start, Target, Trigger};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+
+use crate::common::Rng;
+use crate::store::workload::{
+    CRASH, CUT, ClusterAdmin, Load, QuorumProgress, Replicas, SAFETY, boot_replica, scripted,
+};
+
+type Nodes = BTreeSet<NodeId>;
+
+/// The time until which changes are requested.
+const CHANGES_END: Duration = Duration::from_secs(15);
+
+/// The time within which a quorum must elect a leader and commit.
+const PROGRESS_MAX: Duration = Duration::from_secs(3);
+
+/// The timeout of a request that is not meant to time out.
+const TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The timeouts of a change, in message delays. Most end between its two phases.
+const CHANGE_TIMEOUTS: [u32; 8] = [2, 3, 4, 5, 6, 8, 12, 400];
+
+const ACTIONS: [&str; 8] = [
+    "change", "change", "retry", "revert", "revert", "revert", "remove", "lead",
+];
+
+/// The number of operations.
+const OPERATIONS: u32 = 50;
+
+/// The notes that precede a request for voters, and a repeated or reverting one.
+const REQUESTS: [&str; 2] = ["requests voters", "insists on voters"];
+
+const PROPOSED: &str = "store.stored membership/leader";
+const ELECTED: &str = "store.led";
+
+/// The events that can follow in a chain of faults.
+const EVENTS: [&str; 8] = [
+    ELECTED,
+    ELECTED,
+    ELECTED,
+    PROPOSED,
+    PROPOSED,
+    "store.stored data/leader",
+    "store.stored membership/follower",
+    "store.voted",
+];
+
+const LOAD: Load = Load {
+    pause_max: 300,
+    ..Load::LIGHT
+};
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    scripted(
+        "store_voters",
+        "arbitrary voter sets are requested, retried and reverted under partitions; a connected \
+         quorum commits",
+    )
+    .plan(plan)
+    .boot(|node, plan| boot(node, initial_voters(&plan)))
+    .drive(drive)
+    .checker(|| QuorumProgress::new(PROGRESS_MAX))
+    .build()
+}
+
+fn all_nodes(plan: &Plan) -> impl Iterator<Item = NodeId> + use<> {
+    (1..=plan.topology.nodes).map(NodeId)
+}
+
+/// Returns the nodes whose bits are set, or the first node if there is none.
+fn select(plan: &Plan, bits: u64) -> Nodes {
+    let mut nodes: Nodes = all_nodes(plan)
+        .filter(|node| bits >> (node.0 - 1) & 1 == 1)
+        .collect();
+    if nodes.is_empty() {
+        nodes.insert(NodeId(1));
+    }
+    nodes
+}
+
+fn initial_voters(plan: &Plan) -> Nodes {
+    select(plan, Rng::new(plan.seed, "initial voters").between(1, 31))
+}
+
+fn plan(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "voters");
+    plan.topology.nodes = rng.one_of(&[4, 5]);
+    plan.limits.safety = SAFETY;
+    let values = 64 * CHANGE_TIMEOUTS.len() as u64;
+    let nodes = plan.topology.nodes;
+    plan.operations = rng.operations(OPERATIONS.into(), CHANGES_END, nodes, &ACTIONS, values);
+    let outages = rng.one_of(&[0.0, 0.0, 0.05, 0.2]);
+    let crashes = rng.one_of(&[0.0, 0.0, 0.2, 0.5]);
+    plan.episodes = Vec::new();
+    for request in REQUESTS {
+        let note = format!("note {request}");
+        let rate = rng.one_of(&[0.1, 0.3, 0.8]);
+        for count in 1..=OPERATIONS / 2 {
+            if !rng.chance(rate) {
+                continue;
+            }
+            // Each chain begins at the entry that a request causes.
+            let mut events = vec![note.as_str(), PROPOSED];
+            for _ in 0..rng.between(1, 4) {
+                for _ in 0..rng.one_of(&[0, 1, 1, 1, 1, 2]) {
+                    let event = Trigger::sequence(&events);
+                    let start = Start::On { event, count };
+                    let episode = episode(plan, &mut rng, start, crashes, outages);
+                    plan.episodes.push(episode);
+                }
+                events.push(rng.one_of(&EVENTS));
+            }
+        }
+    }
+}
+
+/// Generates a fault. `crashes` is the share of crashes, and `outages` that of faults that outlast
+/// [`PROGRESS_MAX`].
+fn episode(plan: &Plan, rng: &mut Rng, start: Start, crashes: f64, outages: f64) -> Episode {
+    let any_node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
+    let left = select(plan, rng.between(1, 31));
+    let right = all_nodes(plan).filter(|node| !left.contains(node));
+    let right = Vec::from_iter(right);
+    let mut duration = Duration::from_millis(rng.between(50, 1_200));
+    let (fault, target) = if rng.chance(outages) {
+        duration += PROGRESS_MAX + Duration::from_secs(1);
+        (CRASH, Target::Node(any_node))
+    } else if rng.chance(crashes) {
+        (CRASH, Target::Node(Target::EVENT_NODE))
+    } else if right.is_empty() || rng.chance(0.6) {
+        (CUT, Target::Node(Target::EVENT_NODE))
+    } else {
+        let left = Vec::from_iter(left);
+        (CUT, Target::Between { left, right })
+    };
+    Episode {
+        fault,
+        target,
+        start,
+        duration: Some(duration),
+    }
+}
+
+async fn boot(node: Node<SimRuntime>, mut voters: Nodes) -> Result<(), TestError> {
+    if !voters.contains(&node.runtime().node()) {
+        voters.clear();
+    }
+    let options = RaftOptions::new(voters).snapshot_after(60, 20);
+    boot_replica(node, options, LOAD).await
+}
+
+async fn drive(world: World) -> Result<(), TestError> {
+    let mut operator = Operator {
+        world: &world,
+        settled: initial_voters(world.plan()),
+    };
+    for operation in &world.plan().operations {
+        world.sleep_until(operation.at).await;
+        operator.perform(operation).await;
+    }
+    // A deadlock that the last change has caused needs this long to be detected.
+    world.sleep(PROGRESS_MAX + Duration::from_secs(1)).await;
+    let all = all_nodes(world.plan()).collect();
+    ClusterAdmin::new(&world).force_voters(&all).await;
+    Replicas(&world).check_data().await
+}
+
+/// A script that changes the voters. Any of its requests may fail.
+struct Operator<'a> {
+    world: &'a World,
+    /// The voters that it last saw without a change in progress.
+    settled: Nodes,
+}
+
+impl Operator<'_> {
+    async fn perform(&mut self, operation: &Operation) {
+        let admin = ClusterAdmin::new(self.world);
+        let Some((_, leader, status)) = admin.leader() else {
+            return;
+        };
+        if status.changing_to.is_none() {
+            self.settled.clone_from(&status.voters);
+        }
+        let mut voters = select(self.world.plan(), operation.value % 32);
+        // Half of the requests prefer nodes that are not voters, so that quorums are disjoint.
+        if operation.value & 32 != 0 && !voters.is_subset(&self.settled) {
+            voters = &voters - &self.settled;
+        }
+        let follow_up = match operation.action.as_str() {
+            "remove" => return self.call(leader.remove_node(operation.node, TIMEOUT)).await,
+            "lead" => {
+                return self
+                    .call(leader.transfer_lead(operation.node, TIMEOUT))
+                    .await;
+            }
+            "retry" => Some(&voters),
+            "revert" => Some(&self.settled),
+            _ => None,
+        };
+        for node in &(&voters - &status.voters) - &status.learners {
+            admin.add_learner(&leader, node).await;
+        }
+        let delays = CHANGE_TIMEOUTS[(operation.value / 64) as usize % CHANGE_TIMEOUTS.len()];
+        let delay = self.world.plan().topology.delay_max + Duration::from_millis(1);
+        let timeout = (delay * delays).min(TIMEOUT);
+        self.world.note(REQUESTS[0]);
+        self.change(&leader, &voters, timeout).await;
+        if let Some(voters) = follow_up {
+            self.insist(voters).await;
+        }
+    }
+
+    /// Requests `voters` from whichever node leads, for as long as a change is in progress.
+    async fn insist(&self, voters: &Nodes) {
+        let deadline = self.world.time() + TIMEOUT * 2;
+        let mut is_noted = false;
+        while self.world.time() < deadline {
+            if let Some((_, leader, status)) = ClusterAdmin::new(self.world).leader() {
+                if status.changing_to.is_none() {
+                    return;
+                }
+                if !std::mem::replace(&mut is_noted, true) {
+                    self.world.note(REQUESTS[1]);
+                }
+                self.change(&leader, voters, TIMEOUT).await;
+            }
+            self.world.sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    async fn change(&self, leader: &RaftStore<SimRuntime>, voters: &Nodes, timeout: Duration) {
+        let change = leader.change_voters(voters.clone(), timeout);
+        if self.world.within(TIMEOUT * 2, change).await == Some(Ok(())) {
+            let voters = std::slice::from_ref(voters);
+            self.world.note(QuorumProgress::confirmation(voters));
+        }
+    }
+
+    /// Awaits a call, which never returns if its node crashes.
+    async fn call<T>(&self, call: impl Future<Output = T>) {
+        drop(self.world.within(TIMEOUT * 2, call).await);
+    }
+}

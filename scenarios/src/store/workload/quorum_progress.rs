@@ -1,0 +1,207 @@
+//! A checker that requires commits whenever a quorum is running and connected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
+use steadfast::runtime::NodeId;
+use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::fault::{Fault, Target};
+use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
+
+type Nodes = BTreeSet<NodeId>;
+
+const CONFIRMED: &str = "the voters were changed to ";
+
+/// Checks that the store commits entries while its quorum is undisturbed. The plan may contain only
+/// crashes and cuts, and every node must keep writing.
+///
+/// A *quorum* is a group of running nodes that reach each other and no other running node, and that
+/// includes a majority of every voter set that can still take effect. A learner counts once it has
+/// received its promotion, because it cannot be elected before.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `quorum_commits` | one quorum exists for longer than the limit and commits nothing |
+/// | `confirmed_voters_are_committed` | a [`confirmation`](Self::confirmation) names other voters than the last committed entry |
+pub(crate) struct QuorumProgress {
+    limit: Duration,
+    running: Nodes,
+    /// The targets of the active cuts, by episode.
+    cuts: BTreeMap<u32, Target>,
+    /// The voter sets of the last committed membership entry, and of those that may follow it.
+    memberships: BTreeMap<LogPosition, Vec<Nodes>>,
+    /// The positions of the membership entries in each node's log, by index.
+    logs: BTreeMap<NodeId, BTreeMap<u64, LogPosition>>,
+    committed: Option<LogPosition>,
+    /// The quorum, and the time at which it formed or last committed.
+    quorum: Option<(Nodes, u64)>,
+    is_finished: bool,
+}
+
+impl QuorumProgress {
+    pub(crate) const fn new(limit: Duration) -> Self {
+        Self {
+            limit,
+            running: Nodes::new(),
+            cuts: BTreeMap::new(),
+            memberships: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            committed: None,
+            quorum: None,
+            is_finished: false,
+        }
+    }
+
+    /// Returns the note with which the only caller of `change_voters` records a success.
+    pub(crate) fn confirmation(voters: &[Nodes]) -> String {
+        format!("{CONFIRMED}{voters:?}")
+    }
+
+    fn check_confirmation(&self, note: &str, findings: &mut Findings) {
+        let committed = self.memberships.values().next();
+        if committed.is_none_or(|voters| note != Self::confirmation(voters)) {
+            let detail = format!("{note}, but {committed:?} is committed");
+            findings.violated("confirmed_voters_are_committed", detail);
+        }
+    }
+
+    fn stored(&mut self, node: NodeId, entries: &[LogEntry]) {
+        for entry in entries {
+            let Some(voters) = &entry.voters else {
+                continue;
+            };
+            let log = self.logs.entry(node).or_default();
+            log.insert(entry.at.index, entry.at);
+            if Some(entry.at) > self.committed {
+                self.memberships.insert(entry.at, voters.clone());
+            }
+        }
+    }
+
+    fn applied(&mut self, node: NodeId, since: u64, last: LogPosition) {
+        if Some(last) <= self.committed {
+            return;
+        }
+        let log = self.logs.entry(node).or_default();
+        let applied = log.range(since..=last.index).map(|(_, position)| *position);
+        let first = self.committed.and(self.memberships.keys().next().copied());
+        let latest = applied.max().max(first);
+        self.memberships
+            .retain(|position, _| Some(*position) == latest || *position > last);
+        self.committed = Some(last);
+        self.quorum = None;
+    }
+
+    fn observe_store(&mut self, node: NodeId, event: &StoreEvent) {
+        match event {
+            StoreEvent::Opened { entries, .. } => {
+                self.logs.remove(&node);
+                self.stored(node, entries);
+            }
+            StoreEvent::Stored { entries, .. } => self.stored(node, entries),
+            StoreEvent::Truncated { since, .. } => {
+                self.logs.entry(node).or_default().split_off(since);
+            }
+            StoreEvent::Applied { since, last, .. } => self.applied(node, *since, *last),
+            StoreEvent::Voted { .. } | StoreEvent::Led { .. } | StoreEvent::Installed { .. } => {}
+        }
+    }
+
+    /// Returns the running nodes that `node` reaches in at least one direction, and itself.
+    fn neighbours(&self, node: NodeId) -> Nodes {
+        let is_reached = |other: &NodeId| !self.is_cut(node, *other) || !self.is_cut(*other, node);
+        self.running.iter().copied().filter(is_reached).collect()
+    }
+
+    fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        from != to && self.cuts.values().any(|cut| cut.covers_link(from, to))
+    }
+
+    fn is_quorum(&self, group: &Nodes) -> bool {
+        let has_vote = |node: &NodeId| {
+            let own = self.logs.get(node).and_then(|log| log.values().last());
+            let own = own.and_then(|position| self.memberships.get(position));
+            let committed = self.memberships.values().next();
+            own.into_iter()
+                .chain(committed)
+                .flatten()
+                .any(|voters| voters.contains(node))
+        };
+        let voting: Nodes = group.iter().copied().filter(has_vote).collect();
+        let has_majority = |voters: &Nodes| voters.intersection(&voting).count() * 2 > voters.len();
+        let is_connected = |node: &NodeId| {
+            self.neighbours(*node) == *group && !group.iter().any(|to| self.is_cut(*node, *to))
+        };
+        self.memberships.values().flatten().all(has_majority) && group.iter().all(is_connected)
+    }
+
+    fn update_quorum(&mut self, now: u64) {
+        let mut groups = self.running.iter().map(|node| self.neighbours(*node));
+        let found = groups.find(|group| self.committed.is_some() && self.is_quorum(group));
+        if found.as_ref() != self.quorum.as_ref().map(|(group, _)| group) {
+            self.quorum = found.map(|group| (group, now));
+        }
+    }
+
+    fn check(&mut self, now: u64, findings: &mut Findings) {
+        let Some((group, since)) = &self.quorum else {
+            return;
+        };
+        if Duration::from_nanos(now - since) > self.limit {
+            let nodes = Vec::from_iter(group.iter().map(ToString::to_string));
+            let detail = format!(
+                "{} are a connected quorum, but commit nothing for {:?}",
+                nodes.join(", "),
+                self.limit
+            );
+            findings.violated("quorum_commits", detail);
+            self.is_finished = true;
+        }
+    }
+}
+
+impl Checker for QuorumProgress {
+    fn name(&self) -> &'static str {
+        "raft_progress"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if self.is_finished {
+            return;
+        }
+        self.check(record.time, findings);
+        match (&record.event, record.node) {
+            (TraceEvent::Core(Event::Store(event)), Some(node)) => self.observe_store(node, event),
+            (TraceEvent::Node(NodeEvent::Started { .. }), Some(node)) => {
+                self.running.insert(node);
+            }
+            (TraceEvent::Node(NodeEvent::Crashed { .. }), Some(node)) => {
+                self.running.remove(&node);
+            }
+            (
+                TraceEvent::Fault(FaultEvent::Fired {
+                    episode,
+                    fault: Fault::Cut { .. },
+                    target,
+                }),
+                _,
+            ) => {
+                self.cuts.insert(*episode, target.clone());
+            }
+            (TraceEvent::Fault(FaultEvent::Healed { episode, .. }), _) => {
+                self.cuts.remove(episode);
+            }
+            (TraceEvent::Run(RunEvent::CoreHealed { .. }), _) => self.is_finished = true,
+            (TraceEvent::Run(RunEvent::Note { text }), _) if text.starts_with(CONFIRMED) => {
+                self.check_confirmation(text, findings);
+            }
+            _ => return,
+        }
+        self.update_quorum(record.time);
+    }
+}
