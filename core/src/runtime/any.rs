@@ -58,6 +58,7 @@ trait DynRuntime: Send + Sync {
     fn observe(&self, event: &Event);
     fn is_observed(&self) -> bool;
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str);
+    fn fault_point(&self, name: &'static str) -> bool;
     fn is_audited(&self) -> bool;
     fn audit(&self, evidence: &Evidence);
     fn spawn(
@@ -118,6 +119,10 @@ impl<R: Runtime> DynRuntime for R {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         Observer::unseen_panic(self, process, path, text);
+    }
+
+    fn fault_point(&self, name: &'static str) -> bool {
+        Observer::fault_point(self, name)
     }
 
     fn is_audited(&self) -> bool {
@@ -230,12 +235,23 @@ impl Observer for AnyRuntime {
         self.0.unseen_panic(process, path, text);
     }
 
+    fn fault_point(&self, name: &'static str) -> bool {
+        self.0.fault_point(name)
+    }
+
     fn is_audited(&self) -> bool {
         self.0.is_audited()
     }
 
     fn audit(&self, evidence: &Evidence) {
         self.0.audit(evidence);
+    }
+}
+
+impl AnyRuntime {
+    /// Returns a threshold, or 1 if the fault point `name` fires.
+    pub(crate) fn threshold(&self, name: &'static str, usual: usize) -> usize {
+        if self.0.fault_point(name) { 1 } else { usual }
     }
 }
 

@@ -36,6 +36,24 @@ pub trait Observer {
     /// event](crate::event::ProcessEvent::Exited) has already been emitted.
     fn unseen_panic(&self, _process: ProcessId, _path: &str, _text: &str) {}
 
+    /// Returns `true` if the caller should take a rare path, which must be correct at any time:
+    /// return an error that the operation may return, or use a smaller batch.
+    ///
+    /// Always `false` in production. The simulator turns points on by name and per seed, during
+    /// its fault `FaultPoints`. Names that start with `store.error.` are reserved.
+    ///
+    /// ```
+    /// use steadfast::runtime::Observer;
+    ///
+    /// fn batch_len(runtime: &impl Observer) -> usize {
+    ///     if runtime.fault_point("importer.small_batch") { 1 } else { 1_000 }
+    /// }
+    /// ```
+    #[inline]
+    fn fault_point(&self, _name: &'static str) -> bool {
+        false
+    }
+
     /// Returns `true` if [`audit`](Self::audit) consumes evidence. Must be constant. A
     /// runtime that wraps another forwards both methods or neither.
     #[doc(hidden)]

@@ -4,22 +4,25 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tracing::Instrument as _;
-use tracing::instrument::Instrumented;
 
 use super::bytes::{Key, Value};
 use super::check;
 use super::engine::Engine;
 use super::entry::{Entry, Revision};
-use super::error::{CompactError, LeaseError, ReadError, TransactError, WatchError};
+use super::error::{
+    CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
+};
+use super::injected;
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::range::KeyRange;
 use super::read::{Read, Reading};
 use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
-use crate::runtime::Observer as _;
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
+use crate::runtime::{BoxFuture, Observer as _};
 use crate::telemetry::spans;
 
 /// A key-value store with etcd's operations: linearizable reads and transactions, leases and
@@ -106,9 +109,36 @@ impl Store {
         }
     }
 
-    /// Instruments a request with a tracing span.
-    fn traced<T>(&self, operation: &'static str, request: T) -> Instrumented<T> {
-        request.instrument(spans::store(operation, self.engine.kind()))
+    /// Sends a request to the engine, within a tracing span. Not `async`, so that the future does
+    /// not contain the request.
+    fn request<'a, T, E: From<Unavailable>>(
+        &self,
+        operation: &'static str,
+        send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        let admitted = injected::before_request(&*self.engine, self.limit);
+        let sent = admitted.map(|()| send().instrument(spans::store(operation, self.kind())));
+        async move { sent?.await }
+    }
+
+    /// Like [`request`](Self::request), for one that changes the store.
+    fn write<'a, T, E: From<Unavailable> + From<Unknown>>(
+        &self,
+        operation: &'static str,
+        send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        self.request(operation, send).map(|response| {
+            let response = response?;
+            injected::after_write(&*self.engine)?;
+            Ok(response)
+        })
+    }
+
+    async fn open_watch(&self, from: WatchFrom) -> Result<Watch, WatchError> {
+        check::range(self.limits(), &from.range)?;
+        let send = || self.engine.watch(from, self.limit);
+        let watch = self.request("watch", send).await?;
+        Ok(injected::watch(&*self.engine, watch, self.limit))
     }
 
     /// Reads the entries of a range.
@@ -119,7 +149,7 @@ impl Store {
     /// requested revision is compacted or in the future.
     pub async fn read(&self, read: Read) -> Result<Reading, ReadError> {
         check::range(self.limits(), &read.range)?;
-        self.traced("read", self.engine.read(read, self.limit))
+        self.request("read", || self.engine.read(read, self.limit))
             .await
     }
 
@@ -142,7 +172,7 @@ impl Store {
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
         check::transaction(self.limits(), &transaction)?;
         self.attest_deletions(&transaction);
-        self.traced("transact", self.engine.transact(transaction, self.limit))
+        self.write("transact", || self.engine.transact(transaction, self.limit))
             .await
     }
 
@@ -196,7 +226,7 @@ impl Store {
     ) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), None, ttl)?;
         let ttl = ttl.saturating_add(delay);
-        self.traced("grant", self.engine.grant(None, ttl, self.limit))
+        self.write("grant", || self.engine.grant(None, ttl, self.limit))
             .await
     }
 
@@ -209,7 +239,7 @@ impl Store {
     /// (`Exists`).
     pub async fn grant_as(&self, lease: LeaseId, ttl: Duration) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), Some(lease), ttl)?;
-        self.traced("grant", self.engine.grant(Some(lease), ttl, self.limit))
+        self.write("grant", || self.engine.grant(Some(lease), ttl, self.limit))
             .await
     }
 
@@ -221,7 +251,7 @@ impl Store {
     /// Returns [`LeaseError`] if the lease has expired or was revoked (`NotFound`), the
     /// store is unavailable, or the outcome is unknown.
     pub async fn keep_alive(&self, lease: LeaseId) -> Result<Duration, LeaseError> {
-        self.traced("keep_alive", self.engine.keep_alive(lease, self.limit))
+        self.write("keep_alive", || self.engine.keep_alive(lease, self.limit))
             .await
     }
 
@@ -237,7 +267,7 @@ impl Store {
                 lease,
             )));
         }
-        self.traced("revoke", self.engine.revoke(lease, self.limit))
+        self.write("revoke", || self.engine.revoke(lease, self.limit))
             .await
     }
 
@@ -247,7 +277,7 @@ impl Store {
     ///
     /// Returns [`LeaseError`] if the lease does not exist or the store does not respond.
     pub async fn lease(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
-        self.traced("lease", self.engine.lease(lease, self.limit))
+        self.request("lease", || self.engine.lease(lease, self.limit))
             .await
     }
 
@@ -257,7 +287,8 @@ impl Store {
     ///
     /// Returns [`ReadError`] if the store is unavailable.
     pub async fn leases(&self) -> Result<Vec<LeaseId>, ReadError> {
-        self.traced("leases", self.engine.leases(self.limit)).await
+        self.request("leases", || self.engine.leases(self.limit))
+            .await
     }
 
     /// Watches a range, starting with the next change.
@@ -267,13 +298,11 @@ impl Store {
     /// Returns [`WatchError`] if the range is invalid, the store is unavailable, or there
     /// are too many watches.
     pub async fn watch(&self, range: KeyRange) -> Result<Watch, WatchError> {
-        check::range(self.limits(), &range)?;
         let from = WatchFrom {
             range,
             revision: None,
         };
-        self.traced("watch", self.engine.watch(from, self.limit))
-            .await
+        self.open_watch(from).await
     }
 
     /// Watches a range, starting at a past or future revision. To continue after a read,
@@ -288,13 +317,11 @@ impl Store {
         range: KeyRange,
         revision: Revision,
     ) -> Result<Watch, WatchError> {
-        check::range(self.limits(), &range)?;
         let from = WatchFrom {
             range,
             revision: Some(revision),
         };
-        self.traced("watch", self.engine.watch(from, self.limit))
-            .await
+        self.open_watch(from).await
     }
 
     /// Compacts the history before a revision. The revision itself can still be read and watched.
@@ -304,7 +331,7 @@ impl Store {
     /// Returns [`CompactError`] if the revision is already compacted or in the future, the
     /// store is unavailable, or the outcome is unknown.
     pub async fn compact(&self, revision: Revision) -> Result<(), CompactError> {
-        self.traced("compact", self.engine.compact(revision, self.limit))
+        self.write("compact", || self.engine.compact(revision, self.limit))
             .await
     }
 }

@@ -58,6 +58,7 @@ mod entry;
 mod error;
 pub mod etcd;
 mod handle;
+mod injected;
 #[cfg(test)]
 pub(crate) mod interceptor;
 mod keep_alive;

@@ -94,7 +94,14 @@ impl Watch {
     ///
     /// This method is cancel safe: dropping the future loses no changes.
     pub async fn next(&mut self) -> Result<Changes, WatchError> {
-        std::future::poll_fn(|context| self.0.poll_next(context)).await
+        std::future::poll_fn(|context| self.poll_next(context)).await
+    }
+
+    pub(super) fn poll_next(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<Changes, WatchError>> {
+        self.0.poll_next(context)
     }
 
     /// Returns the revision from which a new watch can resume this one. All earlier changes

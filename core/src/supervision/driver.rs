@@ -112,20 +112,21 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
     fn take_turn(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
         let mut progress = Poll::Pending;
         let mut has_backlog = false;
-        for handled in 1..=BATCH {
+        let batch = self.context.runtime().threshold("supervisor.turn", BATCH);
+        for handled in 1..=batch {
             let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) else {
                 break;
             };
             progress = Poll::Ready(());
-            has_backlog |= handled == BATCH;
+            has_backlog |= handled == batch;
             self.receive(signal);
         }
-        for handled in 1..=BATCH {
+        for handled in 1..=batch {
             let Some((process, start)) = self.acknowledgements.next(task.waker()) else {
                 break;
             };
             progress = Poll::Ready(());
-            has_backlog |= handled == BATCH;
+            has_backlog |= handled == batch;
             self.feed(Input::Acknowledged(process, start));
         }
         // A child whose exit or acknowledgement is in the backlog has not timed out. Requests
@@ -136,7 +137,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             return Poll::Ready(());
         }
         self.deferrals = 0;
-        for _ in 0..BATCH {
+        for _ in 0..batch {
             let Some(call) = self.requests.next(task.waker()) else {
                 break;
             };

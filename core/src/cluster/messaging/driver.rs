@@ -99,7 +99,9 @@ pub(crate) async fn run_driver(
 impl Driver {
     fn poll(&mut self, task: &mut std::task::Context<'_>) -> Poll<ExitReason> {
         let now = self.hub.runtime().now();
-        for remaining in (0..PACKETS_PER_TURN).rev() {
+        let runtime = self.hub.runtime();
+        let packets = runtime.threshold("cluster.messaging.turn", PACKETS_PER_TURN);
+        for remaining in (0..packets).rev() {
             let received = pin!(self.inbox.receive()).poll(task);
             match received {
                 Poll::Ready(Some(message)) => self.receive(now, &message),

@@ -228,9 +228,11 @@ impl Directory {
     /// Replaces the view with the store's current contents, and returns their revision.
     async fn load(&self) -> Result<Revision, ReadError> {
         let all = KeyRange::prefix(record::ROOT);
+        let runtime = self.coordinator.node().runtime();
+        let page_len = runtime.threshold("cluster.directory.page", PAGE);
         let mut page = self
             .store()
-            .read(Read::new(all.clone()).limit(PAGE))
+            .read(Read::new(all.clone()).limit(page_len))
             .await?;
         let (revision, mut entries) = (page.revision, Vec::new());
         loop {
@@ -239,7 +241,7 @@ impl Directory {
                 break;
             };
             let rest = KeyRange::between([last.key.as_bytes(), &[0]].concat(), end);
-            let read = Read::new(rest).at(revision).limit(PAGE);
+            let read = Read::new(rest).at(revision).limit(page_len);
             page = self.store().read(read).await?;
         }
         self.update(|view| {

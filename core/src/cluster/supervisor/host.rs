@@ -217,7 +217,8 @@ impl<'a> Host<'a> {
             self.due.extend(self.timers.pop_first().map(|(_, key)| key));
         }
         let suspects = self.suspects.len();
-        for _ in 0..CHILDREN_PER_TURN {
+        let runtime = context.runtime();
+        for _ in 0..runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN) {
             if self.can_plan()
                 && let Some(key) = self.due.pop_first()
             {
@@ -275,9 +276,11 @@ impl<'a> Host<'a> {
             } if self.leaving.is_none() => {
                 let remaining: Vec<_> = self.instances.by_key.keys().cloned().collect();
                 let limit = self.settings.handover_limit;
+                let runtime = self.context.runtime();
+                let wave_len_min = runtime.threshold("cluster.host.wave", WAVE_LEN_MIN);
                 self.leaving = Some(Leaving {
                     reason,
-                    wave_len: remaining.len().div_ceil(WAVES_MAX).max(WAVE_LEN_MIN),
+                    wave_len: remaining.len().div_ceil(WAVES_MAX).max(wave_len_min),
                     remaining,
                     wave_at: now,
                     kill_at: now + limit,

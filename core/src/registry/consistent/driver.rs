@@ -239,7 +239,9 @@ impl Driver<'_> {
         let mut view = self.shared.lock();
         if view.driven {
             if !view.deletions.is_empty() {
-                let deletions = view.deletions.iter().take(DELETE_BATCH);
+                let runtime = self.context.runtime();
+                let batch_len = runtime.threshold("registry.deletions", DELETE_BATCH);
+                let deletions = view.deletions.iter().take(batch_len);
                 let deletions = deletions.map(|(store_key, create)| (store_key.clone(), *create));
                 return Poll::Ready(Work::Delete(deletions.collect()));
             }
