@@ -62,6 +62,7 @@ impl ChildList {
 
     pub(super) fn reconfigured(&mut self, strategy: Strategy) {
         self.strategy = strategy;
+        self.is_initial = false;
         self.restart = None;
     }
 

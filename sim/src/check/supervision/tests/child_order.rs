@@ -255,3 +255,13 @@ fn killed_supervisor_is_exempt() {
         .child_stopping(1, "a", 2, GRACEFUL);
     assert!(violated(killed).is_empty());
 }
+
+#[test]
+fn children_that_an_upgrade_adds_to_an_empty_supervisor_start_in_any_order() {
+    let trace = Trace::tree(Strategy::OneForOne, &[])
+        .reconfigured_to(1, Strategy::OneForOne)
+        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
+        .child(1, "b", 1, Restart::Permanent, GRACEFUL)
+        .start_child(1, "b", 2);
+    assert_eq!(violated(trace), Vec::<String>::new());
+}
