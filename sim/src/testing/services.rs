@@ -69,8 +69,7 @@ impl Services {
         let wipes = episodes
             .clone()
             .any(|it| it.fault == wipe || it.fault.corrupts());
-        let removes_node =
-            episodes.any(|it| matches!(it.fault, Fault::Crash { .. }) && it.is_permanent());
+        let removes_node = episodes.any(|it| it.fault.ends_program() && it.is_permanent());
         let (name, recovered) = match (host, self.boot) {
             (None, Boot::Nothing) => return None,
             (Some(host), Boot::Nothing | Boot::Function) => (host, Recovered::Running),

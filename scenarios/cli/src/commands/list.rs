@@ -155,7 +155,7 @@ const DISK_FAULTS: [(&str, &str); 2] = [
 ];
 
 /// One extended fault of each kind, with its one-line description.
-const EXTENDED_FAULTS: [(ExtendedFault, &str); 7] = [
+const EXTENDED_FAULTS: [(ExtendedFault, &str); 11] = [
     (
         ExtendedFault::Corrupt(Corruption::FlipBit),
         "one bit of synced data is inverted",
@@ -189,6 +189,22 @@ const EXTENDED_FAULTS: [(ExtendedFault, &str); 7] = [
             bytes_per_second: 1,
         },
         "disk operations take time in proportion to their size",
+    ),
+    (
+        ExtendedFault::Stop,
+        "the program stops gracefully and starts again",
+    ),
+    (
+        ExtendedFault::Kill,
+        "the program is killed, and its unsynced data stays in the page cache",
+    ),
+    (
+        ExtendedFault::StoreErrors,
+        "requests to the store fail or have an unknown outcome",
+    ),
+    (
+        ExtendedFault::FaultPoints,
+        "code takes its rare paths, such as those of full batches",
     ),
 ];
 

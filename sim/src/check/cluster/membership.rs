@@ -7,7 +7,6 @@ use steadfast::event::{Event, MembershipEvent, ProcessEvent};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::check::framework::{Checker, Findings, checker_metadata};
-use crate::fault::Fault;
 use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Checks the membership events of each node. A node may wrongly declare a live member
@@ -83,7 +82,7 @@ impl Membership {
         match &record.event {
             TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) => {
                 // A crash is instantaneous; nodes that are down are tracked separately.
-                if !matches!(fault, Fault::Crash { .. }) {
+                if !fault.ends_program() {
                     self.faults.insert(*episode);
                 }
             }

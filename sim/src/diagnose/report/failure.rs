@@ -5,7 +5,6 @@ use std::path::Path;
 
 use super::description::description;
 use super::plan::{describe_episode, describe_plan};
-use crate::fault::Fault;
 use crate::plan::Plan;
 use crate::record::{EpisodeReport, Outcome, PlannedRun, RunReport, WAITING_FOR, WALL_CLOCK};
 use crate::trace::Recorder;
@@ -237,7 +236,7 @@ fn obstacle(plan: &Plan, report: &RunReport) -> Option<String> {
     let episodes = plan.episodes.iter().zip(&report.episodes).enumerate();
     let (mut permanent, mut active, mut has_crash) = (Vec::new(), Vec::new(), false);
     for (index, (episode, status)) in episodes.filter(|(_, (_, status))| status.effective) {
-        has_crash |= matches!(episode.fault, Fault::Crash { .. });
+        has_crash |= episode.fault.ends_program();
         let name = format!("{index} ({})", status.fault);
         if episode.is_permanent() {
             permanent.push(name);

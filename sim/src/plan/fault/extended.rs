@@ -51,6 +51,20 @@ pub enum ExtendedFault {
         /// The rate of the node's disk, at least 1.
         bytes_per_second: u64,
     },
+    /// The node's program is stopped gracefully, as by a service manager: it receives the
+    /// termination signal, and its processes are stopped within the plan's stop limit. It
+    /// starts again when it has exited and the episode has ended.
+    Stop,
+    /// The node's program is killed, but its machine stays up: unsynced data remains in the
+    /// page cache, and its connections are closed. It starts again when the episode ends.
+    Kill,
+    /// The node's requests to a [`Store`](steadfast::store::Store) fail at random. They are
+    /// rejected as unavailable, or applied with an unknown outcome. Watches fail as
+    /// unavailable or compacted.
+    StoreErrors,
+    /// A random subset of the node's [fault points](steadfast::runtime::Observer::fault_point)
+    /// fires. Those of the library shrink its batches, so that rare paths run often.
+    FaultPoints,
 }
 
 /// The damage that [`ExtendedFault::Corrupt`] does to a file.
@@ -89,6 +103,14 @@ pub enum ExtendedFaultKind {
     UplinkBandwidth,
     /// [`ExtendedFault::DiskThroughput`].
     DiskThroughput,
+    /// [`ExtendedFault::Stop`].
+    Stop,
+    /// [`ExtendedFault::Kill`].
+    Kill,
+    /// [`ExtendedFault::StoreErrors`].
+    StoreErrors,
+    /// [`ExtendedFault::FaultPoints`].
+    FaultPoints,
 }
 
 impl ExtendedFaultKind {
@@ -98,6 +120,10 @@ impl ExtendedFaultKind {
         Self::LinkBandwidth,
         Self::UplinkBandwidth,
         Self::DiskThroughput,
+        Self::Stop,
+        Self::Kill,
+        Self::StoreErrors,
+        Self::FaultPoints,
     ];
 }
 
@@ -114,20 +140,23 @@ impl ExtendedFault {
             Self::LinkBandwidth { .. } => "link_bandwidth",
             Self::UplinkBandwidth { .. } => "uplink_bandwidth",
             Self::DiskThroughput { .. } => "disk_throughput",
+            Self::Stop => "stop",
+            Self::Kill => "kill",
+            Self::StoreErrors => "store_errors",
+            Self::FaultPoints => "fault_points",
         }
     }
 
     pub(crate) const fn is_on_disk(self) -> bool {
-        match self {
-            Self::Corrupt(_) | Self::DiskThroughput { .. } => true,
-            Self::LinkBandwidth { .. } | Self::UplinkBandwidth { .. } => false,
-        }
+        matches!(self, Self::Corrupt(_) | Self::DiskThroughput { .. })
     }
 
     /// Returns the rate in bytes per second, if the fault has one.
     pub(crate) const fn rate(self) -> Option<u64> {
         match self {
-            Self::Corrupt(_) => None,
+            Self::Corrupt(_) | Self::Stop | Self::Kill | Self::StoreErrors | Self::FaultPoints => {
+                None
+            }
             Self::LinkBandwidth { bytes_per_second }
             | Self::UplinkBandwidth { bytes_per_second }
             | Self::DiskThroughput { bytes_per_second } => Some(bytes_per_second),
@@ -137,7 +166,9 @@ impl ExtendedFault {
     /// Replaces the rate, if the fault has one.
     pub(crate) const fn with_rate(self, bytes_per_second: u64) -> Self {
         match self {
-            Self::Corrupt(_) => self,
+            Self::Corrupt(_) | Self::Stop | Self::Kill | Self::StoreErrors | Self::FaultPoints => {
+                self
+            }
             Self::LinkBandwidth { .. } => Self::LinkBandwidth { bytes_per_second },
             Self::UplinkBandwidth { .. } => Self::UplinkBandwidth { bytes_per_second },
             Self::DiskThroughput { .. } => Self::DiskThroughput { bytes_per_second },
@@ -152,6 +183,10 @@ impl ExtendedFault {
             Self::LinkBandwidth { bytes_per_second } => (1, bytes_per_second),
             Self::UplinkBandwidth { bytes_per_second } => (2, bytes_per_second),
             Self::DiskThroughput { bytes_per_second } => (3, bytes_per_second),
+            Self::Stop => (4, 0),
+            Self::Kill => (5, 0),
+            Self::StoreErrors => (6, 0),
+            Self::FaultPoints => (7, 0),
         };
         Fault::Reorder {
             probability: FIRST_TAG - tag as f64,
@@ -191,8 +226,21 @@ impl Fault {
             (1, bytes_per_second) => ExtendedFault::LinkBandwidth { bytes_per_second },
             (2, bytes_per_second) => ExtendedFault::UplinkBandwidth { bytes_per_second },
             (3, bytes_per_second) => ExtendedFault::DiskThroughput { bytes_per_second },
+            (4, 0) => ExtendedFault::Stop,
+            (5, 0) => ExtendedFault::Kill,
+            (6, 0) => ExtendedFault::StoreErrors,
+            (7, 0) => ExtendedFault::FaultPoints,
             _ => return None,
         })
+    }
+
+    /// Returns whether the fault ends the node's program, and keeps it down while it is active.
+    pub(crate) const fn ends_program(&self) -> bool {
+        matches!(self, Self::Crash { .. })
+            || matches!(
+                self.extended(),
+                Some(ExtendedFault::Stop | ExtendedFault::Kill)
+            )
     }
 
     /// Returns whether the fault damages synced data.

@@ -16,8 +16,8 @@ use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
 use crate::run::runtime::{
     NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
-    crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core, heal_rest,
-    nanoseconds, pauses_at_start, program_failed, recovering, request_exit, run_on,
+    begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core,
+    heal_rest, nanoseconds, pauses_at_start, program_failed, recovering, request_exit, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -230,9 +230,7 @@ impl<'a> Director<'a> {
             else {
                 continue;
             };
-            let incarnation = instance.incarnation;
-            let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
-            state.record(now, Some(id), event);
+            begin_stop(&mut state, now, id);
             drop(state);
             stopping += 1;
             self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));
@@ -363,9 +361,37 @@ impl<'a> Director<'a> {
                 drop(dead);
             }
             NodeCommand::Start(node) => self.start(node),
+            NodeCommand::Stop(node) => self.stop_program(node),
             NodeCommand::Pause(node) => self.madsim.pause(self.madsim_id(node)),
             NodeCommand::Resume(node) => self.madsim.resume(self.madsim_id(node)),
         }
+    }
+
+    /// Stops a node's program during the run, and terminates it afterwards.
+    fn stop_program(&self, id: NodeId) {
+        let running = {
+            let state = self.shared.lock();
+            let node = state.node(id);
+            node.instance.clone().zip(node.processes.clone())
+        };
+        let Some((instance, processes)) = running else {
+            return;
+        };
+        let limit = self.shared.plan.limits.stop;
+        self.spawn(async move {
+            request_exit(&instance, limit).await;
+            if instance.is_alive() {
+                processes.stop(limit).await;
+            }
+            let now = instance.shared.now();
+            let mut state = instance.shared.lock();
+            // In the last phase, `stop_node` has taken over.
+            if instance.is_alive() && !state.is_stopping {
+                let exit = QueuedEvent::ProgramExit(id);
+                state.event_queue.push(now, now, exit);
+                state.event_queue.wake_pump();
+            }
+        });
     }
 
     fn kill(&self, node: NodeId) {

@@ -21,7 +21,7 @@ use crate::plan::{Key, Plan};
 use crate::record::EpisodeReport;
 use crate::trace::{EventKind, TraceEvent};
 
-pub(crate) use node_faults::NodeFaults;
+pub(crate) use node_faults::{FaultPoints, NodeFaults};
 
 /// An episode and its state.
 struct EpisodeState {
@@ -248,7 +248,7 @@ impl Injector {
         let left = (0..)
             .zip(&self.episodes)
             .filter(|(_, state)| state.active)
-            .filter(|(_, state)| !matches!(state.episode.fault, Fault::Crash { .. }))
+            .filter(|(_, state)| !state.episode.fault.ends_program())
             .map(|(index, _)| index)
             .collect();
         self.finish_all(now, left)

@@ -5,7 +5,11 @@ use crate::fault::{Delay, ExtendedFault, Fault};
 /// The active faults of one node. Each list holds the contributing episodes.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct NodeFaults {
+    /// The episodes that keep the node's program down.
     pub(crate) crash: Vec<u32>,
+    /// Whether one of them has also taken down the operating system.
+    pub(crate) is_machine_down: bool,
+    pub(crate) points: Vec<FaultPoints>,
     pub(crate) pause: Vec<u32>,
     pub(crate) slow: Vec<u32>,
     /// The product of all slowdown factors, in thousandths.
@@ -30,6 +34,16 @@ pub(crate) struct NodeFaults {
 pub(crate) struct DiskThroughput {
     pub(crate) bytes_per_second: u64,
     pub(crate) episode: u32,
+}
+
+/// An active fault that turns on fault points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FaultPoints {
+    pub(crate) episode: u32,
+    /// The episode's contribution to the keys of its decisions.
+    pub(crate) key: u64,
+    /// Whether it turns on the store's errors, or all other points.
+    pub(crate) are_store_errors: bool,
 }
 
 /// An active fault that makes disk operations fail at random.
@@ -78,8 +92,20 @@ impl NodeFaults {
             };
             self.disk_throughput = Some(self.disk_throughput.map_or(limit, |it| it.min(limit)));
         }
+        if let Some(extended @ (ExtendedFault::StoreErrors | ExtendedFault::FaultPoints)) =
+            fault.extended()
+        {
+            self.points.push(FaultPoints {
+                episode,
+                key,
+                are_store_errors: extended == ExtendedFault::StoreErrors,
+            });
+        }
+        if fault.ends_program() {
+            self.crash.push(episode);
+        }
         match *fault {
-            Fault::Crash { .. } => self.crash.push(episode),
+            Fault::Crash { .. } => self.is_machine_down = true,
             Fault::Pause => self.pause.push(episode),
             Fault::Slow { factor } => {
                 self.slow.push(episode);
@@ -117,6 +143,8 @@ impl Default for NodeFaults {
     fn default() -> Self {
         Self {
             crash: Vec::new(),
+            is_machine_down: false,
+            points: Vec::new(),
             pause: Vec::new(),
             slow: Vec::new(),
             slow_factor: 1_000,

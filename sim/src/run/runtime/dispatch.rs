@@ -45,7 +45,7 @@ pub(crate) fn dispatch_due(
                 }
             }
             QueuedEvent::ProgramExit(node) => {
-                if let Some(dead) = terminate_program(state, now, node) {
+                if let Some(dead) = terminate_program(state, now, node, false) {
                     let dead = Box::new(dead);
                     commands.push(NodeCommand::Kill { node, dead });
                     restart_if_due(state, now, node, commands);

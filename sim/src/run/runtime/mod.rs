@@ -43,8 +43,9 @@ pub(crate) use faults::{
 pub(crate) use journal::Journal;
 pub(crate) use network::{delay_time, noting_payloads};
 pub(crate) use node::{
-    NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, boot_failed, describe_outage,
-    end_detached, failed, name_main_task, program_failed, recovering, request_exit, run_program,
+    NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, begin_stop, boot_failed,
+    describe_outage, end_detached, failed, name_main_task, program_failed, recovering,
+    request_exit, run_program,
 };
 pub use node::{SimRuntime, asked_to_end, violate};
 pub(crate) use real_node::{

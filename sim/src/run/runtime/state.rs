@@ -1,6 +1,6 @@
 //! The mutable state of a simulated world, and the recording of its events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
@@ -44,6 +44,10 @@ pub(crate) struct NodeState {
     /// The tasks waiting for a stalled disk.
     pub(crate) disk_waiting: Vec<Waker>,
     pub(crate) faults: NodeFaults,
+    /// The number of fault points reached while any were on.
+    pub(crate) points_reached: u64,
+    /// The fault points that have fired, with their episodes.
+    pub(crate) points_fired: BTreeSet<(u32, &'static str)>,
     pub(crate) program: Program,
     madsim: MadsimId,
 }
@@ -117,6 +121,8 @@ impl State {
             disk: Disk::new(),
             disk_waiting: Vec::new(),
             faults: NodeFaults::default(),
+            points_reached: 0,
+            points_fired: BTreeSet::new(),
             program: Program::default(),
             madsim: *madsim,
         };

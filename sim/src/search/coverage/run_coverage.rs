@@ -139,7 +139,7 @@ impl Reader {
         let Some(episode_state) = self.active.get(&episode) else {
             return;
         };
-        let phases = if matches!(episode_state.fault, Fault::Crash { .. }) {
+        let phases = if episode_state.fault.ends_program() {
             episode_state.phases.clone()
         } else {
             phases_of(&episode_state.target, &self.nodes)
@@ -182,6 +182,7 @@ fn faults_on(node: NodeId, active: &BTreeMap<u32, ActiveEpisode>) -> u64 {
                 {
                     0
                 }
+                fault if fault.ends_program() => 3,
                 Fault::Cut { .. } | Fault::Drop { .. } => 1,
                 Fault::Delay(_) | Fault::Hold | Fault::Duplicate { .. } | Fault::Reorder { .. } => {
                     2

@@ -89,7 +89,7 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
 fn extended(fault: ExtendedFault) -> Vec<ExtendedFault> {
     const FLIP: ExtendedFault = ExtendedFault::Corrupt(Corruption::FlipBit);
     let Some(rate) = fault.rate() else {
-        return Vec::from_iter((fault != FLIP).then_some(FLIP));
+        return Vec::from_iter((fault.to_fault().corrupts() && fault != FLIP).then_some(FLIP));
     };
     if !(1..RATE_MAX).contains(&rate) {
         return Vec::new();

@@ -146,6 +146,10 @@ fn of_extended_kind(kind: ExtendedFaultKind) -> BoxedStrategy<ExtendedFault> {
         ExtendedFaultKind::DiskThroughput => rate
             .prop_map(|bytes_per_second| ExtendedFault::DiskThroughput { bytes_per_second })
             .boxed(),
+        ExtendedFaultKind::Stop => Just(ExtendedFault::Stop).boxed(),
+        ExtendedFaultKind::Kill => Just(ExtendedFault::Kill).boxed(),
+        ExtendedFaultKind::StoreErrors => Just(ExtendedFault::StoreErrors).boxed(),
+        ExtendedFaultKind::FaultPoints => Just(ExtendedFault::FaultPoints).boxed(),
     }
 }
 

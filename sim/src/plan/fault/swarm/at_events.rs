@@ -2,7 +2,7 @@
 
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes, one_of};
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::plan::key::Key;
 
 /// The maximum occurrence count that an episode waits for.
@@ -28,21 +28,13 @@ pub(super) fn at_events(generator: &Generator<'_>) -> Vec<Episode> {
         let key = all.with(index);
         let kind = *one_of(key.with_text("kind"), &kinds);
         let event = one_of(key.with_text("event"), events);
-        // Some events occur once in a run, others hundreds of times.
-        let is_domain = event.event_spec().is_some_and(|words| words.ends_with('.'));
-        let most = if is_domain {
-            DOMAIN_COUNT_MAX
-        } else {
-            COUNT_MAX
-        };
-        let occurrence = most.powf(key.with_text("count").unit());
         let (fault, target) = fault_and_target(generator, key, kind);
         Episode {
             fault,
             target,
             start: Start::On {
                 event: event.clone(),
-                count: occurrence as u32,
+                count: occurrence(key, event),
             },
             // An episode triggered by the first event of a run must not last for the whole
             // run.
@@ -50,6 +42,48 @@ pub(super) fn at_events(generator: &Generator<'_>) -> Vec<Episode> {
         }
     });
     episodes.collect()
+}
+
+/// Generates chains of event-triggered episodes.
+pub(super) fn chains(generator: &Generator<'_>) -> Vec<Episode> {
+    let all = generator.part("chains");
+    let kinds = kinds_at_events(generator, all);
+    let events = &generator.swarm.events;
+    let mut episodes = Vec::new();
+    if events.is_empty() || kinds.is_empty() || generator.nodes.is_empty() {
+        return episodes;
+    }
+    for chain in extra_indexes(all, generator.swarm.chains).map(|index| all.with(index)) {
+        let event_of = |step: u64| one_of(chain.with(step).with_text("event"), events);
+        let count = occurrence(chain, event_of(0));
+        let mut names = Vec::new();
+        for step in 0..2 + chain.with_text("steps").below(3) {
+            names.extend(event_of(step).event_spec());
+            let key = chain.with(step);
+            let kind = *one_of(key.with_text("kind"), &kinds);
+            let (fault, target) = fault_and_target(generator, key, kind);
+            let event = Trigger::sequence(&names);
+            episodes.push(Episode {
+                fault,
+                target,
+                start: Start::On { event, count },
+                duration: Some(generator.length(key)),
+            });
+        }
+    }
+    episodes
+}
+
+/// Samples the occurrence of an event that starts an episode. Some events occur once in a run,
+/// others hundreds of times.
+fn occurrence(key: Key, event: &Trigger) -> u32 {
+    let is_domain = event.event_spec().is_some_and(|words| words.ends_with('.'));
+    let most = if is_domain {
+        DOMAIN_COUNT_MAX
+    } else {
+        COUNT_MAX
+    };
+    most.powf(key.with_text("count").unit()) as u32
 }
 
 /// Selects a per-seed subset of the allowed kinds, favoring those that take effect

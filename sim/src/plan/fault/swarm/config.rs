@@ -45,6 +45,7 @@ pub struct Swarm {
     pub(super) slow_disks: f64,
     pub(super) events: Vec<Trigger>,
     pub(super) at_events: f64,
+    pub(super) chains: f64,
     pub(super) sequences: f64,
     pub(super) extended: f64,
     pub(super) extended_kinds: Vec<ExtendedFaultKind>,
@@ -76,6 +77,7 @@ impl Swarm {
             slow_disks: 0.0,
             events: Vec::new(),
             at_events: 0.0,
+            chains: 0.0,
             sequences: 0.0,
             extended: 0.0,
             extended_kinds: Vec::new(),
@@ -169,8 +171,8 @@ impl Swarm {
     /// [`intensity`](Self::intensity) controls. Defaults to 0.05.
     ///
     /// The additional episodes of [`slow_disks`](Self::slow_disks),
-    /// [`on_events`](Self::on_events), [`sequences`](Self::sequences) and
-    /// [`extended`](Self::extended) are drawn independently, so `calm(1.0)` leaves only those.
+    /// [`on_events`](Self::on_events), [`chains`](Self::chains), [`sequences`](Self::sequences)
+    /// and [`extended`](Self::extended) are drawn independently, so `calm(1.0)` leaves only those.
     #[must_use]
     pub const fn calm(mut self, probability: f64) -> Self {
         self.calm = probability;
@@ -213,6 +215,18 @@ impl Swarm {
         self
     }
 
+    /// Sets the average number of additional chains of faults. A seed gets from none to twice
+    /// as many. Defaults to 0.
+    ///
+    /// A chain has two to four episodes, like those of [`on_events`](Self::on_events) and with
+    /// its events. Each waits for the next occurrence of its event after the previous episode's:
+    /// for example, a partition after an entry is stored, and a crash after the next election.
+    #[must_use]
+    pub const fn chains(mut self, chains: f64) -> Self {
+        self.chains = chains;
+        self
+    }
+
     /// Sets the average number of additional fault sequences. A seed gets from none to
     /// twice as many. A sequence is a group of related episodes: nodes fail one after
     /// another and recover in a different order, or one target fails repeatedly. Defaults
@@ -230,7 +244,8 @@ impl Swarm {
     /// Rates are log-uniform from 100 kB/s to 100 MB/s. If the swarm includes
     /// [`FaultKind::Crash`], most corruptions follow a crash of their node, so that the
     /// program reads the damaged file. Several nodes may be corrupted in one run; use
-    /// [`nodes`](Self::nodes) to stay within what the program tolerates.
+    /// [`nodes`](Self::nodes) to stay within what the program tolerates. Three in ten graceful
+    /// stops become a rolling restart of all nodes.
     ///
     /// ```
     /// use steadfast_sim::fault::{ExtendedFaultKind, FaultKind, Swarm};
@@ -256,6 +271,7 @@ impl Swarm {
             calm: 0.0,
             slow_disks: 0.0,
             at_events: 0.0,
+            chains: 0.0,
             sequences: 0.0,
             uniform: true,
             ..self

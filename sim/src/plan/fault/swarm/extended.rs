@@ -23,11 +23,14 @@ pub(super) fn extended(generator: &Generator<'_>) -> Vec<Episode> {
     episodes.collect()
 }
 
-/// Generates one episode, possibly preceded by a crash.
+/// Generates one episode, possibly preceded by a crash, or a rolling restart.
 fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let swarm = generator.swarm;
     let kind = *one_of(key.with_text("kind"), &swarm.extended_kinds);
     let fault = fault(key.with_text("strength"), kind).to_fault();
+    if kind == ExtendedFaultKind::Stop && key.with_text("rolling").chance(0.3) {
+        return rolling_restart(generator, key);
+    }
     let (target, mut start) = (
         key.with_text("target"),
         generator.start(key.with_text("start")),
@@ -63,6 +66,21 @@ fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     vec![episode]
 }
 
+/// Stops one node after another. Each is down for less than the interval between two stops.
+fn rolling_restart(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
+    let mut nodes = generator.nodes.clone();
+    nodes.sort_by_key(|node| key.with(node.0.into()).bits());
+    let downtime = generator.length(key);
+    let interval = downtime + generator.swarm.longest.mul_f64(key.with_text("gap").unit());
+    let begin = generator.time(key.with_text("start"));
+    let episodes = (0..).zip(nodes).map(|(index, node)| {
+        let start = begin + interval * index;
+        let fault = ExtendedFault::Stop.to_fault();
+        Episode::during(fault, Target::Node(node), start..start + downtime)
+    });
+    episodes.collect()
+}
+
 fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
     let bytes_per_second = (RATE_MIN * RATE_SPAN.powf(key.unit())) as u64;
     match kind {
@@ -70,5 +88,9 @@ fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
         ExtendedFaultKind::LinkBandwidth => ExtendedFault::LinkBandwidth { bytes_per_second },
         ExtendedFaultKind::UplinkBandwidth => ExtendedFault::UplinkBandwidth { bytes_per_second },
         ExtendedFaultKind::DiskThroughput => ExtendedFault::DiskThroughput { bytes_per_second },
+        ExtendedFaultKind::Stop => ExtendedFault::Stop,
+        ExtendedFaultKind::Kill => ExtendedFault::Kill,
+        ExtendedFaultKind::StoreErrors => ExtendedFault::StoreErrors,
+        ExtendedFaultKind::FaultPoints => ExtendedFault::FaultPoints,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::at_events::at_events;
+use super::at_events::{at_events, chains};
 use super::config::Swarm;
 use super::extended::extended;
 use super::fault_kind::FaultKind;
@@ -41,6 +41,7 @@ impl<'a> Generator<'a> {
         episodes.extend(at_events(self));
         episodes.extend(sequences(self));
         episodes.extend(extended(self));
+        episodes.extend(chains(self));
         episodes.truncate(Swarm::EPISODES_MAX);
         episodes.sort_by_key(|episode| match episode.start {
             Start::At(at) => (0, at),

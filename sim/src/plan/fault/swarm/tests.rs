@@ -180,7 +180,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
             crashes += 1;
         }
     }
-    assert_eq!(faults.len(), 7, "{faults:?}");
+    assert_eq!(faults.len(), 11, "{faults:?}");
     assert!(crashes > 0);
 }
 
@@ -274,4 +274,45 @@ fn uniform_swarm_uses_all_kinds_in_most_seeds() {
     };
     assert!(with_all(&swarm) < SEEDS as usize / 2);
     assert!(with_all(&swarm.clone().uniform()) > SEEDS as usize * 3 / 4);
+}
+
+#[test]
+fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
+    let swarm = Swarm::of(&[]).extended(0.5, &[ExtendedFaultKind::Stop]);
+    let plans = (0..SEEDS).map(|seed| draw(&swarm, seed));
+    let rolling = Vec::from_iter(plans.filter(|episodes| episodes.len() > 1));
+    assert!(!rolling.is_empty());
+    for episodes in rolling {
+        let nodes = BTreeSet::from_iter(episodes.iter().flat_map(|it| it.target.nodes()));
+        assert_eq!((nodes.len(), episodes.len()), (5, 5));
+        for pair in episodes.windows(2) {
+            let (Start::At(first), Start::At(second)) = (&pair[0].start, &pair[1].start) else {
+                panic!("{pair:?}");
+            };
+            assert!(*first + pair[0].duration.unwrap() <= *second, "{pair:?}");
+        }
+    }
+}
+
+#[test]
+fn each_episode_of_a_chain_waits_for_the_events_of_the_previous_one() {
+    let swarm = everything().calm(1.0).chains(0.5);
+    let swarm = swarm.on_events(0.0, ["store.led", "disk.sync"]);
+    let mut lens = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let mut plan = Plan::new("swarm", seed, 5);
+        plan.episodes = draw(&swarm, seed);
+        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+        lens.insert(plan.episodes.len());
+        let mut before = Vec::new();
+        for episode in &plan.episodes {
+            let Start::On { event, .. } = &episode.start else {
+                panic!("{episode:?}");
+            };
+            let (events, _) = event.events().unwrap();
+            assert_eq!(events[..events.len() - 1], before);
+            before = events;
+        }
+    }
+    assert_eq!(Vec::from_iter(lens), [0, 2, 3, 4]);
 }

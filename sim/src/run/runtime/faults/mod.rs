@@ -1,10 +1,11 @@
 //! Applies the injector's decisions to the simulated world.
 //!
-//! A plan's [`Episode`] becomes an entry of the event queue when it is armed or triggered. When
+//! A plan's [`Episode`](crate::fault::Episode) becomes an entry of the event queue when it is armed or triggered. When
 //! that entry is due, the injector marks the episode as active, and [`update_nodes`] brings each
 //! node in line with its active faults. Anything that needs a call into madsim, such as killing
 //! the tasks of a crashed node, is returned to the director as a [`NodeCommand`].
 
+mod points;
 #[cfg(test)]
 mod tests;
 
@@ -13,13 +14,14 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
+pub(crate) use self::points::fault_point;
 use super::disk::corrupt;
 use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
-use super::node::Program;
+use super::node::{Program, begin_stop, terminate_program};
 use super::sockets::Kernel;
 use super::state::{DeadIncarnation, State, nanoseconds};
-use crate::fault::{Episode, ExtendedFault, Fault};
+use crate::fault::{ExtendedFault, Fault};
 use crate::plan::Key;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
@@ -35,6 +37,8 @@ pub(crate) enum NodeCommand {
     },
     /// Starts the node's next incarnation.
     Start(NodeId),
+    /// Stops the node's program gracefully.
+    Stop(NodeId),
     /// Pauses the node.
     Pause(NodeId),
     /// Resumes the node.
@@ -88,34 +92,43 @@ pub(crate) fn begin_episode(
             corrupt(state, now, index, node, how);
         }
     } else {
-        crash_targets(state, now, index, &episode, commands);
+        for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
+            if end_program(state, now, node, episode.fault, commands) {
+                state.mark_effective(now, index);
+            }
+        }
         update_nodes(state, now, commands);
     }
 }
 
-fn crash_targets(
+/// Crashes, kills or stops a node if that is what the fault does. Returns whether it had an effect.
+fn end_program(
     state: &mut State,
     now: u64,
-    index: u32,
-    episode: &Episode,
+    node: NodeId,
+    fault: Fault,
     commands: &mut Vec<NodeCommand>,
-) {
-    let Fault::Crash { wipe_disk } = episode.fault else {
-        return;
-    };
-    for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
-        let wiped = match crash(state, now, node, wipe_disk) {
-            Some(dead) => {
-                let dead = Box::new(dead);
-                commands.push(NodeCommand::Kill { node, dead });
-                true
-            }
-            None => wipe_disk && state.node_mut(node).disk.wipe(),
-        };
-        if wiped {
-            state.mark_effective(now, index);
-        }
+) -> bool {
+    if fault.extended() == Some(ExtendedFault::Stop) && begin_stop(state, now, node) {
+        // The episode may end before the program has exited.
+        let program = &mut state.node_mut(node).program;
+        program.restart_at = Some(now);
+        program.was_blocked = true;
+        commands.push(NodeCommand::Stop(node));
+        return true;
     }
+    let dead = if let Fault::Crash { wipe_disk } = fault {
+        crash(state, now, node, wipe_disk)
+    } else if fault.extended() == Some(ExtendedFault::Kill) {
+        terminate_program(state, now, node, true)
+    } else {
+        None
+    };
+    let Some(dead) = dead.map(Box::new) else {
+        return fault == (Fault::Crash { wipe_disk: true }) && state.node_mut(node).disk.wipe();
+    };
+    commands.push(NodeCommand::Kill { node, dead });
+    true
 }
 
 /// Crashes a node, discarding its memory and unsynced data. Returns `None` if it was

@@ -77,7 +77,12 @@ fn limits(state: &mut State, id: MessageId) -> Vec<(QueueId, u64)> {
         ExtendedFault::UplinkBandwidth { bytes_per_second } => {
             Some(((active.episode, id.from, None), bytes_per_second))
         }
-        ExtendedFault::Corrupt(_) | ExtendedFault::DiskThroughput { .. } => None,
+        ExtendedFault::Corrupt(_)
+        | ExtendedFault::DiskThroughput { .. }
+        | ExtendedFault::Stop
+        | ExtendedFault::Kill
+        | ExtendedFault::StoreErrors
+        | ExtendedFault::FaultPoints => None,
     };
     if id.from == id.to {
         return Vec::new();

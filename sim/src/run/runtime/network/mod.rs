@@ -262,7 +262,7 @@ impl State {
             id, copy, packet, ..
         } = message;
         let receiver = self.node(id.to);
-        let is_crashed = !receiver.faults.crash.is_empty();
+        let is_crashed = receiver.faults.is_machine_down;
         let os_responds = || {
             matches!(packet, Packet::Socket(_)) && self.sockets.outlive_program(id.to, is_crashed)
         };

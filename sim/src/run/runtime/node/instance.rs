@@ -14,6 +14,7 @@ use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, 
 
 use crate::plan::Key;
 use crate::run::panic::unseen_panic;
+use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
 use crate::run::runtime::{Shared, SimFiles};
 use crate::trace::{RunEvent, TaskId, TraceEvent};
@@ -221,6 +222,15 @@ impl Observer for SimRuntime {
                 format!("{process} ({path}), a process that is neither supervised nor awaited");
             self.0.shared.lock().end(unseen_panic(text, &description));
         }
+    }
+
+    fn fault_point(&self, name: &'static str) -> bool {
+        let shared = &self.0.shared;
+        if !self.is_audited() || !self.0.is_alive() {
+            return false;
+        }
+        let now = shared.now();
+        fault_point(&mut shared.lock(), now, self.0.node, name)
     }
 
     fn is_audited(&self) -> bool {

@@ -11,8 +11,8 @@ pub(crate) use instance::NodeInstance;
 pub use instance::{SimRuntime, violate};
 pub use program::asked_to_end;
 pub(crate) use program::{
-    Program, boot_failed, end_detached, name_main_task, program_failed, request_exit, run_program,
-    terminate_program,
+    Program, begin_stop, boot_failed, end_detached, name_main_task, program_failed, request_exit,
+    run_program, terminate_program,
 };
 pub(crate) use service::{
     RECOVERY_MAX, Recovered, RestartPolicy, Service, describe_outage, failed, recovering,

@@ -26,9 +26,11 @@ const POLL_INTERVAL: u64 = 1_000_000;
 pub(crate) struct Program {
     /// Whether it has received the termination signal.
     is_signalled: bool,
+    /// Whether the trace shows that it is being stopped.
+    is_stopping: bool,
     /// The tasks waiting for the termination signal.
     signal_waiters: Vec<Waker>,
-    /// Whether it was paused or blocked on a stalled disk.
+    /// Whether it was paused, stopped by a fault, or blocked on a stalled disk.
     pub(crate) was_blocked: bool,
     /// The time at which it is to be started again.
     pub(crate) restart_at: Option<u64>,
@@ -127,6 +129,20 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
     })
 }
 
+/// Records that a node is being stopped. Returns `false` if it is down or already stopping.
+pub(crate) fn begin_stop(state: &mut State, now: u64, node: NodeId) -> bool {
+    let node_state = state.node_mut(node);
+    let Some(incarnation) = node_state.instance.as_ref().map(|it| it.incarnation) else {
+        return false;
+    };
+    if std::mem::replace(&mut node_state.program.is_stopping, true) {
+        return false;
+    }
+    let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
+    state.record(now, Some(node), event);
+    true
+}
+
 /// Sends the termination signal to a node's program and waits up to `limit` for it to exit.
 /// Returns `true` if it exited or was not listening for the signal.
 pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) -> bool {
@@ -215,14 +231,14 @@ pub(crate) fn terminate_program(
     state: &mut State,
     now: u64,
     node: NodeId,
+    is_killed: bool,
 ) -> Option<DeadIncarnation> {
     let incarnation = state.node(node).instance.as_ref()?.incarnation;
     let processes = state.node(node).processes.as_ref();
     // Remaining processes are not stopped gracefully, so for them this is a crash.
-    let crashes = processes.is_some_and(|processes| processes.process_count() > 0);
+    let crashes = is_killed || processes.is_some_and(|processes| processes.process_count() > 0);
     if !crashes {
-        let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
-        state.record(now, Some(node), event);
+        begin_stop(state, now, node);
         end_detached(state, now, node);
     }
     let (_, mut dead) = state.take_incarnation(node)?;

@@ -12,7 +12,13 @@ fn all() -> impl Iterator<Item = ExtendedFault> {
             ExtendedFault::DiskThroughput { bytes_per_second },
         ]
     });
-    rates.chain(Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt))
+    let corruptions = Corruption::ALL.iter().copied().map(ExtendedFault::Corrupt);
+    rates.chain(corruptions).chain([
+        ExtendedFault::Stop,
+        ExtendedFault::Kill,
+        ExtendedFault::StoreErrors,
+        ExtendedFault::FaultPoints,
+    ])
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod extended;
 mod messages;
 mod nodes;
 mod observed;
+mod programs;
 mod rates;
 
 use std::time::Duration;

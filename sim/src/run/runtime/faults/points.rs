@@ -1,0 +1,48 @@
+//! The decisions of [fault points](steadfast::runtime::Observer::fault_point).
+
+use steadfast::runtime::NodeId;
+
+use crate::plan::Key;
+use crate::run::injector::FaultPoints;
+use crate::run::runtime::State;
+use crate::trace::{RunEvent, TraceEvent};
+
+/// The prefix of the points that belong to [`StoreErrors`](crate::fault::ExtendedFault).
+const STORE_ERRORS: &str = "store.error.";
+
+/// The probabilities with which a point fires. Each episode selects one for each point.
+const PROBABILITIES: [f64; 6] = [0.0, 0.0, 0.02, 0.1, 0.5, 1.0];
+
+/// Returns whether a fault point fires. The first time in an episode is noted in the trace.
+pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'static str) -> bool {
+    if state.node(node).faults.points.is_empty() {
+        return false;
+    }
+    let seed = state.seed;
+    let node_state = state.node_mut(node);
+    node_state.points_reached += 1;
+    let visit = node_state.points_reached;
+    let fires = |points: &&FaultPoints| {
+        let key = Key::new(seed, "fault point")
+            .with(points.key)
+            .with_text(name);
+        let probability = PROBABILITIES[key.below(PROBABILITIES.len() as u64) as usize];
+        points.are_store_errors == name.starts_with(STORE_ERRORS)
+            && key.with(node.0.into()).with(visit).chance(probability)
+    };
+    let Some(episode) = node_state
+        .faults
+        .points
+        .iter()
+        .find(fires)
+        .map(|it| it.episode)
+    else {
+        return false;
+    };
+    if node_state.points_fired.insert((episode, name)) {
+        state.mark_effective(now, episode);
+        let text = format!("the fault point {name} fires").into();
+        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
+    }
+    true
+}

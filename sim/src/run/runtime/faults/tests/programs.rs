@@ -1,0 +1,167 @@
+//! Faults inside a program, and those that end it while its machine stays up.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use steadfast::runtime::{Clock, FileName, Identity, NodeId, Observer, Storage};
+use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchError};
+
+use super::{MILLISECOND, episode, ms, node, plan};
+use crate::fault::{Episode, ExtendedFault, Fault};
+use crate::run::script::{events, of_node, script};
+use crate::trace::{NodeEvent, TraceEvent};
+
+const STOP: Fault = ExtendedFault::Stop.to_fault();
+const KILL: Fault = ExtendedFault::Kill.to_fault();
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// Returns the life of node 2 before the last phase. Its process needs 100 ms to stop.
+fn life(episodes: impl IntoIterator<Item = Episode>) -> Vec<(u64, &'static str)> {
+    let script = script().process(|context| async move {
+        context.trap_exit(true);
+        context.exit_requested().await;
+        context.runtime().sleep(ms(100)).await;
+    });
+    let script = script.drive(|world| async move {
+        world.sleep_until(ms(900)).await;
+        Ok(())
+    });
+    let run = script.run_passing(&plan(episodes));
+    let life = events!(of_node(&run.trace, 2), Node).map(|(time, event)| {
+        let word = match event {
+            NodeEvent::Started { .. } => "started",
+            NodeEvent::Stopping { .. } => "stopping",
+            NodeEvent::Stopped { .. } => "stopped",
+            NodeEvent::Crashed { .. } => "crashed",
+            NodeEvent::Paused | NodeEvent::Resumed => "other",
+        };
+        (time / MILLISECOND, word)
+    });
+    life.filter(|(time, _)| (1..900).contains(time)).collect()
+}
+
+#[test]
+fn stopped_program_starts_when_it_has_exited_and_the_episode_has_ended() {
+    for (end, restart) in [(500, 500), (250, 300)] {
+        let expected = [(200, "stopping"), (300, "stopped"), (restart, "started")];
+        assert_eq!(life([episode(STOP, node(2), 200, end)]), expected);
+    }
+}
+
+#[test]
+fn stopping_program_can_be_killed() {
+    for fault in [KILL, CRASH] {
+        let episodes = [
+            episode(STOP, node(2), 200, 220),
+            episode(fault, node(2), 250, 270),
+        ];
+        let expected = [(200, "stopping"), (250, "crashed"), (270, "started")];
+        assert_eq!(life(episodes), expected);
+    }
+}
+
+#[test]
+fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
+    let lens = Arc::new(Mutex::new(Vec::new()));
+    let found = lens.clone();
+    let script = script().process(move |context| {
+        let found = found.clone();
+        async move {
+            let (disk, file) = (context.runtime(), FileName::new("log").unwrap());
+            if disk.node() != NodeId(2) {
+                return;
+            }
+            if disk.incarnation().0 == 1 {
+                disk.append(&file, b"a").await.unwrap();
+                disk.sync(&file).await.unwrap();
+                disk.append(&file, b"b").await.unwrap();
+            }
+            let len = disk.read(&file).await.unwrap().len();
+            found.lock().unwrap().push(len);
+        }
+    });
+    let script = script.drive(|world| async move {
+        world.sleep_until(ms(900)).await;
+        Ok(())
+    });
+    script.run_passing(&plan([
+        episode(KILL, node(2), 200, 300),
+        episode(CRASH, node(2), 400, 500),
+    ]));
+    assert_eq!(*lens.lock().unwrap(), [2, 2, 1]);
+}
+
+#[test]
+fn some_fault_points_fire_on_the_target_during_the_episode() {
+    const POINTS: [&str; 9] = ["a", "b", "c", "d", "e", "f", "g", "h", "store.error.x"];
+    let fired = Arc::new(Mutex::new(BTreeSet::new()));
+    let found = fired.clone();
+    let script = script().drive(move |world| {
+        let found = found.clone();
+        async move {
+            for time in (5..900).step_by(10) {
+                world.sleep_until(ms(time)).await;
+                for node in [1, 2].map(|id| world.node(NodeId(id)).unwrap()) {
+                    for name in POINTS
+                        .into_iter()
+                        .filter(|it| node.runtime().fault_point(it))
+                    {
+                        assert!((200..700).contains(&time), "{name} fires at {time}");
+                        assert_eq!(node.runtime().node(), NodeId(2));
+                        found.lock().unwrap().insert(name);
+                    }
+                }
+            }
+            Ok(())
+        }
+    });
+    let points = ExtendedFault::FaultPoints.into();
+    let run = script.run_passing(&plan([episode(points, node(2), 200, 700)]));
+    let fired = fired.lock().unwrap();
+    assert!((1..8).contains(&fired.len()), "{fired:?}");
+    assert!(!fired.contains("store.error.x"));
+    assert!(run.report.episodes[0].effective);
+}
+
+#[test]
+fn store_errors_are_those_that_an_engine_may_return() {
+    let seen = Arc::new(Mutex::new(BTreeSet::new()));
+    let found = seen.clone();
+    let script = script().drive(move |world| {
+        let found = found.clone();
+        async move {
+            let node = world.node(NodeId(1)).unwrap();
+            let store = LocalStore::start(&node, "store", LocalOptions::default())?;
+            let mut watch = store.watch(KeyRange::all()).await?;
+            world.sleep_until(ms(300)).await;
+            let written = store.put("key", "value").await;
+            let changes = world.within(ms(100), watch.next()).await;
+            world.sleep_until(ms(700)).await;
+            let is_applied = store.get("key").await?.is_some();
+            let word = match (written, changes) {
+                (Err(TransactError::Unavailable(_)), _) => "unavailable",
+                (Err(TransactError::Unknown(_)), _) => "unknown",
+                (Ok(revision), Some(Err(error))) => {
+                    assert_eq!(watch.position(), revision);
+                    if matches!(error, WatchError::Compacted { .. }) {
+                        "compacted"
+                    } else {
+                        "watch unavailable"
+                    }
+                }
+                (Ok(_), Some(Ok(_))) => "ok",
+                other => panic!("{other:?}"),
+            };
+            assert_eq!(is_applied, word != "unavailable");
+            found.lock().unwrap().insert(word);
+            Ok(())
+        }
+    });
+    for seed in 0..100 {
+        let errors = ExtendedFault::StoreErrors.into();
+        let mut plan = plan([episode(errors, node(1), 200, 600)]);
+        plan.seed = seed;
+        script.run_passing(&plan);
+    }
+    assert_eq!(seen.lock().unwrap().len(), 5, "{seen:?}");
+}
