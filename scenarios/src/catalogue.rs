@@ -5,7 +5,7 @@ use std::sync::Arc;
 use steadfast_sim::Scenario;
 
 use crate::registry::scenarios::{local, replicated};
-use crate::{cluster, coordination, membership, registry, runtime, store, supervision};
+use crate::{cluster, coordination, membership, registry, runtime, store, supervision, system};
 
 /// Returns all scenarios, in the order in which they are listed and run.
 #[must_use]
@@ -64,6 +64,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         store::scenarios::rolling_restart::scenario(),
         cluster::scenarios::remote_messaging::scenario(),
         cluster::scenarios::supervisor::scenario(),
+        system::scenario(),
         runtime::scenarios::contract::scenario(),
         store::scenarios::contract::scenario(),
     ]);

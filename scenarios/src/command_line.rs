@@ -17,7 +17,7 @@ const DOMAINS: [(&str, &str); 6] = [
         "supervision",
         "books boot bystanders child_order exits failure_model flapping_agent mailbox orphans \
          panic_at_boot processes restart shutdown storm supervision supervisor supervisors task \
-         tasks wait_without_limit error_accounting ownership cluster remote",
+         tasks wait_without_limit error_accounting ownership cluster remote whole",
     ),
     ("membership", "membership"),
     (

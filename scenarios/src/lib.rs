@@ -10,6 +10,7 @@ mod registry;
 mod runtime;
 mod store;
 mod supervision;
+mod system;
 
 mod catalogue;
 mod command_line;

@@ -4,6 +4,7 @@ mod conformance;
 mod coordination_traces;
 mod damaged_files;
 mod determinism;
+mod generated_operations;
 mod public_items;
 mod registry_traces;
 mod seeds;

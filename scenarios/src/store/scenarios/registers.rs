@@ -8,7 +8,7 @@ use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId, Port};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore, Wire};
 use steadfast::store::{RaftOptions, RaftStore, Store};
-use steadfast::supervision::{ChildSpec, Supervisor};
+use steadfast::supervision::{ChildSpec, Supervisor, SupervisorSpec};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, SimRuntime, TestError, World};
@@ -78,6 +78,18 @@ fn client_store(
     };
     let store = EtcdStore::over(runtime.clone(), wire, EtcdOptions::default());
     Ok((store, Some(member)))
+}
+
+/// Starts a node's member of an etcd cluster, and returns a client of all members.
+pub(crate) async fn start_etcd(node: &Node<SimRuntime>, nodes: u32) -> Result<Store, TestError> {
+    let options = RaftOptions::new((1..=nodes).map(NodeId));
+    let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+    let (store, member) = client_store(node, nodes, &raft, Access::Etcd(None))?;
+    let spec = member
+        .into_iter()
+        .fold(one_for_one(100).child(child), SupervisorSpec::child);
+    Supervisor::start(node, "etcd", spec).await?;
+    Ok(store)
 }
 
 /// Starts a node's replica and its clients.

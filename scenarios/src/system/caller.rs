@@ -1,0 +1,188 @@
+//! One call of an operation: its process, its arguments and its cancellation.
+
+use std::fmt::Debug;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::process::ProcessSpec;
+use steadfast::runtime::{NodeId, timeout};
+use steadfast::store::{Revision, Store};
+use steadfast::{Context, Label, System};
+use steadfast_sim::{TestError, World};
+
+use super::excuses::{self, Excuse};
+use super::ledger::{SharedLedger, ledger, simulator};
+use super::operations;
+use crate::common::Rng;
+
+/// The time within which every operation must return, whatever the faults.
+pub(super) const CALL_MAX: Duration = Duration::from_secs(90);
+
+/// A timeout that only a fault can exhaust.
+pub(super) const AMPLE: Duration = Duration::from_secs(5);
+
+/// The request to run an operation.
+pub(super) struct Call {
+    pub(super) action: Label,
+    /// The source of all its arguments.
+    pub(super) seed: u64,
+    /// The members of the cluster.
+    pub(super) nodes: Vec<NodeId>,
+    /// Whether the caller may be cancelled or use short timeouts.
+    pub(super) may_give_up: bool,
+}
+
+/// The process that runs an operation.
+pub(super) struct Caller {
+    pub(super) context: Context,
+    pub(super) system: System,
+    pub(super) ledger: SharedLedger,
+    pub(super) rng: Rng,
+    /// Unique within the run.
+    pub(super) id: u64,
+    pub(super) nodes: Vec<NodeId>,
+    /// The timeout of each request.
+    pub(super) limit: Duration,
+    subject: String,
+}
+
+/// Starts a call in a process of its own, unless the node is stopping.
+pub(super) fn start(world: &World, system: &System, call: Call) {
+    let own = system.clone();
+    let body = move |context| perform(context, own, call);
+    if let Err(error) = system.node().start(ProcessSpec::new("caller"), body) {
+        world.note(format!("no call is made: {error}"));
+    }
+}
+
+async fn perform(context: Context, system: System, call: Call) {
+    let Some(operation) = operations::find(&call.action) else {
+        return;
+    };
+    let mut caller = Caller::new(context, system, &call);
+    let (runtime, node) = (
+        caller.context.runtime().clone(),
+        caller.system.node().clone(),
+    );
+    let process = caller.context.id();
+    // The number of polls after which the call is dropped, or its process killed.
+    let is_cancelled = call.may_give_up && caller.rng.chance(0.25);
+    let polls_max = caller.rng.one_of(&[2, 6, 20]);
+    let mut polls = is_cancelled.then(|| caller.rng.between(1, polls_max));
+    let is_killed = caller.rng.chance(0.5);
+    let outcome = {
+        let mut running = operation(&mut caller);
+        let cancellable = poll_fn(|task| {
+            let polled = running.as_mut().poll(task);
+            polls = polls.map(|polls| polls.saturating_sub(1));
+            match (polls, polled) {
+                (Some(0), Poll::Pending) if is_killed => {
+                    node.kill(process);
+                    Poll::Pending
+                }
+                (Some(0), Poll::Pending) => Poll::Ready(Ok(())),
+                (_, polled) => polled,
+            }
+        });
+        timeout(&runtime, CALL_MAX, cancellable).await
+    };
+    match outcome {
+        Ok(Err(error)) if caller.limit == AMPLE => {
+            caller.complain(Excuse::Disturbance, "every_error_has_an_excuse", error);
+        }
+        Ok(_) => {}
+        Err(elapsed) => caller.complain(Excuse::Nothing, "every_call_returns", elapsed),
+    }
+}
+
+impl Caller {
+    fn new(context: Context, system: System, call: &Call) -> Self {
+        let ledger = ledger(&context);
+        let id = {
+            let (started, running) = &mut ledger.lock().calls;
+            *started += 1;
+            *running += 1;
+            *started
+        };
+        let subject = format!("call {id}, {} in {}", call.action, context.id());
+        simulator(&context).note(excuses::beginning(&subject));
+        let mut rng = Rng::new(call.seed, "call");
+        let mut limit = AMPLE;
+        if call.may_give_up && rng.chance(0.1) {
+            limit = Duration::from_millis(rng.one_of(&[0, 1, 3, 10, 30]));
+        }
+        Self {
+            context,
+            system,
+            ledger,
+            rng,
+            id,
+            nodes: call.nodes.clone(),
+            limit,
+            subject,
+        }
+    }
+
+    pub(super) fn complain(&self, excuse: Excuse, invariant: &str, detail: impl std::fmt::Display) {
+        simulator(&self.context).note(excuse.complaint(invariant, &self.subject, detail));
+    }
+
+    /// Checks a promise that holds under all faults.
+    pub(super) fn ensure(&self, holds: bool, invariant: &str, detail: impl Debug) {
+        if !holds {
+            self.complain(Excuse::Nothing, invariant, format_args!("{detail:?}"));
+        }
+    }
+
+    pub(super) fn store(&self) -> Result<Store, TestError> {
+        Ok(self.system.store()?.within(self.limit))
+    }
+
+    /// Returns one of a few names, which concurrent calls share.
+    pub(super) fn shared_name(&mut self, kind: &str) -> String {
+        format!("{kind}-{}", self.rng.between(1, 2))
+    }
+
+    /// Returns a name that no other call uses.
+    pub(super) fn own_name(&self) -> String {
+        format!("own-{}", self.id)
+    }
+
+    pub(super) fn any_node(&mut self) -> NodeId {
+        self.rng.one_of(&self.nodes)
+    }
+
+    /// Waits for a moment, so that other calls overlap with this one.
+    pub(super) async fn linger(&mut self) {
+        let millis = self.rng.one_of(&[0, 1, 5, 20]);
+        Context::sleep(&self.context, Duration::from_millis(millis)).await;
+    }
+
+    /// Awaits something that has no timeout of its own.
+    pub(super) async fn within<T>(&self, future: impl Future<Output = T>) -> Result<T, TestError> {
+        Ok(timeout(self.context.runtime(), self.limit, future).await?)
+    }
+
+    /// Returns the latest revision that any call has seen.
+    pub(super) fn known_revision(&self) -> Revision {
+        self.ledger.lock().revision.unwrap_or(Revision::NONE)
+    }
+
+    /// Records the revision of a request before which `known` had been seen.
+    pub(super) fn saw_revision(&self, known: Revision, revision: Revision) {
+        self.ensure(
+            revision >= known,
+            "revisions_never_go_back",
+            (known, revision),
+        );
+        let latest = &mut self.ledger.lock().revision;
+        *latest = (*latest).max(Some(revision));
+    }
+}
+
+impl Drop for Caller {
+    fn drop(&mut self) {
+        self.ledger.lock().calls.1 -= 1;
+    }
+}

@@ -1,0 +1,189 @@
+//! A checker that accepts an error only if a fault could have caused it.
+//!
+//! The workload notes when a *subject*, such as a call, begins. If something then goes wrong, it
+//! notes a complaint, which is excused if the system was disturbed at any time in between.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::time::Duration;
+
+use steadfast_sim::SimRuntime;
+use steadfast_sim::check::{Checker, Findings};
+use steadfast_sim::fault::ExtendedFault;
+use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
+
+/// The time after a fault within which the system must have recovered. It covers the expiry of a
+/// session and the detection of a lost member.
+pub(super) const RECOVERY: Duration = Duration::from_secs(10);
+
+/// The note with which the operator marks a step that disturbs the system like a graceful stop.
+pub(super) const OPERATOR_ACTS: &str = "the operator changes the cluster";
+
+const BEGINS: &str = "begins: ";
+const SEPARATOR: &str = " | ";
+
+/// What excuses a complaint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Excuse {
+    Nothing,
+    /// Any fault, including a graceful stop.
+    Disturbance,
+    /// Any fault except a graceful stop.
+    Accident,
+}
+
+impl Excuse {
+    const ALL: [Self; 3] = [Self::Nothing, Self::Disturbance, Self::Accident];
+
+    const fn prefix(self) -> &'static str {
+        match self {
+            Self::Nothing => "wrong: ",
+            Self::Disturbance => "needs a fault: ",
+            Self::Accident => "needs a fault other than a graceful stop: ",
+        }
+    }
+
+    /// Returns the note of a complaint about a subject that has begun.
+    pub(super) fn complaint(self, invariant: &str, subject: &str, detail: impl Display) -> String {
+        let prefix = self.prefix();
+        format!("{prefix}{invariant}{SEPARATOR}{subject}{SEPARATOR}{detail}")
+    }
+}
+
+/// Returns the note that a subject begins.
+pub(super) fn beginning(subject: &str) -> String {
+    format!("{BEGINS}{subject}")
+}
+
+/// Notes a violation that nothing excuses.
+pub(super) fn violate(runtime: &SimRuntime, invariant: &str, subject: &str, detail: impl Display) {
+    runtime.note(Excuse::Nothing.complaint(invariant, subject, detail));
+}
+
+/// The faults of one class.
+#[derive(Default)]
+struct Faults {
+    active: BTreeSet<u32>,
+    /// The time by which the system must have recovered from those that have ended.
+    recovered_at: u64,
+}
+
+impl Faults {
+    fn disturb(&mut self, now: u64) {
+        self.recovered_at = now + RECOVERY.as_nanos() as u64;
+    }
+
+    fn heal(&mut self, episode: u32, now: u64) {
+        if self.active.remove(&episode) {
+            self.disturb(now);
+        }
+    }
+
+    fn occurred_since(&self, time: u64) -> bool {
+        !self.active.is_empty() || time < self.recovered_at
+    }
+}
+
+/// Reports the complaints that have no excuse. Only faults that took effect count.
+pub(super) struct Excuses {
+    unpromised: &'static [&'static str],
+    /// The faults of the episodes that have fired, unless they excuse nothing.
+    fired: BTreeMap<u32, Excuse>,
+    orderly: Faults,
+    accidents: Faults,
+    began: BTreeMap<String, u64>,
+}
+
+impl Excuses {
+    /// Creates a checker that ignores the invariants in `unpromised`.
+    pub(super) fn new(unpromised: &'static [&'static str]) -> Self {
+        Self {
+            unpromised,
+            fired: BTreeMap::new(),
+            orderly: Faults::default(),
+            accidents: Faults::default(),
+            began: BTreeMap::new(),
+        }
+    }
+
+    fn observe_fault(&mut self, now: u64, event: &FaultEvent) {
+        match event {
+            FaultEvent::Fired { episode, fault, .. } => {
+                let class = match fault.extended() {
+                    Some(ExtendedFault::FaultPoints) => Excuse::Nothing,
+                    Some(ExtendedFault::Stop) => Excuse::Disturbance,
+                    Some(_) | None => Excuse::Accident,
+                };
+                self.fired.insert(*episode, class);
+            }
+            FaultEvent::Effective { episode } => match self.fired.get(episode) {
+                Some(Excuse::Disturbance) => drop(self.orderly.active.insert(*episode)),
+                Some(Excuse::Accident) => drop(self.accidents.active.insert(*episode)),
+                Some(Excuse::Nothing) | None => {}
+            },
+            FaultEvent::Healed { episode, .. } => {
+                self.fired.remove(episode);
+                self.orderly.heal(*episode, now);
+                self.accidents.heal(*episode, now);
+            }
+            _ => {}
+        }
+    }
+
+    fn judge(&self, excuse: Excuse, complaint: &str, findings: &mut Findings) {
+        let mut parts = complaint.splitn(3, SEPARATOR);
+        let [invariant, subject, detail] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let began = self.began.get(subject).copied().unwrap_or(u64::MAX);
+        let (is_excused, remark) = match excuse {
+            Excuse::Nothing => (false, ""),
+            Excuse::Disturbance => (
+                self.orderly.occurred_since(began) || self.accidents.occurred_since(began),
+                "; no fault explains this",
+            ),
+            Excuse::Accident => (
+                self.accidents.occurred_since(began),
+                "; no fault other than a graceful stop explains this",
+            ),
+        };
+        if !is_excused && !self.unpromised.contains(&invariant) {
+            findings.violated(invariant, format!("{subject}: {detail}{remark}"));
+        }
+    }
+
+    fn observe_note(&mut self, now: u64, note: &str, findings: &mut Findings) {
+        if let Some(subject) = note.strip_prefix(BEGINS) {
+            self.began.insert(subject.to_owned(), now);
+        } else if note == OPERATOR_ACTS {
+            self.orderly.disturb(now);
+        }
+        for excuse in Excuse::ALL {
+            if let Some(complaint) = note.strip_prefix(excuse.prefix()) {
+                self.judge(excuse, complaint, findings);
+            }
+        }
+    }
+}
+
+impl Checker for Excuses {
+    fn name(&self) -> &'static str {
+        "whole_system"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Fault(event) => self.observe_fault(record.time, event),
+            // A fault can keep a node down that another has stopped, and so have no effect itself.
+            TraceEvent::Node(NodeEvent::Started { incarnation }) if incarnation.0 > 1 => {
+                self.orderly.disturb(record.time);
+            }
+            TraceEvent::Run(RunEvent::Note { text }) => {
+                self.observe_note(record.time, text, findings);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! What the nodes of a run have been promised so far.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use steadfast::Context;
+use steadfast::coordination::FencingToken;
+use steadfast::runtime::NodeId;
+use steadfast::store::Revision;
+use steadfast_sim::SimRuntime;
+
+use crate::common::Mutex;
+
+/// The record that all nodes share. It survives their crashes.
+#[derive(Default)]
+pub(super) struct Ledger {
+    /// The latest revision that a call has returned.
+    pub(super) revision: Option<Revision>,
+    /// The increments of the shared counter that were begun, and those that were confirmed.
+    pub(super) increments: (i64, i64),
+    /// The number of calls that have started, and that are running.
+    pub(super) calls: (u64, u64),
+    /// The number of the last message that was handled, by the call that sent it.
+    pub(super) handled: BTreeMap<u64, u64>,
+    /// The healthy cluster children, by name.
+    pub(super) accounts: BTreeMap<String, Account>,
+    /// The node that the operator has removed.
+    pub(super) removed: Option<NodeId>,
+}
+
+/// The history of one cluster child, whose state is a balance that only grows.
+#[derive(Default)]
+pub(super) struct Account {
+    /// The token of its latest instance.
+    pub(super) token: Option<FencingToken>,
+    /// The balance with which that instance started.
+    pub(super) opening: u64,
+    /// The balance that it has reached.
+    pub(super) balance: u64,
+    /// The balances that instances have returned to be handed over.
+    pub(super) returned: BTreeSet<u64>,
+    /// Whether a caller has found it given up, and starts it anew.
+    pub(super) was_given_up: bool,
+}
+
+pub(super) type SharedLedger = Arc<Mutex<Ledger>>;
+
+/// Returns the simulator's runtime of a process.
+#[expect(
+    clippy::expect_used,
+    reason = "the scenario runs only in the simulator"
+)]
+pub(super) fn simulator(context: &Context) -> &SimRuntime {
+    let runtime = context.runtime().downcast_ref();
+    runtime.expect("the runtime is not simulated")
+}
+
+pub(super) fn ledger(context: &Context) -> SharedLedger {
+    simulator(context).shared_state()
+}

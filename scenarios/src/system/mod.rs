@@ -1,0 +1,56 @@
+//! The scenario `whole_system`: complete systems in which the seed selects everything.
+//!
+//! No part of it is written for a particular bug. Each operation is written so that it succeeds on
+//! an undisturbed system, whatever else runs at the same time. Every error therefore needs an
+//! excuse, and after the faults all operations run once more without one.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `setup.rs` | the configuration of the nodes, and the faults |
+//! | `driver.rs` | the phases of a run |
+//! | `caller.rs` | one call of an operation: its process, arguments and cancellation |
+//! | `operations/` | the operations, by component |
+//! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
+//! | `ledger.rs` | what the nodes have been promised so far |
+//! | `excuses.rs` | the checker that matches errors with faults |
+//!
+//! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
+//! reason why there is none. It looks for the form `Type::method(`.
+
+mod caller;
+mod driver;
+mod excuses;
+mod ledger;
+mod operations;
+mod programs;
+mod setup;
+
+use std::sync::Arc;
+
+use steadfast_sim::Scenario;
+
+use self::excuses::Excuses;
+use crate::common::panics;
+
+/// Invariants that the cluster supervisor does not promise yet; see `docs/cluster.md`.
+const UNPROMISED: &[&str] = &[];
+
+/// Builds the scenario.
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    build(UNPROMISED)
+}
+
+fn build(unpromised: &'static [&'static str]) -> Arc<dyn Scenario> {
+    panics::builder(
+        "whole_system",
+        "complete systems run random operations and misbehaving programs; every error has an excuse",
+    )
+    .plan(setup::plan)
+    .boot(setup::boot)
+    .drive(driver::drive)
+    .ends_with_drive(true)
+    .drive_must_end(true)
+    .simulated_only("its nodes share one record of acknowledged operations")
+    .checker(move || Excuses::new(unpromised))
+    .build()
+}

@@ -1,0 +1,189 @@
+//! Messages, tasks and children across nodes.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use steadfast::cluster::{
+    ChildError, ChildLocation, Cluster, ClusterAddress, Down, ReceiverError, RemoteError,
+};
+use steadfast_sim::TestError;
+
+use super::Outcome;
+use crate::system::caller::Caller;
+use crate::system::excuses::Excuse;
+use crate::system::programs::{
+    ACCOUNTS, Ending, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape, Stamp,
+    echo_name,
+};
+
+/// The number of accounts that are never stopped.
+const KEPT: u64 = 4;
+
+/// The timeout of a request that a misbehaving receiver may never answer.
+const SHORT: Duration = Duration::from_millis(300);
+
+type Address = ClusterAddress<Request>;
+
+/// Returns the address of a healthy child, and starts the child unless it exists.
+async fn healthy(caller: &Caller, child_type: &str, name: &str) -> Result<Address, TestError> {
+    let cluster = caller.system.cluster()?;
+    let mut children = cluster.children().into_iter();
+    let child = children.find(|child| child.child_type == child_type && child.name == name);
+    let location = child.map(|child| child.location);
+    if let Some(ChildLocation::GivenUp(reason)) = &location {
+        let detail = format!("{name} was given up: {reason}");
+        caller.complain(Excuse::Nothing, "a_healthy_child_is_not_given_up", detail);
+    }
+    if matches!(location, None | Some(ChildLocation::GivenUp(_))) {
+        let (child_type, name) = (child_type.to_owned(), name.to_owned());
+        let was_known = caller.ledger.lock().accounts.contains_key(&name);
+        if was_known {
+            let mut ledger = caller.ledger.lock();
+            ledger
+                .accounts
+                .entry(name.clone())
+                .or_default()
+                .was_given_up = true;
+        }
+        match Cluster::start_child(cluster, child_type, name, caller.limit, 0_u64).await {
+            Ok(()) | Err(ChildError::AlreadyStarted(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(cluster.address(child_type.to_owned(), name.to_owned()))
+}
+
+/// Returns the address of one of the accounts, the singleton, or a service.
+async fn receiver(caller: &Caller, number: u64) -> Result<Address, TestError> {
+    match number.checked_sub(KEPT) {
+        None => healthy(caller, ACCOUNTS, &number.to_string()).await,
+        Some(0) => healthy(caller, SINGLETON, SINGLETON).await,
+        Some(index) => {
+            let name = echo_name(caller.nodes[index as usize - 1]);
+            Ok(caller.system.cluster()?.address(NAMES, name))
+        }
+    }
+}
+
+fn last_receiver(caller: &Caller) -> u64 {
+    KEPT + caller.nodes.len() as u64
+}
+
+async fn any_receiver(caller: &mut Caller) -> Result<Address, TestError> {
+    let number = caller.rng.between(0, last_receiver(caller));
+    receiver(caller, number).await
+}
+
+pub(super) async fn call(caller: &mut Caller) -> Outcome {
+    let address = any_receiver(caller).await?;
+    for _ in 0..caller.rng.one_of(&[1, 1, 20]) {
+        ClusterAddress::call(&address, caller.limit, Request::Deposit).await?;
+        caller.linger().await;
+    }
+    Ok(())
+}
+
+pub(super) async fn call_all(caller: &mut Caller) -> Outcome {
+    for number in 0..=last_receiver(caller) {
+        let address = receiver(caller, number).await?;
+        address.call(caller.limit, Request::Deposit).await?;
+    }
+    Ok(())
+}
+
+/// Makes an account message itself and call another. Calls go to higher numbers, so form no cycle.
+pub(super) async fn forward(caller: &mut Caller) -> Outcome {
+    let first = caller.rng.between(0, KEPT - 2);
+    let second = caller.rng.between(first + 1, KEPT - 1);
+    receiver(caller, second).await?;
+    let address = receiver(caller, first).await?;
+    address.send(caller.limit, Request::Remind).await?;
+    for _ in 0..caller.rng.one_of(&[1, 10]) {
+        let request = |reply| Request::Forward(second.to_string(), reply);
+        address.call(caller.limit, request).await??;
+    }
+    Ok(())
+}
+
+/// Sends numbered messages to one receiver, and continues after errors.
+pub(super) async fn stream(caller: &mut Caller) -> Outcome {
+    let address = any_receiver(caller).await?;
+    let (call, limit, is_concurrent) = (caller.id, caller.limit, caller.rng.chance(0.3));
+    let len = caller.rng.one_of(&[0, 0, 100, 20_000]);
+    let mut messages = (0..).map(|number| {
+        let stamp = Stamp {
+            call,
+            number,
+            is_concurrent,
+        };
+        Request::Stamped(stamp, vec![0; len])
+    });
+    let mut results = Vec::new();
+    while results.len() < 12 {
+        if is_concurrent {
+            let burst = messages.by_ref().take(4);
+            results.extend(join_all(burst.map(|message| address.send(limit, message))).await);
+        } else if let Some(message) = messages.next() {
+            results.push(if caller.rng.chance(0.5) {
+                ClusterAddress::send(&address, limit, message).await
+            } else {
+                ClusterAddress::cast(&address, limit, message).await
+            });
+        }
+        caller.linger().await;
+    }
+    Ok(results.into_iter().collect::<Result<(), _>>()?)
+}
+
+pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
+    let (name, limit) = (caller.own_name(), caller.limit);
+    let address = healthy(caller, ACCOUNTS, &name).await?;
+    let process = ClusterAddress::process(&address, limit).await?;
+    let cluster = caller.system.cluster()?;
+    let monitor = cluster.monitor(process);
+    address.call(limit, Request::Deposit).await?;
+    Cluster::stop_child(cluster, ACCOUNTS, name, limit).await?;
+    match caller.within(monitor).await? {
+        Down::Exited(_) => Ok(()),
+        down => Err(format!("the monitor reports {down:?}").into()),
+    }
+}
+
+/// Starts, provokes or stops a misbehaving child. It must not affect the healthy ones.
+pub(super) async fn rogue(caller: &mut Caller) -> Outcome {
+    let (name, shape) = (caller.shared_name("rogue"), Shape::draw(&mut caller.rng));
+    let cluster = caller.system.cluster()?;
+    drop(cluster.start_child(ROGUES, &*name, SHORT, shape).await);
+    let address: Address = cluster.address(ROGUES, &*name);
+    match caller.rng.between(0, 3) {
+        0 => drop(
+            address
+                .send(SHORT, Request::Misbehave(Shape::draw(&mut caller.rng)))
+                .await,
+        ),
+        1 => drop(cluster.stop_child(ROGUES, name, SHORT).await),
+        _ => drop(address.call(SHORT, Request::Deposit).await),
+    }
+    Ok(())
+}
+
+pub(super) async fn task(caller: &mut Caller) -> Outcome {
+    let (node, shape) = (caller.any_node(), Shape::draw(&mut caller.rng));
+    let ends = [Ending::Returns, Ending::Fails, Ending::Panics].contains(&shape.ending);
+    let limit = if ends { caller.limit } else { SHORT };
+    let result = Cluster::run(caller.system.cluster()?, node, limit, shape).await;
+    let must_succeed = shape.ending == Ending::Returns;
+    let is_honest = must_succeed || result.is_err();
+    caller.ensure(is_honest, "a_failed_task_returns_an_error", shape);
+    match result {
+        Err(RemoteError::Failed(ReceiverError::Exited(_))) if !must_succeed => Ok(()),
+        Err(error) if ends && shape.is_childless() => Err(error.into()),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+pub(super) async fn dispatch(caller: &mut Caller) -> Outcome {
+    let group = caller.system.cluster()?.address(GROUPS, SERVICES);
+    let results = ClusterAddress::dispatch(&group, caller.limit, Ping).await?;
+    Ok(results.into_iter().try_for_each(|(_, result)| result)?)
+}

@@ -1,0 +1,58 @@
+//! The operations. Each succeeds on an undisturbed system: it treats the errors that a concurrent
+//! call can cause as successes, and returns all others.
+
+mod cluster;
+mod coordination;
+mod registry;
+mod store;
+mod supervision;
+
+use steadfast::runtime::BoxFuture;
+use steadfast_sim::TestError;
+
+use super::caller::Caller;
+
+type Outcome = Result<(), TestError>;
+type Operation = fn(&mut Caller) -> BoxFuture<'_, Outcome>;
+
+/// The operation that calls every service and every healthy child.
+pub(super) const EVERY_OBJECT: &str = "cluster.call_all";
+
+macro_rules! operations {
+    ($($module:ident: $($name:ident),+;)+) => {
+        &[$($((
+            concat!(stringify!($module), ".", stringify!($name)),
+            |caller| Box::pin($module::$name(caller)),
+        ),)+)+]
+    };
+}
+
+const OPERATIONS: &[(&str, Operation)] = operations! {
+    store: put, read, transact, lease, keep_alive, watch, compact, transfer_leadership, back_up,
+        probe;
+    coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
+        election, counter, consensus, barrier, double_barrier;
+    registry: register, register_many, watch, lock, scope, via;
+    supervision: tree, dynamic_children, tasks;
+    cluster: call, call_all, forward, stream, short_lived_child, rogue, task, dispatch;
+};
+
+pub(super) fn names() -> Vec<&'static str> {
+    OPERATIONS.iter().map(|(name, _)| *name).collect()
+}
+
+pub(super) fn find(name: &str) -> Option<Operation> {
+    let found = OPERATIONS.iter().find(|(known, _)| *known == name);
+    found.map(|(_, operation)| *operation)
+}
+
+/// Evaluates to the value of a result, or ends the operation successfully if its error matches.
+macro_rules! unless {
+    ($result:expr, $contended:pat) => {
+        match $result {
+            Err($contended) => return Ok(()),
+            other => other?,
+        }
+    };
+}
+use unless;

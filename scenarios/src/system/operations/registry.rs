@@ -1,0 +1,128 @@
+//! Names and groups. Every name belongs to its caller, and ends with it.
+
+use steadfast::Context;
+use steadfast::process::{Address, FullPolicy, Reply};
+use steadfast::registry::{
+    Keys, Metadata, Query, Registration, Registry, RegistrySubscription, Removal, Update, Via,
+};
+use steadfast_sim::TestError;
+
+use super::Outcome;
+use crate::system::caller::Caller;
+use crate::system::programs::{LookUp, NAMES};
+
+fn registry(caller: &Caller) -> Result<Registry, TestError> {
+    Ok(caller.system.registry()?.clone().with_limit(caller.limit))
+}
+
+pub(super) async fn register(caller: &mut Caller) -> Outcome {
+    let (registry, name) = (registry(caller)?, caller.own_name());
+    Context::register(&caller.context, NAMES, &*name).await?;
+    let (node, task) = (caller.any_node(), LookUp(name.clone()));
+    let holder = caller
+        .system
+        .cluster()?
+        .run(node, caller.limit, task)
+        .await?;
+    let is_own = holder == caller.context.id();
+    caller.ensure(is_own, "a_name_resolves_to_its_holder", holder);
+    let metadata = Metadata::new().with("call", caller.id as i64);
+    Registry::update(&registry, Update::replace(NAMES, &*name, metadata)).await?;
+    if caller.rng.chance(0.5) {
+        Registry::unregister(&registry, Removal::new(NAMES, name)).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn register_many(caller: &mut Caller) -> Outcome {
+    let (registry, prefix, process) = (registry(caller)?, caller.own_name(), caller.context.id());
+    let names = (0..caller.rng.one_of(&[1, 3, 10])).map(|index| format!("{prefix}/{index}"));
+    let registrations = names.map(|name| Registration::new(NAMES, name, process));
+    let registered = Registry::register_all(&registry, registrations.collect()).await?;
+    if caller.rng.chance(0.5) {
+        let removed =
+            Registry::unregister_matching(&registry, NAMES, &Query::all(), process).await?;
+        if removed.len() != registered.len() {
+            return Err(
+                format!("{} of {} names were left", removed.len(), registered.len()).into(),
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn watch(caller: &mut Caller) -> Outcome {
+    let (registry, name) = (registry(caller)?, caller.own_name());
+    let mut subscription = registry.watch(NAMES, Query::all().name(&*name))?;
+    caller.within(subscription.next()).await?;
+    Registry::register(
+        &registry,
+        Registration::new(NAMES, name, caller.context.id()),
+    )
+    .await?;
+    let notice = caller
+        .within(RegistrySubscription::next(&mut subscription))
+        .await?;
+    Ok(notice.map(drop).ok_or("the subscription has ended")?)
+}
+
+pub(super) async fn lock(caller: &mut Caller) -> Outcome {
+    let (registry, name) = (registry(caller)?, caller.shared_name("advisory"));
+    let _guard = Registry::lock(&registry, NAMES, &*name, caller.limit).await?;
+    Registry::put_meta(&registry, &*name, true).await?;
+    caller.linger().await;
+    Registry::delete_meta(&registry, &name).await?;
+    Ok(())
+}
+
+pub(super) async fn scope(caller: &mut Caller) -> Outcome {
+    let (registry, scope) = (registry(caller)?, caller.own_name());
+    let keys = caller.rng.one_of(&[Keys::Unique, Keys::Duplicate]);
+    Registry::open_scope(&registry, &*scope, keys).await?;
+    let registration = Registration::new(&*scope, "name", caller.context.id());
+    registry.register(registration).await?;
+    if caller.rng.chance(0.5) {
+        Registry::clear_scope(&registry, &scope, caller.limit).await?;
+    }
+    Registry::close_scope(&registry, &scope).await?;
+    Ok(())
+}
+
+/// Sends messages to the caller itself, by name and by address.
+pub(super) async fn via(caller: &mut Caller) -> Outcome {
+    let (registry, name, limit) = (registry(caller)?, caller.own_name(), caller.limit);
+    let (address, mut mailbox) = caller
+        .context
+        .mailbox::<Option<Reply<()>>>(1, FullPolicy::Wait);
+    let registration = Registration::new(NAMES, &*name, caller.context.id());
+    registry.register(registration.address(&address)).await?;
+    let (via, clock) = (
+        registry.via::<Option<Reply<()>>>(NAMES, name),
+        caller.context.runtime(),
+    );
+    let send = async {
+        Via::send_within(&via, limit, None)
+            .await
+            .map_err(|error| error.to_string())?;
+        Via::call(&via, limit, Some)
+            .await
+            .map_err(|error| error.to_string())?;
+        Address::send(&address, None)
+            .await
+            .map_err(|error| error.to_string())?;
+        let sent = Address::send_within(&address, clock, limit, None).await;
+        sent.map_err(|error| error.to_string())?;
+        let replied = Address::call(&address, clock, limit, Some).await;
+        replied.map_err(|error| error.to_string())
+    };
+    let receive = async {
+        for _ in 0..5 {
+            if let Some(Some(reply)) = mailbox.receive().await {
+                reply.answer(());
+            }
+        }
+        Ok(())
+    };
+    futures_util::future::try_join(send, receive).await?;
+    Ok(())
+}

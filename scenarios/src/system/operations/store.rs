@@ -1,0 +1,144 @@
+//! Operations on the store, and its administration.
+
+use futures_util::future::join;
+use steadfast::System;
+use steadfast::store::{
+    CompactError, Compare, KeepAlive, KeyRange, LeaseHandle, LeaseId, Operation, RaftStore, Read,
+    Store, Transaction, Watch, WatchError,
+};
+
+use super::{Outcome, unless};
+use crate::system::caller::{AMPLE, Caller};
+
+pub(super) async fn put(caller: &mut Caller) -> Outcome {
+    let (store, key) = (caller.store()?, caller.shared_name("key"));
+    let value = vec![caller.id as u8; caller.rng.one_of(&[0, 10, 10, 1_000, 70_000])];
+    let known = caller.known_revision();
+    let revision = Store::put(&store, &*key, value.clone()).await?;
+    caller.saw_revision(known.next(), revision);
+    let entry = Store::get(&store, key).await?;
+    let is_visible = entry.as_ref().is_some_and(|entry| {
+        let is_own = entry.mod_revision == revision && entry.value.as_bytes() == value;
+        is_own || entry.mod_revision > revision
+    });
+    let found = entry.map(|entry| entry.mod_revision);
+    caller.ensure(is_visible, "a_write_is_visible", (revision, found));
+    Ok(())
+}
+
+pub(super) async fn read(caller: &mut Caller) -> Outcome {
+    let limit = caller.rng.one_of(&[1, 2, 100]);
+    let mut read = Read::new(KeyRange::all()).limit(limit);
+    if caller.rng.chance(0.5) {
+        read = read.descending();
+    }
+    let known = caller.known_revision();
+    let reading = Store::read(&caller.store()?, read).await?;
+    caller.saw_revision(known, reading.revision);
+    let lens = (reading.entries.len(), reading.count.min(limit));
+    caller.ensure(lens.0 == lens.1, "a_read_is_complete", lens);
+    Ok(())
+}
+
+pub(super) async fn transact(caller: &mut Caller) -> Outcome {
+    let (store, key) = (caller.store()?, caller.own_name());
+    for expected in [true, false] {
+        let create = Transaction::when([Compare::missing(&*key)]).then([Operation::put(&*key, "")]);
+        let known = caller.known_revision();
+        let done = Store::transact(&store, create).await?;
+        caller.saw_revision(known, done.revision);
+        caller.ensure(done.succeeded == expected, "a_write_is_applied_once", done);
+    }
+    let deleted = Store::delete(&store, KeyRange::key(key)).await?;
+    caller.ensure(deleted == 1, "a_write_is_applied_once", deleted);
+    Ok(())
+}
+
+pub(super) async fn lease(caller: &mut Caller) -> Outcome {
+    let (store, key) = (caller.store()?, caller.own_name());
+    let granted = if caller.rng.chance(0.5) {
+        Store::grant(&store, AMPLE).await?
+    } else {
+        Store::grant_as(&store, LeaseId((1 << 40) + caller.id), AMPLE).await?
+    };
+    let put = Operation::put_leased(&*key, "", granted.lease);
+    store.transact(Transaction::of([put])).await?;
+    Store::keep_alive(&store, granted.lease).await?;
+    Store::lease(&store, granted.lease).await?;
+    if !Store::leases(&store).await?.contains(&granted.lease) {
+        return Err("the lease has expired".into());
+    }
+    Store::revoke(&store, granted.lease).await?;
+    let entry = store.get(key).await?;
+    caller.ensure(entry.is_none(), "a_key_ends_with_its_lease", entry);
+    Ok(())
+}
+
+pub(super) async fn keep_alive(caller: &mut Caller) -> Outcome {
+    let (ttl, clock) = (caller.system.config().session_ttl, caller.context.runtime());
+    let kept = KeepAlive::grant(&caller.store()?, clock.clone(), ttl).await?;
+    let handle = kept.handle();
+    let hold = async {
+        System::sleep(&caller.system, ttl + ttl / 4).await;
+        let closed = LeaseHandle::close(&handle).await;
+        LeaseHandle::ended(&handle).await;
+        closed
+    };
+    Ok(join(KeepAlive::run(kept), hold).await.1?)
+}
+
+pub(super) async fn watch(caller: &mut Caller) -> Outcome {
+    let (store, key) = (caller.store()?, caller.own_name());
+    let mut live = Store::watch(&store, KeyRange::key(&*key)).await?;
+    let mut revisions = Vec::new();
+    for _ in 0..caller.rng.between(1, 3) {
+        revisions.push(store.put(&*key, "").await?);
+    }
+    let past = Store::watch_from(&store, KeyRange::key(&*key), revisions[0]).await;
+    let mut past = unless!(past, WatchError::Compacted { .. });
+    for watch in [&mut live, &mut past] {
+        for revision in &revisions {
+            let changes = caller.within(Watch::next(watch)).await?;
+            let changes = unless!(changes, WatchError::Compacted { .. });
+            let pair = (changes.revision, *revision);
+            caller.ensure(pair.0 == pair.1, "a_watch_delivers_each_change", pair);
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn compact(caller: &mut Caller) -> Outcome {
+    let store = caller.store()?;
+    let revision = store.put("compaction", "").await?;
+    let compacted = Store::compact(&store, revision).await;
+    unless!(compacted, CompactError::Compacted { .. });
+    Ok(())
+}
+
+/// Must not disturb other calls. Its own result depends on concurrent transfers.
+pub(super) async fn transfer_leadership(caller: &mut Caller) -> Outcome {
+    let successor = caller.any_node();
+    if let Ok(raft) = caller.system.raft() {
+        drop(RaftStore::transfer_lead(raft, successor, caller.limit).await);
+    }
+    Ok(())
+}
+
+pub(super) async fn back_up(caller: &mut Caller) -> Outcome {
+    if let Ok(raft) = caller.system.raft() {
+        let known = caller.known_revision();
+        let backup = RaftStore::backup(raft, caller.limit).await?;
+        caller.saw_revision(known, backup.revision());
+    }
+    Ok(())
+}
+
+pub(super) async fn probe(caller: &mut Caller) -> Outcome {
+    let alive = System::alive(&caller.system).await;
+    let ready = System::ready(&caller.system).await;
+    let missing = System::status(&caller.system).await.missing;
+    if !alive.ok || !ready.ok || !missing.is_empty() {
+        return Err(format!("{alive:?}, {ready:?}, the status lacks {missing:?}").into());
+    }
+    Ok(())
+}

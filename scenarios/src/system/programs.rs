@@ -1,0 +1,307 @@
+//! The workers, tasks and cluster children that the nodes run.
+
+use std::future::pending;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::Context;
+use steadfast::cluster::{Child, ClusterAddress, Message, Task};
+use steadfast::process::{FullPolicy, Mailbox, Next, ProcessId, ProcessSpec, Reply};
+use steadfast::registry::Registry;
+use steadfast::runtime::{BoxFuture, Identity as _, NodeId};
+use steadfast_sim::TestError;
+
+use super::caller::AMPLE;
+use super::excuses::{self, Excuse, violate};
+use super::ledger::{ledger, simulator};
+use crate::common::Rng;
+use crate::common::panics::PanicOnDrop;
+
+/// The type of the healthy cluster children.
+pub(super) const ACCOUNTS: &str = "accounts";
+/// The type of the cluster children that misbehave.
+pub(super) const ROGUES: &str = "rogues";
+pub(super) const SINGLETON: &str = "only";
+pub(super) const NAMES: &str = "names";
+pub(super) const GROUPS: &str = "groups";
+/// The group of all services.
+pub(super) const SERVICES: &str = "services";
+
+/// The way in which a process ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Ending {
+    Returns,
+    Fails,
+    Panics,
+    /// It runs until it is stopped.
+    Hangs,
+    IgnoresStop,
+    FailsWhenStopped,
+    PanicsWhenDropped,
+}
+
+/// The behaviour of a process.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Shape {
+    pub(super) ending: Ending,
+    delay_ms: u64,
+    /// The seed of the shape of its child, if it has one.
+    child: Option<u64>,
+}
+
+impl Shape {
+    pub(super) fn draw(rng: &mut Rng) -> Self {
+        let ending = rng.one_of(&[
+            Ending::Returns,
+            Ending::Fails,
+            Ending::Panics,
+            Ending::Hangs,
+            Ending::IgnoresStop,
+            Ending::FailsWhenStopped,
+            Ending::PanicsWhenDropped,
+        ]);
+        Self {
+            ending,
+            delay_ms: rng.one_of(&[0, 0, 1, 10, 100]),
+            child: rng.chance(0.3).then(|| rng.between(0, u32::MAX.into())),
+        }
+    }
+
+    /// Returns whether its result depends on its ending alone.
+    pub(super) const fn is_childless(self) -> bool {
+        self.child.is_none()
+    }
+}
+
+impl Message for Shape {
+    const NAME: &str = "shape";
+}
+
+impl Task for Shape {
+    type Output = ();
+}
+
+/// Behaves as the shape says.
+pub(super) fn run_shape(
+    context: Context,
+    shape: Shape,
+) -> BoxFuture<'static, Result<(), TestError>> {
+    Box::pin(async move {
+        if let Some(seed) = shape.child {
+            let child = Shape::draw(&mut Rng::new(seed, "child"));
+            let body = move |context| run_shape(context, child);
+            context.spawn_child(ProcessSpec::new("helper"), body)?;
+        }
+        let _guard = PanicOnDrop::armed_if(shape.ending == Ending::PanicsWhenDropped);
+        let outlives_stop = [Ending::IgnoresStop, Ending::FailsWhenStopped];
+        context.trap_exit(outlives_stop.contains(&shape.ending));
+        if shape.ending == Ending::FailsWhenStopped {
+            Context::exit_requested(&context).await;
+        }
+        context.sleep(Duration::from_millis(shape.delay_ms)).await;
+        match shape.ending {
+            Ending::Returns => Ok(()),
+            Ending::Fails | Ending::FailsWhenStopped => Err("the process was told to fail".into()),
+            Ending::Panics => panic!("the process was told to panic"),
+            Ending::Hangs | Ending::IgnoresStop | Ending::PanicsWhenDropped => pending().await,
+        }
+    })
+}
+
+/// A task that waits until its node knows the holder of a name.
+#[derive(Serialize, Deserialize)]
+pub(super) struct LookUp(pub(super) String);
+
+impl Message for LookUp {
+    const NAME: &str = "look_up";
+}
+
+impl Task for LookUp {
+    type Output = ProcessId;
+}
+
+pub(super) async fn look_up(context: Context, name: LookUp) -> Result<ProcessId, TestError> {
+    let system = context.system()?;
+    let entry = Registry::await_registered(system.registry()?, NAMES, name.0, AMPLE).await?;
+    Ok(entry.process)
+}
+
+/// Identifies a message among those of one call, which go to one receiver.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Stamp {
+    pub(super) call: u64,
+    pub(super) number: u64,
+    /// Whether it was sent before its predecessor was accepted.
+    pub(super) is_concurrent: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Adds one to the balance, and replies with it.
+    Deposit(Reply<u64>),
+    /// A message whose order is checked, with padding.
+    Stamped(Stamp, Vec<u8>),
+    /// Deposits in the named account, and replies whether that has succeeded.
+    Forward(String, Reply<Result<u64, String>>),
+    /// Makes the receiver send a message to itself.
+    Remind,
+    Reminder,
+    Misbehave(Shape),
+}
+
+impl Message for Request {
+    const NAME: &str = "request";
+}
+
+/// A message for a group.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Ping;
+
+impl Message for Ping {
+    const NAME: &str = "ping";
+}
+
+fn check_order(context: &Context, stamp: Stamp) {
+    let ledger = ledger(context);
+    let last = ledger.lock().handled.insert(stamp.call, stamp.number);
+    if last >= Some(stamp.number) {
+        let invariant = if stamp.is_concurrent && last != Some(stamp.number) {
+            "concurrent_messages_stay_in_order"
+        } else {
+            "messages_arrive_once_and_in_order"
+        };
+        let subject = format!("call {}", stamp.call);
+        let detail = format!("message {} arrives after {last:?}", stamp.number);
+        violate(simulator(context), invariant, &subject, detail);
+    }
+}
+
+/// Checks the state with which an instance of an account starts.
+fn open_account(context: &Context, child: &Child<Request, u64>) {
+    let (runtime, ledger) = (simulator(context), ledger(context));
+    let (subject, state) = (format!("account {}", child.name), child.state);
+    let mut notes = Vec::new();
+    {
+        let mut ledger = ledger.lock();
+        let account = ledger.accounts.entry(child.name.to_string()).or_default();
+        let mut complain = |excuse: Excuse, invariant, before: u64| {
+            let detail = format!("starts with {state} after {before}, with {}", child.token);
+            notes.push(excuse.complaint(invariant, &subject, detail));
+        };
+        if let Some(token) = account.token.filter(|token| *token >= child.token) {
+            complain(Excuse::Nothing, "tokens_increase", token.0.0);
+        }
+        let is_revived = account.was_given_up && state == 0;
+        let is_known = state == account.opening || account.returned.contains(&state);
+        if is_revived && account.opening > 0 {
+            complain(
+                Excuse::Nothing,
+                "a_revived_child_keeps_its_state",
+                account.opening,
+            );
+        } else if !is_revived && (!is_known || state < account.opening) {
+            complain(
+                Excuse::Nothing,
+                "a_stored_state_arrives_intact",
+                account.opening,
+            );
+        } else if state < account.balance {
+            complain(
+                Excuse::Accident,
+                "state_is_lost_only_by_accident",
+                account.balance,
+            );
+        }
+        account.token = Some(child.token);
+        account.opening = state;
+        account.balance = state;
+    }
+    notes.push(excuses::beginning(&subject));
+    notes.into_iter().for_each(|note| runtime.note(note));
+}
+
+/// A cluster child that never fails.
+pub(super) async fn account(
+    context: Context,
+    mut child: Child<Request, u64>,
+) -> Result<u64, TestError> {
+    open_account(&context, &child);
+    let (cluster, ledger) = (context.system()?.cluster()?.clone(), ledger(&context));
+    let name = child.name.to_string();
+    while let Some(request) = Mailbox::receive(&mut child.mailbox).await {
+        match request {
+            Request::Deposit(reply) => {
+                child.state += 1;
+                ledger
+                    .lock()
+                    .accounts
+                    .entry(name.clone())
+                    .or_default()
+                    .balance = child.state;
+                reply.answer(child.state);
+            }
+            Request::Stamped(stamp, _) => check_order(&context, stamp),
+            Request::Forward(other, reply) => {
+                let other = cluster.address(ACCOUNTS, other);
+                let balance = other.call(AMPLE, Request::Deposit).await;
+                reply.answer(balance.map_err(|error| error.to_string()));
+            }
+            Request::Remind => {
+                // Its own mailbox may be full, so it must not wait for long.
+                let own: ClusterAddress<Request> = cluster.address(ACCOUNTS, &*name);
+                drop(own.send(AMPLE / 100, Request::Reminder).await);
+            }
+            Request::Reminder | Request::Misbehave(_) => {}
+        }
+    }
+    let mut ledger = ledger.lock();
+    let account = ledger.accounts.entry(name).or_default();
+    account.returned.insert(child.state);
+    Ok(child.state)
+}
+
+/// A cluster child that misbehaves when told to, and when its mailbox is closed. Its state is the
+/// shape for the latter.
+pub(super) async fn rogue(
+    context: Context,
+    mut child: Child<Request, Shape>,
+) -> Result<Shape, TestError> {
+    let mut shape = child.state;
+    while let Some(request) = child.mailbox.receive().await {
+        if let Request::Misbehave(now) = request {
+            shape = now;
+            break;
+        }
+    }
+    run_shape(context, shape).await?;
+    Ok(shape)
+}
+
+pub(super) fn echo_name(node: NodeId) -> String {
+    format!("echo-{node}")
+}
+
+/// The service of a node, which has a name and is a member of [`SERVICES`].
+pub(super) async fn echo(context: Context) -> Result<(), TestError> {
+    let (address, mut requests) = context.mailbox::<Request>(4, FullPolicy::Wait);
+    let (group, _pings) = context.mailbox::<Ping>(1, FullPolicy::DropOldest);
+    let name = echo_name(context.runtime().node());
+    let registry = context.system()?.registry()?.clone();
+    let pause = Duration::from_millis(200);
+    while registry.held_by(context.id()).len() < 2 {
+        // A registration fails while the store is unavailable or an earlier holder is still known.
+        drop(Context::serve(&context, NAMES, &*name, &address).await);
+        drop(Context::serve(&context, GROUPS, SERVICES, &group).await);
+        if registry.held_by(context.id()).len() < 2 {
+            context.sleep(pause).await;
+        }
+    }
+    while let Next::Message(request) = Context::next(&context, &mut requests).await {
+        match request {
+            Request::Deposit(reply) => reply.answer(0),
+            Request::Stamped(stamp, _) => check_order(&context, stamp),
+            Request::Forward(..) | Request::Remind | Request::Reminder | Request::Misbehave(_) => {}
+        }
+    }
+    Ok(())
+}

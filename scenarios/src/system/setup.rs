@@ -1,0 +1,181 @@
+//! The configuration of the nodes and the faults of a run, both drawn from its seed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::cluster::ChildType;
+use steadfast::process::{FullPolicy, Node, ProcessSpec};
+use steadfast::registry::consistent::ConsistentConfig;
+use steadfast::registry::{BackendConfig, RegistryConfig};
+use steadfast::runtime::Identity as _;
+use steadfast::{System, SystemBuilder, SystemConfig};
+use steadfast_sim::fault::{Episode, ExtendedFault, ExtendedFaultKind, FaultKind, Swarm, Target};
+use steadfast_sim::{Plan, SimRuntime, TestError};
+
+use super::excuses::violate;
+use super::ledger::Ledger;
+use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
+use super::{driver, operations};
+use crate::common::Mutex;
+use crate::common::{Handles, Rng, fault_profiles, generate_latency};
+use crate::store::scenarios::registers::start_etcd;
+
+/// The time until which calls and faults begin.
+pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
+
+/// The events that trigger faults.
+const EVENTS: [&str; 10] = [
+    "store.led",
+    "store.voted",
+    "store.stored data/leader",
+    "disk.sync",
+    "coordination.",
+    "coordination.session.",
+    "registry.",
+    "child.",
+    "node.started",
+    "node.stopping",
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Engine {
+    Memory,
+    Raft,
+    Etcd,
+}
+
+/// The choices that all nodes share.
+struct Settings {
+    engine: Engine,
+    config: SystemConfig,
+    mailbox_len: usize,
+}
+
+impl Settings {
+    fn of(plan: &Plan) -> Self {
+        let mut rng = Rng::new(plan.seed, "settings");
+        let engines = [Engine::Memory, Engine::Raft, Engine::Raft, Engine::Etcd];
+        let engine = rng.one_of(&engines[usize::from(plan.topology.nodes > 1)..]);
+        let mut config = SystemConfig::default();
+        config.session_ttl = Duration::from_secs(rng.between(2, 4));
+        config.stop_limit = Duration::from_secs(rng.one_of(&[1, 5]));
+        config.start_limit = Duration::from_secs(3_600);
+        config.snapshot_entries = rng.one_of(&[None, Some(10), Some(100)]);
+        if plan.topology.nodes > 1 && rng.chance(0.4) {
+            let backend = BackendConfig::consistent(ConsistentConfig::default());
+            config.registry = Some(RegistryConfig::new().backend(backend));
+        }
+        let mailbox_len = rng.one_of(&[1, 2, 1_024]);
+        Self {
+            engine,
+            config,
+            mailbox_len,
+        }
+    }
+
+    fn builder(&self) -> SystemBuilder {
+        let accounts = ChildType::new(ACCOUNTS, programs::account);
+        let accounts = accounts.mailbox(self.mailbox_len, FullPolicy::Wait);
+        System::from_config(self.config.clone())
+            .names(NAMES)
+            .groups(GROUPS)
+            .child_type(accounts)
+            .child_type(ChildType::new(ROGUES, programs::rogue))
+            .singleton(SINGLETON, programs::account)
+            .task(programs::run_shape)
+            .task(programs::look_up)
+            .worker("echo", programs::echo)
+    }
+}
+
+/// Returns whether the system's own Raft cluster holds the store.
+pub(super) fn has_raft(plan: &Plan) -> bool {
+    Settings::of(plan).engine == Engine::Raft
+}
+
+pub(super) fn plan(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "system");
+    plan.topology.nodes = rng.one_of(&[1, 2, 3, 3, 3, 3, 4, 5]);
+    // Without a quorum, each component waits for the store before it stops.
+    plan.limits.stop = Duration::from_secs(30);
+    generate_latency(plan);
+    let (count, nodes) = (rng.one_of(&[30, 100, 200]), plan.topology.nodes);
+    let actions = operations::names();
+    plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
+    plan.episodes = swarm(plan, &mut rng).draw(plan.seed, &plan.topology);
+    fault_profiles::limit_drift(&mut plan.episodes);
+    plan.limits.safety = driver::length_max(plan);
+    if rng.chance(0.5) {
+        let (fault, time) = (
+            ExtendedFault::FaultPoints,
+            Duration::ZERO..plan.limits.safety,
+        );
+        let points = Episode::during(fault.into(), Target::All, time);
+        plan.episodes.push(points);
+    }
+}
+
+fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
+    use ExtendedFaultKind::{Kill, Stop, StoreErrors};
+    let stalls = [FaultKind::Pause, FaultKind::Slow];
+    let accidents = Swarm::of(FaultKind::MESSAGES)
+        .and(&stalls)
+        .and(FaultKind::CLOCKS)
+        .and(&[FaultKind::TornTail])
+        .weight(FaultKind::Crash, 3)
+        .intensity(3.0)
+        .slow_disks(0.5)
+        .on_events(1.0, EVENTS)
+        .chains(0.5)
+        .sequences(0.3);
+    let swarm = match rng.between(0, 5) {
+        // This store does not survive its node.
+        _ if Settings::of(plan).engine == Engine::Memory => Swarm::of(&stalls)
+            .intensity(1.0)
+            .extended(1.0, &[StoreErrors]),
+        0 => Swarm::of(&[]),
+        1 => Swarm::of(&[]).extended(2.0, &[Stop]),
+        2 => Swarm::of(&[]).extended(3.0, &[StoreErrors, StoreErrors, Stop, Kill]),
+        _ => accidents.extended(1.5, &[Stop, Kill, StoreErrors]),
+    };
+    let longest = Duration::from_secs(rng.one_of(&[1, 3, 6]));
+    swarm
+        .between(Duration::ZERO, BUSY_UNTIL)
+        .lengths(longest / 50, longest)
+}
+
+pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
+    let ledger = node.runtime().shared_state::<Mutex<Ledger>>();
+    if ledger.lock().removed == Some(node.runtime().node()) {
+        return Ok(());
+    }
+    let own = node.clone();
+    node.start(ProcessSpec::new("main"), async move |_| {
+        run(&own, &plan).await
+    })?;
+    Ok(())
+}
+
+/// Starts the node's system, which waits for a quorum of the store, and watches it.
+async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
+    let (settings, nodes) = (Settings::of(plan), plan.topology.nodes);
+    let mut builder = settings.builder().id(node.runtime().node().0);
+    if nodes > 1 || settings.engine == Engine::Raft {
+        builder = builder.nodes(1..=nodes);
+    }
+    if settings.engine == Engine::Etcd {
+        let store = start_etcd(node, nodes).await?;
+        builder = builder.store_from(move |_| store.clone());
+    }
+    let system = SystemBuilder::start_on(builder, node).await?;
+    Handles::publish(node.runtime(), system.clone());
+    if let Err(error) = System::ended(&system).await {
+        violate(
+            node.runtime(),
+            "the_system_keeps_running",
+            "the system",
+            error,
+        );
+    }
+    Ok(())
+}
