@@ -147,25 +147,8 @@ pub mod history {
     //! {"process":"b","type":"info","error":"timed out"}
     //! ```
     //!
-    //! | field | appears in | meaning |
-    //! |---|---|---|
-    //! | `history_version` | an optional first line, with no other field | 1 |
-    //! | `process` | every event | the client, an integer or a string; it has one pending operation at a time |
-    //! | `type` | every event | `invoke`, `ok`, `fail` (definitely did not take effect) or `info` (unknown) |
-    //! | `op`, or Jepsen's `f` | invocations; optional in completions | the operation; see the models |
-    //! | `key` | invocations; optional in completions | the object, an integer or a string; operations without a key share one object |
-    //! | `value` | both | the argument or result: null, a boolean, an integer, a string, or a list of these |
-    //! | `time` | both, optional | nanoseconds since any origin |
-    //! | `error` | completions, optional | a human-readable message |
-    //!
-    //! An omitted value is null, and unknown fields are ignored. Events are ordered by their
-    //! position in the file. Timestamps are informational, but the file is rejected if they
-    //! restart, as in concatenated logs of several clients. The objects may also be enclosed in
-    //! an array and may span lines.
-    //!
-    //! An event with `f` follows Jepsen's conventions: a value `[k v]` without a `key` refers
-    //! to key `k`, events of the process `nemesis` are skipped, and `ok` echoes the
-    //! invocation's value unless there is a result.
+    //! The manual page `docs/sweeps.md` specifies the fields, and Jepsen's conventions, under
+    //! "History file format".
 
     pub use crate::record::history::{
         Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits,
