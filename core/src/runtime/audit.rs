@@ -4,6 +4,9 @@
 //! end: a handle was dropped, a signal was queued, an error was read. It is emitted apart
 //! from the code that it vouches for, so that one bug does not remove both. It is not part
 //! of a trace, and is built only if the runtime [is audited](super::Observer::is_audited).
+//!
+//! Evidence is a separate type because new events would break exhaustive enums and existing
+//! snapshots.
 
 use std::time::Duration;
 

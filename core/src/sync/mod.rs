@@ -2,6 +2,10 @@
 //!
 //! Waiters are woken in the order in which they began to wait, and combinators poll their
 //! futures in argument order, so a simulated run stays deterministic.
+//!
+//! The notifications are for waiters that any task may notify. A waker that belongs to one
+//! state, as in a mailbox, is instead stored under that state's lock: a second lock would slow
+//! the hot path, and extra wake-ups would change schedules.
 
 mod lock;
 mod notify;

@@ -3,6 +3,8 @@
 //! A [`Reply`] is encoded as nothing. Decoding one creates a local channel, whose receiving
 //! half goes to the code that is decoding the message. Serde passes no context to nested
 //! values, so a thread-local carries it for the duration of one encoding or decoding.
+//!
+//! One handler thus serves both local and remote calls, through an ordinary mailbox.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};

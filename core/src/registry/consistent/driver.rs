@@ -1,5 +1,9 @@
 //! The driver: maintains the store session, consumes the watch and executes changes. All
 //! waiting in this backend happens here.
+//!
+//! It is the node's only writer, and builds the view from the watch. A caller's next read
+//! reflects the result of its previous request. Callers do not write to the store themselves,
+//! because nothing would then complete a cancelled request.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

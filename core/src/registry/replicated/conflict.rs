@@ -1,4 +1,7 @@
 //! Conflict resolution for a name registered on two nodes.
+//!
+//! Each node resolves a conflict by comparing the claims. If a claim, such as its priority,
+//! could change in the meantime, both sides might give up the name.
 
 use std::cmp::{Ordering, Reverse};
 use std::fmt;

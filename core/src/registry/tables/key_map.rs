@@ -3,6 +3,9 @@
 //! shard or bucket. A persistent map behind `arc-swap` would copy a path on each change and
 //! take logarithmic time per lookup. All partitions of a backend share one map, so only
 //! writers need to know a name's partition.
+//!
+//! Keys are hashed by `foldhash`, seeded from the runtime's entropy, so that every replay
+//! partitions them identically. The output of `ahash` is not stable enough for that.
 
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 

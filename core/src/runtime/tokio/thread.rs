@@ -3,6 +3,8 @@
 //! User tasks can stall their executor's threads by computing for seconds, waiting for a
 //! lock or printing a backtrace. The work that keeps a node in its cluster therefore runs
 //! here: connections and their timers, system processes, and file I/O.
+//!
+//! A worker that blocks its thread thus cannot cost the node its leadership.
 
 use std::convert::Infallible;
 use std::sync::{Arc, mpsc};

@@ -1,4 +1,8 @@
 //! The accumulated results of a sweep.
+//!
+//! The digest of every run is kept, at 16 bytes each, and the sweep's digest is computed from
+//! them in scenario and seed order. Resumed and sharded sweeps can thus be compared with
+//! uninterrupted ones.
 
 use std::collections::BTreeMap;
 use std::mem;

@@ -3,6 +3,8 @@
 //! `mentions` parses the failure message and `subject` extracts what each record concerns.
 //! `relevance` ranks the records by both, or `step` does if the failure names a workload step.
 //! `pending`, `origins` and `causal_past` add remarks, and `explanation` renders the result.
+//!
+//! All of this is computed from the trace after the run, so it adds no cost to passing runs.
 
 mod causal_past;
 mod divergence;

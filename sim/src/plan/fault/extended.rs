@@ -4,6 +4,9 @@
 //! field. An extended fault is therefore packed into values of [`Fault::Reorder`] that are
 //! not valid reorderings. Only this file knows the packing: all other code calls
 //! [`Fault::extended`], and serialized and debug output show the extended fault itself.
+//!
+//! A separate list of faults beside the plan would not work: `Capsule`, `PlannedRun` and
+//! `run_plan` could not carry it, so replays would silently lose faults.
 
 use std::time::Duration;
 

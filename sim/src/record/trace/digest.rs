@@ -1,4 +1,7 @@
 //! The 128-bit digest of a trace.
+//!
+//! It is xxh3-128 over a canonical binary encoding of the records. A digest identifies a run
+//! and has no security role, so the hash was chosen for speed.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,7 @@
 //! The capsule format and its parser.
+//!
+//! The format version implies the [`SimulationModel`] under which a capsule replays. The model
+//! cannot be a field of [`Plan`], which is an exhaustive public struct.
 
 use std::fs::File;
 use std::io::Read;

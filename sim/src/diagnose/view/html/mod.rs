@@ -3,6 +3,9 @@
 //! The page is the template `page/page.html` with the style sheet, the scripts and the
 //! run's data inserted. The data is JSON in a non-executable element. The scripts insert it
 //! into the page only as text, so names may contain any characters.
+//!
+//! The scripts draw on a canvas and need no network access. They use no charting library,
+//! because those cannot draw lanes with messages between them.
 
 pub(super) mod data;
 mod events;

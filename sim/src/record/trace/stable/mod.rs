@@ -1,4 +1,7 @@
 //! A text form of a trace that depends on the protocol's behavior and not on the schedule.
+//!
+//! Events are ordered by object and fencing token, not by vector clock. Raft heartbeats make
+//! almost all events causally related, in an order that depends on the schedule.
 
 mod describe;
 mod identifiers;

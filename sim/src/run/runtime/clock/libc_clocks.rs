@@ -3,6 +3,8 @@
 //! madsim defines `clock_gettime` and `gettimeofday` with one time for all nodes, and a symbol
 //! cannot be defined twice. The build script therefore links a linker script that points both
 //! symbols at the functions here. Without it, these functions are never called.
+//!
+//! The script avoids both a fork of madsim and linker flags that every user would have to set.
 
 #![cfg(target_os = "linux")]
 #![expect(unsafe_code, reason = "defines and calls functions of the C library")]

@@ -1,4 +1,6 @@
 //! The current and durable contents of one file.
+//!
+//! A plain crash loses all unsynced changes. Under `TornTail`, the seed chooses which survive.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -1,5 +1,9 @@
 //! The service manager of a test's nodes: it restarts programs that fail, and detects the
 //! ones that do not recover after the faults have healed.
+//!
+//! This recovery check ends a test: it heals all faults, and fails if a program stays down with
+//! an error. A permanent fault is never healed earlier for a waiting client, because that would
+//! hide a lack of fault tolerance.
 
 use std::sync::Arc;
 use std::time::Duration;

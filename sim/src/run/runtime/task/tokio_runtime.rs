@@ -11,6 +11,9 @@
 //! driver also polls it: every millisecond while the node is busy and a library uses the
 //! runtime, and less often otherwise. Without this backoff, polling would take more than
 //! half of the time of a run that uses no such library.
+//!
+//! The alternative to a real runtime would be to maintain copies of `axum::serve` and of
+//! tonic's server.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,4 +1,9 @@
 //! Verifies that a certificate identifies a node.
+//!
+//! A certificate names its node and cluster as a DNS name, such as `n1.shop`. Unlike custom
+//! fields, such a name can be issued by any tool and checked by standard name verification.
+//! Unlike a key that all nodes share, a leaked certificate of one node does not compromise the
+//! others.
 
 use std::sync::Arc;
 

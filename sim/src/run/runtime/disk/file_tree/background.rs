@@ -2,7 +2,7 @@
 //!
 //! tokio performs a write on another thread, so other handles see the data at an unspecified
 //! later time. No task stands in for that thread here: each access to the disk first applies
-//! the writes that are due.
+//! the writes that are due, so they add no task or trace event.
 
 use super::Entry;
 
