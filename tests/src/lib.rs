@@ -51,3 +51,7 @@ struct Snapshots;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/simulated-network.md")]
 struct SimulatedNetwork;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/checkers.md")]
+struct Checkers;
