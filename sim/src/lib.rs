@@ -1,15 +1,43 @@
 //! Deterministic simulation testing for distributed systems.
 //!
 //! The simulator runs a whole cluster in one process, on simulated time, and injects
-//! crashes, pauses, partitions, message loss, clock drift and disk faults. It runs code
-//! that is written on the Steadfast runtime and, through `steadfast-tokio`, plain tokio
-//! programs. Checkers verify each run, and failing runs are shrunk and can be replayed
-//! exactly.
+//! crashes, pauses, partitions, message loss, clock drift and disk faults. Checkers verify
+//! each run, and failing runs are shrunk and can be replayed exactly.
+//!
+//! It runs code that is written on the Steadfast runtime and, through `steadfast-tokio`, plain
+//! tokio programs. On x86-64 Linux, the *process hosts* of `steadfast-host` also run unmodified
+//! programs, each in an operating-system process of its own, with their threads, `std::fs`
+//! and C libraries.
 //!
 //! # Getting started
 //!
 //! Build with `--cfg madsim`: set both `rustflags` and `rustdocflags` to `["--cfg", "madsim"]`
 //! under `[build]` in `.cargo/config.toml`.
+//!
+//! Put the following in a `#[test]` function. It runs Steadfast's replicated store (feature
+//! `raft` of `steadfast`) on three nodes while messages are dropped, delayed and reordered, and
+//! checks the clients' history for linearizability:
+//!
+//! ```no_run
+//! use steadfast_sim::check::linearizability::Kv;
+//! use steadfast_sim::fault::{FaultKind, Swarm};
+//! use steadfast_sim::{Clients, test};
+//!
+//! let clients = Clients::new(Kv, |client| async move { Ok(client.system().await) })
+//!     .operation("put", |system, call| async move {
+//!         system.store()?.put(call.key(), call.text()).await?;
+//!         Ok(())
+//!     })
+//!     .operation("get", |system, call| async move {
+//!         let found = system.store()?.get(call.key()).await?;
+//!         Ok(found.map(|entry| entry.value.to_string()))
+//!     });
+//! test("store_is_linearizable")
+//!     .seeds(0..5)
+//!     .system(|system| system.store())
+//!     .swarm(Swarm::of(FaultKind::MESSAGES))
+//!     .run_clients(clients);
+//! ```
 //!
 //! - [`test()`] builds a simulated test for `cargo test` or `cargo nextest`.
 //! - [`Clients`] generates a random workload and checks its history for linearizability.
