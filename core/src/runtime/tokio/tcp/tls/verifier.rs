@@ -2,8 +2,7 @@
 //!
 //! A certificate names its node and cluster as a DNS name, such as `n1.shop`. Unlike custom
 //! fields, such a name can be issued by any tool and checked by standard name verification.
-//! Unlike a key that all nodes share, a leaked certificate of one node does not compromise the
-//! others.
+//! Each node can have its own key, because a leak of a shared key would compromise every node.
 
 use std::sync::Arc;
 
