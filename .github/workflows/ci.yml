@@ -15,11 +15,12 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    # Debian packages both etcd and Chromium, which `.ci/run` installs.
+    # Debian packages both etcd and Chromium.
     container: rust:1.95-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install --yes --no-install-recommends etcd-server chromium prometheus
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4
