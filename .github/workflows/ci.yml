@@ -4,16 +4,20 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  # The event is part of the group, so that a push does not cancel the nightly sweep.
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   ci:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     # Debian packages both etcd and Chromium.
     container: rust:1.95-bookworm
@@ -22,6 +26,22 @@ jobs:
       - uses: actions/checkout@v4
       - run: apt-get update && apt-get install --yes --no-install-recommends etcd-server chromium prometheus
       - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: capsules
+          path: target/capsules
+          if-no-files-found: ignore
+
+  # Runs every scenario with seeds that differ each night.
+  sweep:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    container: rust:1.95-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo run --profile dist --locked -- run --date "$(date -u +%F)" --for 1h --out target/capsules
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
