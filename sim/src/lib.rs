@@ -1,15 +1,43 @@
 //! Deterministic simulation testing for distributed systems.
 //!
 //! The simulator runs a whole cluster in one process, on simulated time, and injects
-//! crashes, pauses, partitions, message loss, clock drift and disk faults. It runs code
-//! that is written on the Steadfast runtime and, through `steadfast-tokio`, plain tokio
-//! programs. Checkers verify each run, and failing runs are shrunk and can be replayed
-//! exactly.
+//! crashes, pauses, partitions, message loss, clock drift and disk faults. Checkers verify
+//! each run, and failing runs are shrunk and can be replayed exactly.
+//!
+//! It runs code that is written on the Steadfast runtime and, through `steadfast-tokio`, plain
+//! tokio programs. On x86-64 Linux, the *process hosts* of `steadfast-host` also run unmodified
+//! programs, each in an operating-system process of its own, with their threads, `std::fs`
+//! and C libraries.
 //!
 //! # Getting started
 //!
 //! Build with `--cfg madsim`: set both `rustflags` and `rustdocflags` to `["--cfg", "madsim"]`
 //! under `[build]` in `.cargo/config.toml`.
+//!
+//! Put the following in a `#[test]` function. It runs Steadfast's replicated store (feature
+//! `raft` of `steadfast`) on three nodes while messages are dropped, delayed and reordered, and
+//! checks the clients' history for linearizability:
+//!
+//! ```no_run
+//! use steadfast_sim::check::linearizability::Kv;
+//! use steadfast_sim::fault::{FaultKind, Swarm};
+//! use steadfast_sim::{Clients, test};
+//!
+//! let clients = Clients::new(Kv, |client| async move { Ok(client.system().await) })
+//!     .operation("put", |system, call| async move {
+//!         system.store()?.put(call.key(), call.text()).await?;
+//!         Ok(())
+//!     })
+//!     .operation("get", |system, call| async move {
+//!         let found = system.store()?.get(call.key()).await?;
+//!         Ok(found.map(|entry| entry.value.to_string()))
+//!     });
+//! test("store_is_linearizable")
+//!     .seeds(0..5)
+//!     .system(|system| system.store())
+//!     .swarm(Swarm::of(FaultKind::MESSAGES))
+//!     .run_clients(clients);
+//! ```
 //!
 //! - [`test()`] builds a simulated test for `cargo test` or `cargo nextest`.
 //! - [`Clients`] generates a random workload and checks its history for linearizability.
@@ -147,25 +175,8 @@ pub mod history {
     //! {"process":"b","type":"info","error":"timed out"}
     //! ```
     //!
-    //! | field | appears in | meaning |
-    //! |---|---|---|
-    //! | `history_version` | an optional first line, with no other field | 1 |
-    //! | `process` | every event | the client, an integer or a string; it has one pending operation at a time |
-    //! | `type` | every event | `invoke`, `ok`, `fail` (definitely did not take effect) or `info` (unknown) |
-    //! | `op`, or Jepsen's `f` | invocations; optional in completions | the operation; see the models |
-    //! | `key` | invocations; optional in completions | the object, an integer or a string; operations without a key share one object |
-    //! | `value` | both | the argument or result: null, a boolean, an integer, a string, or a list of these |
-    //! | `time` | both, optional | nanoseconds since any origin |
-    //! | `error` | completions, optional | a human-readable message |
-    //!
-    //! An omitted value is null, and unknown fields are ignored. Events are ordered by their
-    //! position in the file. Timestamps are informational, but the file is rejected if they
-    //! restart, as in concatenated logs of several clients. The objects may also be enclosed in
-    //! an array and may span lines.
-    //!
-    //! An event with `f` follows Jepsen's conventions: a value `[k v]` without a `key` refers
-    //! to key `k`, events of the process `nemesis` are skipped, and `ok` echoes the
-    //! invocation's value unless there is a result.
+    //! The manual page `docs/sweeps.md` specifies the fields, and Jepsen's conventions, under
+    //! "History file format".
 
     pub use crate::record::history::{
         Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits,

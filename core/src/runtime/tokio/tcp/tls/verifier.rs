@@ -1,4 +1,8 @@
 //! Verifies that a certificate identifies a node.
+//!
+//! A certificate names its node and cluster as a DNS name, such as `n1.shop`. Unlike custom
+//! fields, such a name can be issued by any tool and checked by standard name verification.
+//! Each node can have its own key, because a leak of a shared key would compromise every node.
 
 use std::sync::Arc;
 
