@@ -42,7 +42,9 @@ impl<T: Clone> SingleFlight<T> {
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the next waiting task creates the value.
+    /// If the future is dropped, the next waiting task creates the value. This also holds for
+    /// the future of a waiter, because the attempt that it gave up on may belong to a watch
+    /// that is not being polled.
     pub(super) async fn get<F>(
         &self,
         rejected: Option<u64>,
@@ -51,11 +53,14 @@ impl<T: Clone> SingleFlight<T> {
     where
         F: Future<Output = Result<T, WireError>>,
     {
-        let mut awaited = None;
+        let mut guard = AttemptGuard {
+            cell: self,
+            attempt: None,
+        };
         let known = self.attempt_ended.wait_for(|| {
             let mut state = self.state.lock();
             if state.in_progress {
-                awaited = Some(state.attempts);
+                guard.attempt = Some(state.attempts);
                 return None;
             }
             if let Some((value, number)) = &state.value
@@ -63,7 +68,7 @@ impl<T: Clone> SingleFlight<T> {
             {
                 return Some(Some(Ok((value.clone(), *number))));
             }
-            if awaited == Some(state.attempts)
+            if guard.attempt == Some(state.attempts)
                 && let Some(error) = &state.failed
             {
                 return Some(Some(Err(error.clone())));
@@ -71,12 +76,12 @@ impl<T: Clone> SingleFlight<T> {
             state.in_progress = true;
             state.attempts += 1;
             state.failed = None;
+            guard.attempt = Some(state.attempts);
             Some(None)
         });
         if let Some(known) = known.await {
             return known;
         }
-        let _guard = AttemptGuard(self);
         let before = self
             .state
             .lock()
@@ -103,13 +108,20 @@ impl<T: Clone> SingleFlight<T> {
     }
 }
 
-/// A guard held while a task creates the value.
-struct AttemptGuard<'a, T>(&'a SingleFlight<T>);
+/// A guard that ends the attempt that its task makes or waits for.
+struct AttemptGuard<'a, T> {
+    cell: &'a SingleFlight<T>,
+    attempt: Option<u64>,
+}
 
 impl<T> Drop for AttemptGuard<'_, T> {
     fn drop(&mut self) {
-        self.0.state.lock().in_progress = false;
-        self.0.attempt_ended.notify_all();
+        let mut state = self.cell.state.lock();
+        if state.in_progress && self.attempt == Some(state.attempts) {
+            state.in_progress = false;
+            drop(state);
+            self.cell.attempt_ended.notify_all();
+        }
     }
 }
 
@@ -177,6 +189,18 @@ mod tests {
             assert_eq!(made.load(Ordering::Relaxed), 1);
             let next = call_concurrently(&clock, &cell, None, &made, false).await;
             assert_eq!(next, vec![Ok((2, 2)); 10]);
+        });
+    }
+
+    #[test]
+    fn attempt_that_is_not_polled_blocks_only_until_a_waiter_times_out() {
+        run(1, |node| async move {
+            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
+            let mut stalled = pin!(cell.get(None, |_| std::future::pending()));
+            timeout(&clock, WORK, &mut stalled).await.unwrap_err();
+            let next = || timeout(&clock, WORK, cell.get(None, |_| async { Ok(7_u64) }));
+            next().await.unwrap_err();
+            assert_eq!(next().await, Ok(Ok((7, 2))));
         });
     }
 
