@@ -14,7 +14,7 @@ use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Context, Node};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, Runtime};
-use crate::store::{Store, Value};
+use crate::store::{LeaseError, Store, Value};
 use crate::supervision::{
     ChildSpec, DynamicSupervisorSpec, Listener, Restart, ShutdownPolicy, StartChildError,
     StartError, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
@@ -168,7 +168,7 @@ impl<R: Runtime> Coordinator<R> {
         &self.node
     }
 
-    pub(super) fn client(&self) -> &Arc<StoreClient> {
+    pub(crate) fn client(&self) -> &Arc<StoreClient> {
         &self.shared.state.client
     }
 
@@ -269,7 +269,10 @@ impl Shared {
             if ttl.is_zero() || delay > ttl {
                 return Err(SessionError::Options { ttl, delay });
             }
-            let node = &self.state.client.node;
+            let client = &self.state.client;
+            let checked = client.store.check_restore(&client.root).await;
+            checked.map_err(LeaseError::from)?;
+            let node = &client.node;
             let member = Member {
                 node: node.runtime().node(),
                 incarnation: node.runtime().incarnation(),

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use super::entry::Revision;
-use super::error::{CompactError, LeaseError, ReadError, TransactError, WatchError};
+use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::read::{Read, Reading};
@@ -82,6 +82,13 @@ pub trait Engine: Send + Sync + fmt::Debug {
 
     /// Compacts the history before a revision. The revision itself can still be read and watched.
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError>;
+
+    /// Fails if the store was restored to a revision before one that a node has seen. Nodes
+    /// share such revisions through keys under `root`.
+    #[doc(hidden)]
+    fn check_restore(&self, _root: &str, _limit: Duration) -> Pending<'_, (), Unavailable> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Returns the total size of the live keys and values, if the engine holds them itself.
     #[doc(hidden)]

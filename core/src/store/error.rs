@@ -135,6 +135,19 @@ pub enum Unavailable {
         /// A description of the cause.
         reason: String,
     },
+    /// The store's revision went backwards, so it would issue fencing tokens again. Not
+    /// retryable: every later request through this store fails with the same error.
+    #[error(
+        "the store's revision went back from {seen} to {current}, so fencing tokens would repeat: \
+         restore etcd with --bump-revision and --mark-compacted, then restart this node"
+    )]
+    #[non_exhaustive]
+    Restored {
+        /// A revision that the store had reached.
+        seen: Revision,
+        /// The lower revision that it returned afterwards.
+        current: Revision,
+    },
 }
 
 impl Unavailable {
@@ -146,7 +159,7 @@ impl Unavailable {
             | Self::TooManyInFlight { .. }
             | Self::TimedOut { .. }
             | Self::Unreachable { .. } => true,
-            Self::Failed { .. } => false,
+            Self::Failed { .. } | Self::Restored { .. } => false,
         }
     }
 }
@@ -192,6 +205,10 @@ pub enum Unknown {
         /// The store's error and how to free space.
         reason: String,
     },
+    /// The store's revision went backwards, so its response was discarded. Later requests fail
+    /// with [`Unavailable::Restored`].
+    #[error("the outcome is unknown: the store's revision went back, as after a restore")]
+    Restored,
 }
 
 impl Unknown {
@@ -204,7 +221,8 @@ impl Unknown {
             | Self::ConnectionLost { .. }
             | Self::LeaderChanged
             | Self::Stopped
-            | Self::Forgotten => false,
+            | Self::Forgotten
+            | Self::Restored => false,
         }
     }
 }

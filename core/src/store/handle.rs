@@ -11,7 +11,7 @@ use super::bytes::{Key, Value};
 use super::check;
 use super::engine::Engine;
 use super::entry::{Entry, Revision};
-use super::error::{CompactError, LeaseError, ReadError, TransactError, WatchError};
+use super::error::{CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::range::KeyRange;
@@ -80,6 +80,11 @@ impl Store {
     /// Returns the total size of the live keys and values, if the engine reports it.
     pub(crate) fn stored_bytes(&self) -> Option<usize> {
         self.engine.stored_bytes()
+    }
+
+    /// See [`Engine::check_restore`].
+    pub(crate) async fn check_restore(&self, root: &str) -> Result<(), Unavailable> {
+        self.engine.check_restore(root, self.limit).await
     }
 
     /// Returns the identity of the store's data, if it is audited and known.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::error::LeaseError;
+use super::error::{LeaseError, Unavailable};
 use super::handle::Store;
 use super::lease::LeaseId;
 use super::renewal::{LeaseEnd, LeaseState, Renewal, Step};
@@ -236,7 +236,10 @@ impl<C: Clock> KeepAlive<C> {
                             self.renewal.renewed(ttl, sent_at);
                             self.handle.cell.extend(self.renewal);
                         }
-                        Some(Err(LeaseError::NotFound { .. })) => {
+                        Some(Err(
+                            LeaseError::NotFound { .. }
+                            | LeaseError::Unavailable(Unavailable::Restored { .. }),
+                        )) => {
                             return self.handle.cell.end(LeaseEnd::Gone);
                         }
                         // Other errors may be transient; if they persist, the lease lapses.

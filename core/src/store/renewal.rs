@@ -7,7 +7,8 @@ use crate::runtime::Timestamp;
 /// The reason why a lease is no longer valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LeaseEnd {
-    /// The store reported that the lease does not exist.
+    /// The store reported that the lease does not exist, or was
+    /// [restored](super::Unavailable::Restored) to an earlier revision.
     Gone,
     /// No renewal was acknowledged in time. The lease may or may not still exist.
     Lapsed,

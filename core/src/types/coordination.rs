@@ -61,7 +61,8 @@ impl fmt::Display for LockKind {
 pub enum SessionEnd {
     /// No renewal was confirmed in time. The store may keep the lease slightly longer.
     Lapsed,
-    /// The lease expired or was revoked in the store.
+    /// The lease expired or was revoked in the store, or the store was restored to an earlier
+    /// revision.
     Gone,
     /// The session was closed by its holder, or because the coordinator stopped.
     Closed,

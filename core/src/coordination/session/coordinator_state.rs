@@ -10,8 +10,9 @@ use super::held_entries::HeldEntries;
 use super::state::SessionState;
 use super::withdrawal::Withdrawals;
 use crate::coordination::client::StoreClient;
+use crate::failure::Severity;
 use crate::runtime::Clock as _;
-use crate::store::{Change, Key, KeyRange};
+use crate::store::{Change, Key, KeyRange, Unavailable, WatchError};
 use crate::sync::Mutex;
 
 pub(crate) struct CoordinatorState {
@@ -40,28 +41,48 @@ impl Sessions {
     fn get(&self, key: &Key) -> Option<Arc<SessionState>> {
         self.0.lock().get(key)?.upgrade()
     }
+
+    fn all(&self) -> Vec<Arc<SessionState>> {
+        self.0.lock().values().filter_map(Weak::upgrade).collect()
+    }
 }
 
 /// The delay before restarting a failed watch.
 const WATCH_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Ends each of a coordinator's sessions whose key is deleted from the store, directly or
-/// by lease revocation. Store errors are not reported here, because the next renewal is a
-/// slower fallback.
+/// by lease revocation, and all of them if the store is restored to an earlier revision.
+/// Other store errors are not reported here, because the next renewal is a slower fallback.
 pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible {
-    let range = KeyRange::prefix(format!("{}/session/", coordinator.client.root));
+    let client = &coordinator.client;
+    let mut is_reported = false;
     loop {
-        if let Ok(mut watch) = coordinator.client.store.watch(range.clone()).await {
-            while let Ok(changes) = watch.next().await {
-                let revoked = changes.changes.iter().filter_map(|change| match change {
-                    Change::Deleted { key, .. } => coordinator.sessions.get(key),
-                    Change::Put { .. } => None,
-                });
-                for session in revoked {
-                    session.mark_gone();
-                }
+        let Err(error) = end_revoked_sessions(coordinator).await;
+        if let WatchError::Unavailable(restored @ Unavailable::Restored { .. }) = error {
+            if !std::mem::replace(&mut is_reported, true) {
+                client.report(Severity::Error, "watching sessions", restored);
             }
+            for session in coordinator.sessions.all() {
+                session.mark_gone();
+            }
+            // This records the restore for nodes that start later, and returns the same error.
+            drop(client.store.check_restore(&client.root).await);
         }
-        coordinator.client.runtime().sleep(WATCH_RETRY_DELAY).await;
+        client.runtime().sleep(WATCH_RETRY_DELAY).await;
+    }
+}
+
+async fn end_revoked_sessions(coordinator: &CoordinatorState) -> Result<Infallible, WatchError> {
+    let range = KeyRange::prefix(format!("{}/session/", coordinator.client.root));
+    let mut watch = coordinator.client.store.watch(range).await?;
+    loop {
+        let changes = watch.next().await?;
+        let revoked = changes.changes.iter().filter_map(|change| match change {
+            Change::Deleted { key, .. } => coordinator.sessions.get(key),
+            Change::Put { .. } => None,
+        });
+        for session in revoked {
+            session.mark_gone();
+        }
     }
 }

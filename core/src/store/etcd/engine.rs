@@ -2,10 +2,12 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::clock::AnyClock;
+use super::probes::Probes;
+use super::revisions::Revisions;
 use super::store::EtcdOptions;
 use super::wire::{Call, Wire, WireError, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
@@ -89,6 +91,10 @@ pub(super) struct EtcdEngine {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) options: EtcdOptions,
     pub(super) endpoints: Arc<Endpoints>,
+    pub(super) revisions: Arc<Revisions>,
+    /// Whether the cluster holds a record of the restore that was detected.
+    pub(super) is_restore_recorded: AtomicBool,
+    pub(super) probes: Arc<Probes>,
     pub(super) watches: Permits,
     in_flight: Permits,
 }
@@ -99,11 +105,21 @@ impl EtcdEngine {
         *ttl_max = EtcdOptions::TTL_MAX.min(*ttl_max);
         // Without a delay, requests that fail immediately would be retried in a busy loop.
         options.pause = options.pause.max(EtcdOptions::PAUSE_MIN);
+        let revisions = Arc::<Revisions>::default();
+        let probes = Probes::new(
+            clock.clone(),
+            wire.clone(),
+            revisions.clone(),
+            options.attempt,
+        );
         Self {
             clock,
             wire,
             options,
             endpoints: Arc::default(),
+            revisions,
+            is_restore_recorded: AtomicBool::new(false),
+            probes: Arc::new(probes),
             watches: Permits::default(),
             in_flight: Permits::default(),
         }
@@ -120,11 +136,29 @@ impl EtcdEngine {
             .ok_or(Unavailable::TooManyInFlight { limit })
     }
 
+    /// Like [`send_unchecked`](Self::send_unchecked), but fails once a restore has been
+    /// detected, so that no revision of the restored cluster reaches the caller.
+    pub(super) async fn send<'a, T>(
+        &'a self,
+        retry: Retry,
+        deadline: Timestamp,
+        limit: Duration,
+        call: impl Fn(&'a dyn Wire, usize) -> Call<'a, T> + Send + Sync,
+    ) -> Result<T, RequestFailure> {
+        self.revisions.check()?;
+        let response = self.send_unchecked(retry, deadline, limit, call).await?;
+        match (self.revisions.check(), retry) {
+            (Ok(()), _) => Ok(response),
+            (Err(restored), Retry::Always) => Err(restored.into()),
+            (Err(_), Retry::IfUnsent) => Err(RequestFailure::Unknown(Unknown::Restored)),
+        }
+    }
+
     /// Sends a request to each endpoint in turn until one responds.
     ///
     /// With [`Retry::IfUnsent`], retries only if the endpoint definitely did not accept the
     /// request.
-    pub(super) async fn send<'a, T>(
+    pub(super) async fn send_unchecked<'a, T>(
         &'a self,
         retry: Retry,
         deadline: Timestamp,
@@ -178,7 +212,7 @@ impl EtcdEngine {
     ) -> Result<Revision, RequestFailure> {
         let read = Read::new(first_of(range));
         let reading = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
-            wire.range(endpoint, read.clone())
+            Box::pin(self.revisions.range(wire, endpoint, read.clone()))
         });
         Ok(reading.await?.revision)
     }

@@ -12,6 +12,8 @@
 //! | `clock.rs` | the type-erased clock |
 //! | `operations.rs` | the operations |
 //! | `watch.rs` | watches that reconnect |
+//! | `probes.rs` | probes of the members that serve watches |
+//! | `revisions.rs` | detection of a restore from a snapshot |
 //! | `client/` | the client of a real cluster (feature `etcd`) |
 //!
 //! # Why `etcd-client`, behind a trait
@@ -31,6 +33,8 @@ mod client;
 mod clock;
 mod engine;
 mod operations;
+mod probes;
+mod revisions;
 mod store;
 #[cfg(test)]
 mod tests;

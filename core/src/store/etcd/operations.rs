@@ -1,5 +1,6 @@
 //! Store operations implemented on etcd.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded, refusal_error};
@@ -112,7 +113,7 @@ impl EtcdEngine {
         read.limit = Some(wanted.clamp(1, self.options.limits.read_len_max));
         let requested = read.revision.unwrap_or_default();
         let found = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
-            wire.range(endpoint, read.clone())
+            Box::pin(self.revisions.range(wire, endpoint, read.clone()))
         });
         let mut reading = match found.await {
             Ok(reading) => reading,
@@ -145,7 +146,7 @@ impl EtcdEngine {
     ) -> Result<Transacted, TransactError> {
         let deadline = self.deadline(limit);
         let done = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
-            wire.txn(endpoint, transaction.clone())
+            Box::pin(self.revisions.txn(wire, endpoint, transaction.clone()))
         });
         match done.await {
             Ok(transacted) => Ok(transacted),
@@ -185,6 +186,46 @@ impl EtcdEngine {
             permit,
             (endpoint, first),
         )))
+    }
+
+    /// Fails if the cluster is behind a revision that this or another node has seen. A node
+    /// that starts after a restore has seen none, so the other nodes record theirs as keys
+    /// under `prefix`.
+    async fn check_records(&self, prefix: String, limit: Duration) -> Result<(), Unavailable> {
+        let deadline = self.deadline(limit);
+        if let Some((seen, _)) = self.revisions.restored.get() {
+            if !self.is_restore_recorded.load(Ordering::Acquire) {
+                let put = Operation::put(format!("{prefix}{:020}", seen.0), "");
+                let put = self.send_unchecked(Retry::Always, deadline, limit, |wire, endpoint| {
+                    wire.txn(endpoint, Transaction::of([put.clone()]))
+                });
+                // The next call repeats a put that failed.
+                let is_recorded = put.await.is_ok();
+                self.is_restore_recorded
+                    .fetch_or(is_recorded, Ordering::AcqRel);
+            }
+            return self.revisions.check();
+        }
+        let highest = Read::new(KeyRange::prefix(prefix.as_str()))
+            .descending()
+            .limit(1);
+        let reading = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
+            Box::pin(self.revisions.range(wire, endpoint, highest.clone()))
+        });
+        let reading = reading
+            .await
+            .map_err(|error| to_unavailable(error, limit))?;
+        if let Some(entry) = reading.entries.first()
+            && let Some(digits) = entry.key.strip_prefix(prefix.as_bytes())
+            && let Ok(seen) = String::from_utf8_lossy(digits).parse()
+        {
+            // Once the operator deletes the record, this node must not write it again.
+            if reading.revision < Revision(seen) {
+                self.is_restore_recorded.store(true, Ordering::Release);
+            }
+            self.revisions.compare(Revision(seen), reading.revision);
+        }
+        self.revisions.check()
     }
 
     async fn revoke_lease(&self, lease: LeaseId, limit: Duration) -> Result<Revoked, LeaseError> {
@@ -325,5 +366,9 @@ impl Engine for EtcdEngine {
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
         Box::pin(self.compact_history(revision, limit))
+    }
+
+    fn check_restore(&self, root: &str, limit: Duration) -> Pending<'_, (), Unavailable> {
+        Box::pin(self.check_records(format!("{root}/restored/"), limit))
     }
 }

@@ -16,7 +16,8 @@ pub struct EtcdOptions {
     /// The limits that requests are checked against before they are sent. The cluster's own
     /// limits should not be lower. Lease TTLs are capped at [`TTL_MAX`](Self::TTL_MAX).
     pub limits: Limits,
-    /// The timeout per endpoint for requests that can be retried at another endpoint.
+    /// The timeout per endpoint for requests that can be retried at another endpoint. Watches
+    /// also leave an endpoint that does not serve a read within this time.
     pub attempt: Duration,
     /// The delay after an endpoint fails. At least one millisecond.
     pub pause: Duration,

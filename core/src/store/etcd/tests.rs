@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusal, WireWatch};
 use crate::process::Node;
-use crate::runtime::Clock;
+use crate::runtime::{Clock, timeout};
 use crate::store::{
-    Change, Changes, CompactError, Granted, Invalid, KeyRange, LeaseError, LeaseId, LeaseInfo,
-    Limits, Operation, Read, ReadError, Reading, Revision, Store, TransactError, Transacted,
-    Transaction, Unavailable, Unknown, WatchError,
+    Change, Changes, CompactError, Consistency, Granted, Invalid, KeyRange, LeaseError, LeaseId,
+    LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store, TransactError,
+    Transacted, Transaction, Unavailable, Unknown, WatchError,
 };
+use crate::sync::join;
 use crate::testing::{TestRuntime, run};
 
 /// A member's reaction to the next request.
@@ -408,6 +409,59 @@ fn auxiliary_requests_stay_within_the_requested_range() {
             "leases",
         ];
         assert_eq!(requests, expected);
+    });
+}
+
+#[test]
+fn lower_revision_is_a_restore_only_if_the_request_is_linearizable() {
+    run(1, |node| async move {
+        let wire = Scripted::new([]).with_watch([
+            Ok(WireEvent::Changes(vec![changes(20)])),
+            Ok(WireEvent::Progress(Revision(3))),
+            Ok(WireEvent::Changes(vec![changes(21)])),
+        ]);
+        let store = wire.store(&node);
+        let mut watch = store
+            .watch_from(KeyRange::all(), Revision(2))
+            .await
+            .unwrap();
+        watch.next().await.unwrap();
+        watch.next().await.unwrap();
+        let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
+        store.read(local.clone()).await.unwrap();
+        for operations in [vec![], vec![Operation::Read(local.clone())]] {
+            store.transact(Transaction::of(operations)).await.unwrap();
+        }
+
+        assert_eq!(store.put("a", "").await, Err(Unknown::Restored.into()));
+        let sent = wire.requests();
+        let restored = Unavailable::Restored {
+            seen: Revision(21),
+            current: Revision(8),
+        };
+        assert_eq!(watch.next().await, Err(restored.clone().into()));
+        assert_eq!(store.read(local).await, Err(restored.clone().into()));
+        assert_eq!(store.put("a", "").await, Err(restored.into()));
+        assert_eq!(wire.requests(), sent);
+    });
+}
+
+#[test]
+fn idle_watches_of_a_member_share_their_probes() {
+    run(1, |node| async move {
+        let wire = Scripted::new([]);
+        let store = wire.store(&node);
+        let idle = async || {
+            let watch = store.watch_from(KeyRange::key("a"), Revision(2)).await;
+            watch.unwrap().next().await
+        };
+        let limit = Duration::from_millis(1_900);
+        timeout(node.runtime(), limit, join(idle(), idle()))
+            .await
+            .unwrap_err();
+        let mut sent = wire.requests();
+        sent.retain(|(_, description)| !description.starts_with("watch"));
+        assert_eq!(sent, requests("range a", &[0; 4]));
     });
 }
 

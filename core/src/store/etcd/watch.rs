@@ -6,6 +6,8 @@ use std::task::{Context, Poll, ready};
 
 use super::clock::AnyClock;
 use super::engine::{Endpoints, EtcdEngine, refusal_error, timeout_error};
+use super::probes::Probes;
+use super::revisions::Revisions;
 use super::store::EtcdOptions;
 use super::wire::{Wire, WireError, WireEvent, WireWatch};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
@@ -18,8 +20,8 @@ type Connected = (usize, Result<Box<dyn WireWatch>, WireError>);
 enum Stage {
     /// Connecting, with a deadline.
     Connecting(BoxFuture<'static, Connected>, Timestamp),
-    /// Receiving events from this endpoint.
-    Connected(usize, Box<dyn WireWatch>),
+    /// Receiving events from this endpoint, until the future completes.
+    Connected(usize, Box<dyn WireWatch>, BoxFuture<'static, ()>),
 }
 
 /// A watch on any endpoint. Each connection starts at the next revision to be delivered, so no
@@ -28,6 +30,8 @@ pub(super) struct EtcdWatch {
     clock: AnyClock,
     wire: Arc<dyn Wire>,
     endpoints: Arc<Endpoints>,
+    revisions: Arc<Revisions>,
+    probes: Arc<Probes>,
     options: EtcdOptions,
     range: KeyRange,
     next: Revision,
@@ -46,15 +50,18 @@ impl EtcdWatch {
         permit: Permit,
         (endpoint, first): (usize, Box<dyn WireWatch>),
     ) -> Self {
+        let unusable = engine.probes.until_unusable(endpoint, &range);
         Self {
             clock: engine.clock.clone(),
             wire: engine.wire.clone(),
             endpoints: engine.endpoints.clone(),
+            revisions: engine.revisions.clone(),
+            probes: engine.probes.clone(),
             options: engine.options.clone(),
             range,
             next,
             received: VecDeque::new(),
-            stage: Stage::Connected(endpoint, first),
+            stage: Stage::Connected(endpoint, first, unusable),
             _permit: permit,
         }
     }
@@ -84,10 +91,19 @@ impl EtcdWatch {
         self.stage = Stage::Connecting(Box::pin(connecting), deadline);
     }
 
+    /// Reconnects after a failure of `endpoint`.
+    fn leave(&mut self, endpoint: usize) {
+        self.endpoints.fail_over(endpoint, &*self.wire);
+        self.reconnect(self.clock.now() + self.options.watch_patience);
+    }
+
     /// Handles an event.
     fn apply(&mut self, event: WireEvent) -> Result<(), WatchError> {
         match event {
             WireEvent::Changes(changes) => {
+                if let Some(last) = changes.last() {
+                    self.revisions.observe(last.revision);
+                }
                 let next = self.next;
                 let fresh = changes
                     .into_iter()
@@ -117,8 +133,7 @@ impl EtcdWatch {
             Ok(event) => self.apply(event),
             Err(WireError::Refused(refusal)) => Err(refusal_error(&refusal).into()),
             Err(WireError::NotTaken { .. } | WireError::Lost { .. }) => {
-                self.endpoints.fail_over(endpoint, &*self.wire);
-                self.reconnect(self.clock.now() + self.options.watch_patience);
+                self.leave(endpoint);
                 Ok(())
             }
         }
@@ -133,7 +148,8 @@ impl EtcdWatch {
     ) -> Result<(), WatchError> {
         match connected {
             Ok(watch) => {
-                self.stage = Stage::Connected(endpoint, watch);
+                let unusable = self.probes.until_unusable(endpoint, &self.range);
+                self.stage = Stage::Connected(endpoint, watch, unusable);
                 Ok(())
             }
             Err(WireError::Refused(refusal)) => Err(refusal_error(&refusal).into()),
@@ -151,15 +167,22 @@ impl EtcdWatch {
 impl WatchSource for EtcdWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
         loop {
+            self.revisions.check()?;
             if let Some(changes) = self.received.pop_front() {
                 self.next = changes.revision.next();
                 return Poll::Ready(Ok(changes));
             }
             let handled = match &mut self.stage {
-                Stage::Connected(endpoint, watch) => {
+                Stage::Connected(endpoint, watch, unusable) => {
                     let endpoint = *endpoint;
-                    let event = ready!(watch.poll_next(context));
-                    self.handle_event(endpoint, event)
+                    if let Poll::Ready(event) = watch.poll_next(context) {
+                        self.handle_event(endpoint, event)
+                    } else {
+                        ready!(unusable.as_mut().poll(context));
+                        self.revisions.check()?;
+                        self.leave(endpoint);
+                        Ok(())
+                    }
                 }
                 Stage::Connecting(connecting, deadline) => {
                     let deadline = *deadline;

@@ -2,10 +2,12 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use steadfast::runtime::{Identity as _, timeout};
-use steadfast::store::etcd::{Call, Wire, WireError, WireWatch};
+use steadfast::store::etcd::{Call, Wire, WireError, WireEvent, WireWatch};
 use steadfast::store::{
     Consistency, Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted,
     Transaction,
@@ -25,7 +27,8 @@ pub(super) enum WireBug {
     /// Reports a slow or lost write as not accepted, so that the engine retries it on the
     /// next member.
     RepeatsWrites,
-    /// Reads locally from the member on its own node, which may be partitioned.
+    /// Reads locally from the member on its own node, which may be partitioned. It reports
+    /// the highest revision seen, because the engine would treat a lower one as a restore.
     ReadsNearby,
     /// Starts every watch at the current revision, including one that resumes on another
     /// member.
@@ -37,12 +40,43 @@ struct BrokenWire {
     runtime: SimRuntime,
     wire: MemberWire<SimRuntime>,
     bug: WireBug,
+    highest: Highest,
+}
+
+/// The highest revision in any response.
+#[derive(Clone, Default)]
+struct Highest(Arc<AtomicU64>);
+
+impl Highest {
+    /// Records a revision and returns the highest one.
+    fn raise(&self, revision: Revision) -> Revision {
+        revision.max(Revision(self.0.fetch_max(revision.0, Ordering::Relaxed)))
+    }
+}
+
+/// A watch that records the revisions of its changes.
+struct RecordingWatch(Box<dyn WireWatch>, Highest);
+
+impl WireWatch for RecordingWatch {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
+        let event = self.0.poll_next(context);
+        if let Poll::Ready(Ok(WireEvent::Changes(changes))) = &event
+            && let Some(last) = changes.last()
+        {
+            self.1.raise(last.revision);
+        }
+        event
+    }
 }
 
 impl WireWrapper for WireBug {
     fn wrap(&self, runtime: SimRuntime, wire: MemberWire<SimRuntime>) -> Arc<dyn Wire> {
-        let bug = *self;
-        Arc::new(BrokenWire { runtime, wire, bug })
+        Arc::new(BrokenWire {
+            runtime,
+            wire,
+            bug: *self,
+            highest: Highest::default(),
+        })
     }
 }
 
@@ -62,17 +96,24 @@ impl Wire for BrokenWire {
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
         match self.bug {
             WireBug::RepeatsWrites | WireBug::ForgetsRevision => self.wire.range(endpoint, read),
-            WireBug::ReadsNearby => {
+            WireBug::ReadsNearby => Box::pin(async move {
                 let near = self.runtime.node().0.saturating_sub(1) as usize;
-                self.wire.range(near, read.consistency(Consistency::Local))
-            }
+                let local = read.consistency(Consistency::Local);
+                let mut reading = self.wire.range(near, local).await?;
+                reading.revision = self.highest.raise(reading.revision);
+                Ok(reading)
+            }),
         }
     }
 
     fn txn(&self, endpoint: usize, transaction: Transaction) -> Call<'_, Transacted> {
         let pending = self.wire.txn(endpoint, transaction);
         if self.bug != WireBug::RepeatsWrites {
-            return pending;
+            return Box::pin(async move {
+                let done = pending.await?;
+                self.highest.raise(done.revision);
+                Ok(done)
+            });
         }
         Box::pin(async move {
             match timeout(&self.runtime, WRITE_TIMEOUT, pending).await {
@@ -92,7 +133,10 @@ impl Wire for BrokenWire {
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>> {
         if self.bug != WireBug::ForgetsRevision {
-            return self.wire.watch(endpoint, range, from);
+            return Box::pin(async move {
+                let watch = self.wire.watch(endpoint, range, from).await?;
+                Ok(Box::new(RecordingWatch(watch, self.highest.clone())) as Box<dyn WireWatch>)
+            });
         }
         Box::pin(async move {
             let present = self.wire.range(endpoint, Read::new(range.clone())).await?;

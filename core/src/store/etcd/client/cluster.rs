@@ -76,9 +76,9 @@ impl EtcdCluster {
     }
 
     /// Sets the interval and timeout of keep-alive probes on connections with pending
-    /// requests. Defaults to 10 and 5 seconds. A watch may take their sum to detect a dead
-    /// connection. Members close connections that probe more often than they allow, by
-    /// default every 5 seconds.
+    /// requests. Defaults to 10 and 5 seconds. A dead connection is closed within their sum;
+    /// watches fail over to another endpoint without waiting for that. Members close
+    /// connections that probe more often than they allow, by default every 5 seconds.
     #[must_use]
     pub const fn probe(mut self, interval: Duration, limit: Duration) -> Self {
         self.probe = (interval, limit);
