@@ -193,7 +193,7 @@ pub struct StoreStatus {
     #[serde(default)]
     pub bytes_max: Option<u64>,
     /// The reason why this node does not take full part in a replicated store, such as a
-    /// repair in progress.
+    /// repair in progress, or the reason why etcd serves only reads.
     #[serde(default)]
     pub problem: Option<Label>,
 }

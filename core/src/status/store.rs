@@ -10,8 +10,10 @@ use crate::label::Label;
 use crate::runtime::{Identity as _, NodeId};
 #[cfg(feature = "raft")]
 use crate::store::RaftStatus;
+use crate::store::{Compare, Operation, Store, TransactError, Transaction, Unavailable, Unknown};
+use crate::sync::join;
 
-/// Timeout for the read that checks the store.
+/// Timeout for the requests that check the store.
 const READ_LIMIT: Duration = Duration::from_secs(1);
 
 /// A store is full when it has no room for a transaction of the default maximum size, or, if
@@ -35,13 +37,16 @@ impl StoreHealth {
         let mut unavailable = None;
         let mut status = None;
         if let Some(coordinator) = sources.coordinator.get() {
-            let store = coordinator.store();
-            let error = store.within(READ_LIMIT).get("system").await.err();
+            let store = coordinator.store().within(READ_LIMIT);
+            let problem = etcd_problem(&store, &coordinator.client().root);
+            let (read, problem) = join(store.get("system"), problem).await;
+            let error = read.err();
             unavailable = error.map(|error| format!("the store is unavailable: {error}").into());
             let bytes = store.stored_bytes().map(|bytes| bytes as u64);
             status = Some(StoreStatus {
                 bytes,
                 bytes_max: bytes.map(|_| store.limits().bytes_max as u64),
+                problem: problem.filter(|_| unavailable.is_none()),
                 ..empty(store.kind())
             });
         } else if sources.settings.store {
@@ -80,6 +85,26 @@ impl StoreHealth {
             }
         }
         Self { status, ..health }
+    }
+}
+
+/// Returns a condition of an etcd cluster under which reads still succeed.
+async fn etcd_problem(store: &Store, root: &str) -> Option<Label> {
+    if store.kind() != "etcd" {
+        return None;
+    }
+    // A full cluster rejects every transaction that contains a put, even one that never runs.
+    // Unlike listing the alarms, this also detects a cluster that is still over its quota
+    // after the alarm was disarmed.
+    let key = format!("{root}/ready");
+    let never = [Compare::exists(&*key), Compare::missing(&*key)];
+    let write = Transaction::when(never).then([Operation::put(&*key, "")]);
+    match join(store.check_restore(root), store.transact(write)).await {
+        (Err(restored @ Unavailable::Restored { .. }), _) => Some(restored.to_string().into()),
+        (_, Err(TransactError::Unknown(Unknown::Full { reason }))) => {
+            Some(format!("the store is full: {reason}").into())
+        }
+        _ => None,
     }
 }
 
