@@ -1,8 +1,10 @@
-//! The etcd client: failover between members, limits and errors.
+//! The etcd client: failover between members, limits, errors, and the readiness of a node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast::System;
+use steadfast::coordination::{Mutex, SessionEnd};
 use steadfast::process::Context;
 use steadfast::runtime::{Port, SendError};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore};
@@ -10,13 +12,13 @@ use steadfast::store::{
     Compare, KeyRange, Limits, LocalOptions, LocalStore, Operation, Read, ReadError, Revision,
     Store, TransactError, Transaction, Unavailable, Unknown, WatchError,
 };
-use steadfast_sim::etcd::{Member, MemberWire};
+use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::{Scenario, World};
 
 use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Polled, Workload, builder, expect_eq, expect_matches, ms,
-    operations, promptly, unknown,
+    operations, promptly, supervise, unknown,
 };
 
 const MEMBER: Port = Port(2_379);
@@ -24,6 +26,9 @@ const KEY: &str = "key";
 const ATTEMPT: Duration = ms(300);
 const PAUSE: Duration = ms(100);
 const WATCH_TIMEOUT: Duration = ms(2_000);
+
+/// The interval at which the engine probes a member that serves watches.
+const PROBE_INTERVAL: Duration = ms(500);
 
 const WORKLOAD: Workload = Workload {
     nodes: 3,
@@ -37,6 +42,10 @@ const WORKLOAD: Workload = Workload {
         "watch",
         "limits",
         "leases",
+        "hang",
+        "restore",
+        "safe_restore",
+        "full",
     ],
 };
 
@@ -52,6 +61,7 @@ struct Model<'a> {
     store: Store,
     /// The store behind both members.
     inner: Store,
+    restrictions: Restrictions,
 }
 
 impl Model<'_> {
@@ -134,6 +144,165 @@ impl Model<'_> {
             "ms of trying",
             (self.world.time() - started_at).as_millis(),
             1_900..
+        )
+    }
+
+    /// Checks that idle watches stay on a healthy member, and leave a hung one without any
+    /// other request.
+    async fn hang(&self, rng: &mut Rng) -> Checked {
+        let mut changes = Vec::new();
+        for _ in 0..2 {
+            let mut watch = self.store.watch(KeyRange::key(KEY)).await?;
+            changes.push(Polled::start(async move { watch.next().await }));
+        }
+        for _ in 0..rng.between(0, 200) {
+            self.world.sleep(ms(10)).await;
+            for change in &mut changes {
+                expect_eq!("a change of an idle key", change.output(), None)?;
+            }
+        }
+        expect_eq!(
+            "messages to the other member",
+            self.client.take_sent(NODES[2]),
+            0
+        )?;
+        self.restrictions.hang(NODES[1]);
+        let revision = self.inner.put(KEY, "").await?;
+        let deadline = self.world.time() + PROBE_INTERVAL + ATTEMPT + PAUSE + ms(100);
+        let mut received = Vec::new();
+        while self.world.time() < deadline {
+            self.world.sleep(ms(1)).await;
+            for change in changes.iter_mut().filter_map(Polled::output) {
+                received.push(change?.revision);
+            }
+        }
+        expect_eq!("changes while a member hangs", received, vec![revision; 2])
+    }
+
+    /// Starts a node with a store of its own, whose responses arrive on `port`.
+    async fn system(&self, port: Port) -> Checked<System> {
+        let node = Host::new(self.world, NODES[0])?.node;
+        let wire = MemberWire::open(node.runtime(), [NODES[1], NODES[2]], MEMBER, port)?;
+        let options = EtcdOptions::default();
+        let store = EtcdStore::over(node.runtime().clone(), Arc::new(wire), options);
+        let builder = System::builder().store_from(move |_| store.clone());
+        Ok(builder.start_on(&node).await?)
+    }
+
+    /// Returns a store that has reached `revision`.
+    async fn snapshot(&self, revision: Revision) -> Checked<Store> {
+        let snapshot = LocalStore::start(&self.client.node, "snapshot", LocalOptions::default())?;
+        for _ in Revision::FIRST.0..revision.0 {
+            snapshot.put("other", "").await?;
+        }
+        Ok(snapshot)
+    }
+
+    /// Checks that a restore to a lower revision ends watches and sessions, and that neither a
+    /// running nor a restarted node is ready or obtains a token.
+    async fn restore(&self, rng: &mut Rng) -> Checked {
+        let system = self.system(Port(2)).await?;
+        let session = system.session().await?;
+        for _ in 0..5 {
+            self.inner.put("other", "").await?;
+        }
+        let guard = Mutex::new(&session, KEY).lock(LONG).await?;
+        let mut watch = session.store().watch(KeyRange::key(KEY)).await?;
+        // The put below and the record of the restore each advance the revision.
+        let snapshot = self
+            .snapshot(Revision(rng.between(1, guard.token().0.0 - 3)))
+            .await?;
+        snapshot.grant_as(session.id(), LONG).await?;
+        self.restrictions.restore(snapshot);
+        if rng.chance(0.5) {
+            expect_matches!(
+                "a write after a restore",
+                session.store().put("other", "").await,
+                Err(TransactError::Unknown(Unknown::Restored)
+                    | TransactError::Unavailable(Unavailable::Restored { .. }))
+            )?;
+        }
+        expect_matches!(
+            "the end of a watch after a restore",
+            promptly(
+                self.world,
+                "a watch after a restore",
+                ms(2_000),
+                watch.next()
+            )
+            .await?,
+            Err(WatchError::Unavailable(Unavailable::Restored { .. }))
+        )?;
+        expect_eq!(
+            "the end of a session after a restore",
+            promptly(
+                self.world,
+                "a session after a restore",
+                ms(50),
+                session.ended()
+            )
+            .await?,
+            SessionEnd::Gone,
+        )?;
+        self.world.sleep(PROBE_INTERVAL).await;
+        for system in [system, self.system(Port(3)).await?] {
+            if rng.chance(0.5) {
+                expect_not_ready(&system, "went back").await?;
+            }
+            let lock = system.lock(KEY, ms(1_000)).await;
+            expect_matches!("a token after a restore", lock.map(|it| it.token()), Err(_))?;
+            expect_not_ready(&system, "went back").await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a node continues after a restore that bumps the revision and compacts the
+    /// history.
+    async fn safe_restore(&self, rng: &mut Rng) -> Checked {
+        let system = self.system(Port(2)).await?;
+        let store = system.store()?;
+        let before = store.put(KEY, "").await?;
+        let mut watch = store.watch(KeyRange::key(KEY)).await?;
+        let bumped = Revision(before.0 + rng.between(2, 20));
+        let snapshot = self.snapshot(bumped).await?;
+        snapshot.compact(bumped).await?;
+        self.restrictions.restore(snapshot);
+        expect_matches!(
+            "the end of a watch",
+            promptly(
+                self.world,
+                "a watch after a safe restore",
+                ms(2_000),
+                watch.next()
+            )
+            .await?,
+            Err(WatchError::Compacted { .. })
+        )?;
+        let token = system.lock(KEY, LONG).await?.token();
+        expect_eq!("the token is higher", token.0 > bumped, true)?;
+        expect_eq!("ready", system.ready().await.ok, true)
+    }
+
+    /// Checks that a node is not ready while the cluster is full, and that the probe writes
+    /// nothing.
+    async fn full(&self, rng: &mut Rng) -> Checked {
+        let system = self.system(Port(2)).await?;
+        self.restrictions.run_out_of_room();
+        if rng.chance(0.5) {
+            expect_matches!(
+                "the write that raises the alarm",
+                self.store.put(KEY, "").await,
+                Err(TransactError::Unknown(Unknown::Full { .. }))
+            )?;
+        }
+        let before = self.inner.put(KEY, "").await?;
+        expect_not_ready(&system, "NOSPACE").await?;
+        self.restrictions.make_room();
+        expect_eq!("ready with space", system.ready().await.ok, true)?;
+        expect_eq!(
+            "the next revision",
+            self.inner.put(KEY, "").await?,
+            before.next()
         )
     }
 
@@ -250,11 +419,28 @@ impl Model<'_> {
     }
 }
 
+async fn expect_not_ready(system: &System, reason: &str) -> Checked {
+    expect_matches!(
+        "readiness",
+        system.ready().await,
+        ready if !ready.ok && ready.reasons.iter().any(|it| it.contains(reason))
+    )
+}
+
 async fn run(world: World, context: Context) -> Checked {
     let inner = LocalStore::start(context.node(), "store", LocalOptions::default())?;
     let members = [NODES[1], NODES[2]];
+    let restrictions = Restrictions::default();
     for id in members {
-        Member::start(&Host::new(&world, id)?.node, "etcd", inner.clone(), MEMBER)?;
+        let node = Host::new(&world, id)?.node;
+        let member = Member::restricted(
+            node.runtime(),
+            "etcd",
+            inner.clone(),
+            MEMBER,
+            restrictions.clone(),
+        );
+        supervise(&node, member).await?;
     }
     let client = Host::new(&world, NODES[0])?;
     let wire = MemberWire::open(client.node.runtime(), members, MEMBER, Port(1))?;
@@ -272,6 +458,7 @@ async fn run(world: World, context: Context) -> Checked {
         client,
         store,
         inner,
+        restrictions,
     };
     let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
@@ -284,6 +471,10 @@ async fn run(world: World, context: Context) -> Checked {
         "leases" => model.leases(&mut rng).await,
         "invalid" => model.invalid().await,
         "disconnect" => model.disconnect().await,
+        "hang" => model.hang(&mut rng).await,
+        "restore" => model.restore(&mut rng).await,
+        "safe_restore" => model.safe_restore(&mut rng).await,
+        "full" => model.full(&mut rng).await,
         "options" => model.options().await,
         other => unknown(other),
     }

@@ -134,7 +134,7 @@ async fn handle_request<R: Runtime>(node: Node<R>, service: Arc<Service<R>>, req
     let Some(message) = decode::<Message>(&request.payload) else {
         return warn_if_unsent(&node, request.decline());
     };
-    // Duplicates get no response.
+    // Duplicates and requests to a hung member get no response.
     if let Some(reply) = service.serve(message).await {
         warn_if_unsent(&node, request.answer(&encode(&reply)));
     }

@@ -10,7 +10,8 @@
 //! exits, and its outstanding requests can no longer be executed. A request is executed at
 //! most once per connection, even if the network duplicates it. TTLs are whole seconds.
 //! [`Restrictions`] simulates the other errors of a real cluster: an exceeded quota,
-//! missing permissions, user changes, and learner members.
+//! missing permissions, user changes, learner members, members that hang, and a restore
+//! from a snapshot.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::etcd::{WireError, WireRefusal};
-use steadfast::store::{KeyRange, Operation, Transaction};
+use steadfast::store::{KeyRange, Operation, Store, Transaction};
 
 use super::rpc::Rpc;
 use crate::sync::Mutex;
@@ -27,6 +27,10 @@ struct State {
     permitted: Option<KeyRange>,
     users: u64,
     learners: BTreeSet<NodeId>,
+    hung: BTreeSet<NodeId>,
+    /// The store that replaced those of the members, and the number of replacements.
+    restored: Option<Store>,
+    restores: u64,
 }
 
 /// Conditions under which the members of a simulated cluster reject requests, as real ones
@@ -66,6 +70,40 @@ impl Restrictions {
     /// Promotes the member on this node, so that it serves requests again.
     pub fn promote(&self, member: NodeId) {
         self.0.lock().learners.remove(&member);
+    }
+
+    /// Makes the member on this node hang. Its connections stay open, but it responds to no
+    /// request, and its watches are silent.
+    pub fn hang(&self, member: NodeId) {
+        self.0.lock().hung.insert(member);
+    }
+
+    /// Ends a [`hang`](Self::hang). Requests that arrived in the meantime are lost.
+    pub fn resume(&self, member: NodeId) {
+        self.0.lock().hung.remove(&member);
+    }
+
+    /// Restores the cluster from a snapshot: all members close their connections, and serve
+    /// `snapshot` from now on. Its revision may be lower than the one that clients have seen.
+    pub fn restore(&self, snapshot: Store) {
+        let mut state = self.0.lock();
+        state.restored = Some(snapshot);
+        state.restores += 1;
+        state.users += 1;
+    }
+
+    pub(super) fn is_hung(&self, member: NodeId) -> bool {
+        self.0.lock().hung.contains(&member)
+    }
+
+    /// Returns the store of the last restore.
+    pub(super) fn restored(&self) -> Option<Store> {
+        self.0.lock().restored.clone()
+    }
+
+    /// Returns the number of restores.
+    pub(super) fn restores(&self) -> u64 {
+        self.0.lock().restores
     }
 
     /// Returns the number of user changes.

@@ -27,7 +27,8 @@ const BYTES_MAX: usize = 1 << 17;
 
 /// A watch of a connection.
 enum WatchState {
-    Active(Watch),
+    /// The watch, and the number of restores that preceded it.
+    Active(Watch, u64),
     /// The watch has ended; the next poll returns the error.
     Ended(WatchError),
 }
@@ -55,7 +56,7 @@ impl<R: Runtime> Service<R> {
         }
     }
 
-    /// Handles a message. Returns `None` for a duplicate.
+    /// Handles a message. Returns `None` for a duplicate, or if the member hangs.
     pub(super) async fn serve(&self, message: Message) -> Option<Reply> {
         let (now, users) = (self.runtime.now(), self.restrictions.users());
         let (connection, serial, rpc) = match message {
@@ -76,6 +77,8 @@ impl<R: Runtime> Service<R> {
             (arrival, connections.users(connection))
         };
         match arrival {
+            // Polls of a watch stand for the open connection, so they continue.
+            Arrival::New if self.is_hung() && !matches!(rpc, Rpc::Next(_)) => None,
             // Only an established watch is exempt from the auth token check.
             Arrival::New if known != Some(users) && !matches!(rpc, Rpc::Next(_)) => {
                 Some(Reply::NotConnected)
@@ -84,6 +87,15 @@ impl<R: Runtime> Service<R> {
             Arrival::Duplicate => None,
             Arrival::NotConnected => Some(Reply::NotConnected),
         }
+    }
+
+    fn is_hung(&self) -> bool {
+        self.restrictions.is_hung(self.runtime.node())
+    }
+
+    fn store(&self) -> Store {
+        let restored = self.restrictions.restored();
+        restored.unwrap_or_else(|| self.store.clone())
     }
 
     /// Executes a request subject to the restrictions. A request that hits the quota is
@@ -106,7 +118,7 @@ impl<R: Runtime> Service<R> {
     }
 
     async fn execute(&self, connection: ConnectionId, rpc: Rpc) -> Result<RpcResult, WireError> {
-        let store = &self.store;
+        let store = self.store();
         match rpc {
             Rpc::Range(read) => store
                 .read(read)
@@ -149,7 +161,7 @@ impl<R: Runtime> Service<R> {
     }
 
     async fn time_to_live(&self, lease: LeaseId) -> Result<RpcResult, WireError> {
-        let mut known = self.store.lease(lease).await.map_err(of_lease)?;
+        let mut known = self.store().lease(lease).await.map_err(of_lease)?;
         // Like etcd, return whole seconds and unordered keys.
         known.remaining = Duration::from_secs(known.remaining.as_secs());
         known.keys.reverse();
@@ -162,8 +174,9 @@ impl<R: Runtime> Service<R> {
         range: KeyRange,
         from: Revision,
     ) -> Result<RpcResult, WireError> {
-        let watching = match self.store.watch_from(range, from).await {
-            Ok(watch) => WatchState::Active(watch),
+        let restores = self.restrictions.restores();
+        let watching = match self.store().watch_from(range, from).await {
+            Ok(watch) => WatchState::Active(watch, restores),
             Err(error @ WatchError::Compacted { .. }) => WatchState::Ended(error),
             Err(error) => return Err(not_taken(&error)),
         };
@@ -182,14 +195,25 @@ impl<R: Runtime> Service<R> {
         number: WatchId,
     ) -> Result<WireEvent, WireError> {
         let taken = self.connections.lock().take(connection, number);
-        let mut watch = match taken {
-            Some(WatchState::Active(watch)) => watch,
+        let (mut watch, restores) = match taken {
+            Some(WatchState::Active(watch, restores)) => (watch, restores),
             Some(WatchState::Ended(error)) => return self.end_watch(connection, number, &error),
             None => return Err(lost("the watch does not exist or is already being polled")),
         };
         let mut batch = Vec::new();
         let mut error_at_end = None;
-        match timeout(&self.runtime, NEXT_WAIT, watch.next()).await {
+        let next = std::future::poll_fn(|task| {
+            if self.is_hung() {
+                return Poll::Pending;
+            }
+            pin!(watch.next()).poll(task)
+        });
+        let next = timeout(&self.runtime, NEXT_WAIT, next).await;
+        if restores != self.restrictions.restores() {
+            self.connections.lock().end(connection, number);
+            return Err(lost("the member was restarted"));
+        }
+        match next {
             Ok(Ok(changes)) => {
                 batch.push(changes);
                 error_at_end = collect_ready(&mut watch, &mut batch).await;
@@ -203,7 +227,7 @@ impl<R: Runtime> Service<R> {
         } else {
             WireEvent::Changes(batch)
         };
-        let watching = error_at_end.map_or(WatchState::Active(watch), WatchState::Ended);
+        let watching = error_at_end.map_or(WatchState::Active(watch, restores), WatchState::Ended);
         let now = self.runtime.now();
         self.connections
             .lock()
