@@ -10,6 +10,7 @@ mod coordination;
 #[path = "../../examples/etcd_lock.rs"]
 #[expect(dead_code, reason = "the test does not call its `main`")]
 mod etcd_lock;
+mod outages;
 mod recipes;
 mod refusals;
 mod restarts;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, CompactionOptions};
 use futures_util::future::join_all;
+use steadfast::System;
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Mutex, Session, SessionOptions};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
@@ -44,15 +45,17 @@ async fn fill(store: &Store) -> Vec<String> {
 }
 
 /// Applies the remedy that the error message recommends.
-async fn free_space(server: &Server, store: &Store) {
+async fn free_space(servers: &[Server], store: &Store) {
     store.delete(KeyRange::prefix("fill/")).await.unwrap();
-    let mut client = server.client().await;
+    let mut client = servers[0].client().await;
     let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
     // Wait for compaction to finish: defragmentation frees only compacted data.
     let options = CompactionOptions::new().with_physical();
     let compacted = client.compact(present.revision.0 as i64, Some(options));
     compacted.await.unwrap();
-    client.defragment().await.unwrap();
+    for server in servers {
+        server.client().await.defragment().await.unwrap();
+    }
     let alarms = client.alarm(AlarmAction::Get, AlarmType::Nospace, None);
     for alarm in alarms.await.unwrap().alarms() {
         let mut member = AlarmOptions::new();
@@ -79,8 +82,34 @@ fn full_store_reports_an_unknown_outcome_and_the_remedy() {
         for advice in ["compacted", "defragmented", "NOSPACE disarmed"] {
             assert!(error.contains(advice), "{error}");
         }
-        free_space(&server, &store).await;
+        free_space(std::slice::from_ref(&server), &store).await;
         store.put("a", "").await.unwrap();
+    });
+}
+
+#[test]
+fn node_is_not_ready_while_the_cluster_is_full() {
+    with_etcd(async {
+        let servers = Server::cluster_with(3, &["--quota-backend-bytes", "1000000"]);
+        let node = node();
+        let store = connect(&node, &servers);
+        wait_until_serving(&node, &store).await;
+        // The node itself writes nothing, and uses another member.
+        let builder = System::builder().etcd([servers[1].address()]);
+        let system = builder.start().await.unwrap();
+        let revision = store.put("a", "").await.unwrap();
+        assert!(system.ready().await.ok);
+        assert_eq!(store.put("a", "").await, Ok(revision.next()));
+        fill(&store).await;
+        let ready = system.ready().await;
+        assert!(
+            !ready.ok && ready.reasons[0].contains("NOSPACE"),
+            "{ready:?}"
+        );
+        free_space(&servers, &store).await;
+        let ready = system.ready().await;
+        assert!(ready.ok, "{ready:?}");
+        system.stop().await;
     });
 }
 
@@ -105,7 +134,7 @@ fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
         let rejected = lock.lock(Duration::from_secs(1)).await;
         assert!(rejected.is_err(), "{rejected:?}");
         held.release().await.unwrap();
-        free_space(&server, &store).await;
+        free_space(std::slice::from_ref(&server), &store).await;
         for lock in ["held", "refused"] {
             let next = Mutex::new(&two, lock).lock(TIMEOUT).await.unwrap();
             next.release().await.unwrap();

@@ -24,6 +24,11 @@ pub(crate) fn is_openssl_missing() -> bool {
     is_missing("openssl", "version", "openssl")
 }
 
+/// Like [`is_etcd_missing`], for `etcdctl`.
+pub(crate) fn is_etcdctl_missing() -> bool {
+    is_missing("etcdctl", "version", "etcd-client")
+}
+
 fn is_missing(program: &str, argument: &str, package: &str) -> bool {
     let found = Command::new(program)
         .arg(argument)
@@ -101,7 +106,7 @@ fn free_port() -> u16 {
 pub(crate) struct Server {
     name: String,
     scheme: &'static str,
-    client_port: u16,
+    pub(crate) client_port: u16,
     peer_port: u16,
     /// All cluster members, in the format of `--initial-cluster`.
     cluster: String,
@@ -148,8 +153,14 @@ impl Server {
 
     /// Starts a cluster and returns its members.
     pub(crate) fn cluster(members: usize) -> Vec<Self> {
+        Self::cluster_with(members, &[])
+    }
+
+    /// Starts a cluster with extra arguments.
+    pub(crate) fn cluster_with(members: usize, more: &[&str]) -> Vec<Self> {
+        let more: Vec<_> = more.iter().map(ToString::to_string).collect();
         let mut servers: Vec<_> = (0..members)
-            .map(|number| Self::new(format!("m{number}"), "http", Vec::new()))
+            .map(|number| Self::new(format!("m{number}"), "http", more.clone()))
             .collect();
         let peers: Vec<_> = servers.iter().map(Self::peer).collect();
         for server in &mut servers {
@@ -229,6 +240,45 @@ impl Server {
         self.running = Some(child);
     }
 
+    /// Selects another client port for the next start, and returns the previous one.
+    pub(crate) fn change_port(&mut self) -> u16 {
+        std::mem::replace(&mut self.client_port, free_port())
+    }
+
+    /// Suspends the server. Its connections stay open.
+    pub(crate) fn hang(&self) {
+        let id = self.running.as_ref().unwrap().id();
+        succeed(Command::new("sh").args(["-c", &format!("kill -STOP {id}")]));
+    }
+
+    /// Saves a snapshot in a new directory.
+    pub(crate) fn snapshot(&self) -> tempfile::TempDir {
+        let directory = tempfile::tempdir().unwrap();
+        succeed(
+            Command::new("etcdctl")
+                .args(["--endpoints", &self.address(), "snapshot", "save"])
+                .arg(directory.path().join("snapshot")),
+        );
+        directory
+    }
+
+    /// Replaces the data of a stopped server with a snapshot.
+    pub(crate) fn restore(&self, snapshot: &tempfile::TempDir) {
+        let data = self.directory.path().join("data");
+        std::fs::remove_dir_all(&data).unwrap();
+        let peer = format!("http://127.0.0.1:{}", self.peer_port);
+        // From etcd 3.6, only `etcdutl` restores snapshots.
+        let has_etcdutl = Command::new("etcdutl").arg("version").output().is_ok();
+        succeed(
+            Command::new(if has_etcdutl { "etcdutl" } else { "etcdctl" })
+                .args(["snapshot", "restore"])
+                .arg(snapshot.path().join("snapshot"))
+                .args(["--name", &self.name, "--initial-cluster", &self.cluster])
+                .args(["--initial-advertise-peer-urls", &peer, "--data-dir"])
+                .arg(data),
+        );
+    }
+
     /// Kills the server abruptly, as the OOM killer would.
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.running.take() {
@@ -236,6 +286,11 @@ impl Server {
             child.wait().unwrap();
         }
     }
+}
+
+fn succeed(command: &mut Command) {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
 }
 
 impl Drop for Server {
