@@ -85,6 +85,11 @@ impl Store {
         self.engine.stored_bytes()
     }
 
+    /// See [`Engine::check_restore`].
+    pub(crate) async fn check_restore(&self, root: &str) -> Result<(), Unavailable> {
+        self.engine.check_restore(root, self.limit).await
+    }
+
     /// Returns the identity of the store's data, if it is audited and known.
     pub(crate) fn audited_id(&self) -> Option<u128> {
         self.engine.audited()?.1
