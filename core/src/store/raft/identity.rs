@@ -109,10 +109,11 @@ impl Affiliation {
 pub(crate) enum IdentityError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("{file} is damaged")]
+    #[error("{} is damaged", .file.on_disk())]
     Damaged { file: FileName },
     #[error(
-        "{file} has format {found}, but this release reads {VERSION}: use the release that wrote it"
+        "{} has format {found}, but this release reads {VERSION}: use the release that wrote it",
+        .file.on_disk()
     )]
     Version { file: FileName, found: u32 },
 }

@@ -55,8 +55,9 @@ pub enum FoundError {
     /// The node has incomplete store files from an interrupted join or bootstrap. They were
     /// not modified.
     #[error(
-        "the directory has {file}, but no complete data of a cluster: use an empty directory, or \
-         remove the files of the store first"
+        "the directory has {}, but no complete data of a cluster: use an empty directory, or \
+         remove the files of the store first",
+        .file.on_disk()
     )]
     Incomplete {
         /// One of the files.

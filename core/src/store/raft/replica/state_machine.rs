@@ -49,8 +49,8 @@ impl StateMachine {
     }
 }
 
-fn snapshot_error(error: &(impl std::error::Error + 'static)) -> RaftStorageError {
-    StorageIOError::write_snapshot(None, AnyError::new(error)).into()
+fn snapshot_error(error: &impl std::error::Error) -> RaftStorageError {
+    StorageIOError::write_snapshot(None, AnyError::error(error)).into()
 }
 
 impl RaftStateMachine<Types> for StateMachine {

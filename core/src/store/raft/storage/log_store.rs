@@ -1,6 +1,6 @@
 //! The log and the vote, on disk and in memory.
 
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
@@ -300,8 +300,9 @@ fn index(log_id: Option<LogId>) -> Option<u64> {
     log_id.map(|log_id| log_id.index)
 }
 
-fn write_error(error: &StorageError) -> RaftStorageError {
-    StorageIOError::write_logs(AnyError::new(error)).into()
+fn write_error(error: &impl Display) -> RaftStorageError {
+    // `AnyError::new` would add the path of the error's type to the message.
+    StorageIOError::write_logs(AnyError::error(error)).into()
 }
 
 impl RaftLogReader<Types> for LogStore {
@@ -333,7 +334,7 @@ impl RaftLogStorage<Types> for LogStore {
         if saved.is_ok() {
             self.context.events.voted(vote);
         }
-        saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&error)).into())
+        saved.map_err(|error| StorageIOError::write_vote(AnyError::error(error)).into())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
@@ -369,7 +370,7 @@ impl RaftLogStorage<Types> for LogStore {
             }
             Err(error) => {
                 callback.log_io_completed(Err(io::Error::other(error.clone())));
-                Err(StorageIOError::write_logs(AnyError::new(&error)).into())
+                Err(write_error(&error))
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::store::raft::identity::{Affiliation, ClusterId, Identity, IdentityErr
 /// Evidence that synced data was lost.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Loss {
-    #[error("{0} is damaged or missing")]
+    #[error("{} is damaged or missing", .0.on_disk())]
     File(FileName),
     #[error("the snapshot up to entry {0} is missing")]
     Snapshot(u64),

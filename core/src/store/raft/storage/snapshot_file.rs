@@ -30,10 +30,11 @@ pub(crate) enum SnapshotFileError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// Synced data was lost.
-    #[error("{file} is damaged or missing")]
+    #[error("{} is damaged or missing", .file.on_disk())]
     Damaged { file: FileName },
     #[error(
-        "{file} has format {found}, but this release reads {VERSION}: use the release that wrote it"
+        "{} has format {found}, but this release reads {VERSION}: use the release that wrote it",
+        .file.on_disk()
     )]
     Version { file: FileName, found: u32 },
 }
