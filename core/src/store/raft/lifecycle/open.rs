@@ -11,8 +11,8 @@ use crate::store::raft::log_events::LogEvents;
 use crate::store::raft::replica::{Health, Incoming, Problem, StateMachine};
 use crate::store::raft::state::Halt;
 use crate::store::raft::storage::{
-    Files, LoadError, LogContext, LogStore, MarkWriter, Recovered, RecoveredData, SnapshotFiles,
-    recovery,
+    Files, LoadError, LogContext, LogStore, MarkWriter, Recovered, RecoveredData, SharedLog,
+    SnapshotFiles, recovery,
 };
 
 /// The store cannot start on its files.
@@ -31,7 +31,7 @@ pub(crate) struct Opened {
     pub(crate) files: Files,
     pub(crate) health: Health,
     pub(crate) machine: StateMachine,
-    pub(crate) log: LogStore,
+    pub(crate) log: SharedLog,
 }
 
 /// Loads the files into the engine's state. A node that has lost synced data starts empty, and
@@ -100,7 +100,7 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
         files,
         health,
         machine,
-        log,
+        log: SharedLog::new(log),
     })
 }
 
@@ -120,6 +120,10 @@ async fn resume(
     if data.is_affiliation_restored {
         identity.persist().await?;
         node.failure(Problem::Rewritten { node: own })
+            .report(Severity::Warning);
+    }
+    for file in std::mem::take(&mut data.log.damaged) {
+        node.failure(Problem::Obsolete { node: own, file })
             .report(Severity::Warning);
     }
     if content.suspect.is_some() {

@@ -27,7 +27,7 @@ use crate::store::raft::replica::{
 };
 use crate::store::raft::replication::{Ballot, Followers, Leadership, Peers};
 use crate::store::raft::server::listener;
-use crate::store::raft::storage::Obsolete;
+use crate::store::raft::storage::SharedLog;
 use crate::store::raft::transport::Transport;
 use crate::sync::Mutex;
 
@@ -138,7 +138,7 @@ async fn start(
     // Bind the port first: another store with the same port may also use the same files.
     let requester = requester(context, engine)?;
     let opened = context.track_failure(Box::pin(open(context.node(), engine)).await)?;
-    let obsolete = opened.log.obsolete();
+    let log = opened.log.clone();
     let replica = assemble(context, engine, (host, leadership), requester, opened);
     let replica = Box::pin(replica).await?;
     // The previous run stopped while bootstrapping a cluster.
@@ -154,7 +154,7 @@ async fn start(
             context.track_failure(replica.raft.initialize(initial_voters).await)?;
         }
     }
-    spawn_children(context, engine, &replica, obsolete)?;
+    spawn_children(context, engine, &replica, log)?;
     Ok(replica)
 }
 
@@ -176,7 +176,7 @@ async fn assemble(
         timeouts: Timeouts::of(options),
         silent: Arc::default(),
         leadership: leadership.clone(),
-        log: opened.log.reader(),
+        log: opened.log.reader.clone(),
         shared: engine.shared.clone(),
         marks: machine.marks.clone(),
         followers: Followers::default(),
@@ -218,7 +218,7 @@ fn spawn_children(
     context: &Context,
     engine: &Arc<RaftEngine>,
     replica: &Arc<Replica>,
-    obsolete: Obsolete,
+    log: SharedLog,
 ) -> Result<(), ExitReason> {
     let spawn = |name: &'static str, body: BoxFuture<'static, ExitReason>| {
         let started = context.spawn_child(ProcessSpec::new(name), move |_context| body);
@@ -237,7 +237,7 @@ fn spawn_children(
     enter("copies", Box::pin(repair::run(run())))?;
     enter("joining", Box::pin(join::run(run())))?;
     enter("upkeep", Box::pin(maintenance::run(run(), options.quota)))?;
-    let compaction = compaction::run(run(), Policy::of(options), obsolete);
+    let compaction = compaction::run(run(), Policy::of(options), log);
     enter("compaction", Box::pin(compaction))?;
     if replica.log.is_suspect() {
         let recovery = maintenance::clear_suspicion(run(), engine.clone());

@@ -7,7 +7,7 @@ use crate::process::ExitReason;
 use crate::runtime::Clock;
 use crate::store::raft::adapter::LogId;
 use crate::store::raft::options::RaftOptions;
-use crate::store::raft::storage::Obsolete;
+use crate::store::raft::storage::SharedLog;
 
 /// A larger state is saved only once the log has grown by a fixed share of it, so that the
 /// cost of snapshots per write does not grow with the state.
@@ -49,20 +49,22 @@ impl Policy {
 }
 
 /// Compacts the log whenever that is due, until openraft stops.
-pub(crate) async fn run(replica: Arc<Replica>, policy: Policy, obsolete: Obsolete) -> ExitReason {
-    compact(&replica, policy, &obsolete).await;
+pub(crate) async fn run(replica: Arc<Replica>, policy: Policy, writer: SharedLog) -> ExitReason {
+    compact(&replica, policy, &writer).await;
     ExitReason::Normal
 }
 
-async fn compact(replica: &Replica, policy: Policy, obsolete: &Obsolete) -> Option<()> {
+async fn compact(replica: &Replica, policy: Policy, writer: &SharedLog) -> Option<()> {
     let mut metrics = replica.raft.data_metrics();
     // The first index after the snapshot that a new one was requested for, and after the one that
     // `purge` was computed for.
     let (mut requested, mut planned, mut purge) = (None, 0, None);
+    // The first index after the segments that the next snapshot is to include.
+    let mut sealed = None;
+    let next = |log_id: Option<LogId>| log_id.map_or(0, |it| it.index + 1);
     loop {
         let (applied, saved) = {
             let metrics = metrics.borrow_and_update();
-            let next = |log_id: Option<LogId>| log_id.map_or(0, |it| it.index + 1);
             (next(metrics.last_applied), next(metrics.snapshot))
         };
         let state = replica.shared.lock().machine.snapshot_len() as u64;
@@ -74,8 +76,15 @@ async fn compact(replica: &Replica, policy: Policy, obsolete: &Obsolete) -> Opti
         // openraft ignores a request while it is building an earlier snapshot, so a request is
         // repeated after as many entries again.
         let is_new = requested.is_none_or(|(base, at)| base != saved || applied >= at);
-        if entries > 0 && is_new && policy.is_due(entries, bytes, state) {
+        if entries > 0 && is_new && sealed.is_none() && policy.is_due(entries, bytes, state) {
             requested = Some((saved, applied + entries));
+            // A snapshot includes whole segments, so that damage to its entries loses nothing.
+            replica.ok_or_report(writer.seal().await);
+            sealed = Some(next(log.last()));
+        }
+        // The log may have been truncated meanwhile.
+        if sealed.is_some_and(|end| applied >= end.min(next(log.last()))) {
+            sealed = None;
             replica.raft.trigger().snapshot().await.ok()?;
         }
         if saved > planned {
@@ -94,7 +103,7 @@ async fn compact(replica: &Replica, policy: Policy, obsolete: &Obsolete) -> Opti
                 replica.raft.trigger().purge_log(index).await.ok()?;
             }
         }
-        replica.ok_or_report(obsolete.remove(&replica.files).await);
+        replica.ok_or_report(writer.obsolete.remove(&replica.files).await);
         replica.ok_or_report(replica.snapshots.remove_garbage().await);
         metrics.changed().await.ok()?;
     }

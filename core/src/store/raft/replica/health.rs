@@ -5,7 +5,7 @@ use openraft::raft::AppendEntriesRequest;
 use super::joining::{self, JoinProblem};
 use super::run::Replica;
 use crate::failure::Severity;
-use crate::runtime::NodeId;
+use crate::runtime::{FileName, NodeId};
 use crate::store::raft::adapter::Types;
 use crate::store::raft::identity::{Affiliation, ClusterId};
 use crate::store::raft::state::Halt;
@@ -46,6 +46,11 @@ pub(crate) enum Problem {
     Suspect { node: NodeId },
     #[error("the file `cluster` of {node} was damaged or missing, and has been written again")]
     Rewritten { node: NodeId },
+    #[error(
+        "the file `{}` of {node} is damaged, but its contents are no longer needed",
+        .file.on_disk()
+    )]
+    Obsolete { node: NodeId, file: FileName },
 }
 
 /// Damage that has not been repaired yet. Shared by the processes of one run.

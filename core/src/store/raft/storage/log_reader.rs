@@ -33,6 +33,11 @@ impl LogReader {
         self.0.lock().committed
     }
 
+    /// Returns the last entry that was purged.
+    pub(crate) fn purged(&self) -> Option<LogId> {
+        self.0.lock().purged
+    }
+
     /// Returns the last entry, even if it exists only in a snapshot.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.0.lock().last()

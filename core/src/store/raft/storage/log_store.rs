@@ -1,13 +1,8 @@
 //! The log and the vote, on disk and in memory.
 
-use std::fmt::{Debug, Display};
-use std::io;
-use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use openraft::entry::RaftPayload as _;
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 
 use super::log_reader::LogReader;
 use super::mark::MarkWriter;
@@ -15,7 +10,7 @@ use super::record::{LogContent, Record};
 use super::segments::{Obsolete, RecoveredLog, Segments};
 use super::snapshot_progress::SavedSnapshots;
 use crate::runtime::{AnyRuntime, Clock, StorageError};
-use crate::store::raft::adapter::{Entry, LogId, RaftStorageError, Types, Vote, Weight, discard};
+use crate::store::raft::adapter::{Entry, LogId, Vote, Weight, discard};
 use crate::store::raft::log_events::{LogEvents, log_entry};
 use crate::sync::Mutex;
 
@@ -106,6 +101,7 @@ impl LogStore {
             log.segments.replace_all(&bytes, end).await?;
         } else {
             let records = [
+                content.purged.map(Record::Purged),
                 content.vote.map(Record::Vote),
                 Some(Record::Suspect(content.suspect)),
             ];
@@ -213,7 +209,31 @@ impl LogStore {
         let writes = self.write_unmarked().await?;
         self.context.marks.advance(writes);
         let marked = self.context.marks.voted(vote).await;
-        self.track_outcome(marked)
+        self.track_outcome(marked)?;
+        self.context.events.voted(&vote);
+        Ok(())
+    }
+
+    /// Records the commit index. It need not be durable: a restarted node recovers it.
+    pub(crate) fn commit(&mut self, committed: LogId) {
+        self.buffer(Record::Committed(committed));
+    }
+
+    /// Removes the entries from the index `since` on.
+    pub(crate) async fn truncate(&mut self, since: u64) -> Result<(), StorageError> {
+        // Emit the event first: the record may survive even if its sync fails.
+        self.context.events.truncated(since);
+        self.record(Record::Truncated(since)).await
+    }
+
+    /// Starts a segment; see [`LogContent::begin_segment`]. Does nothing if the log has no files
+    /// yet, or while they hold purged entries that no saved snapshot includes.
+    pub(crate) async fn rotate(&mut self, complete: bool) -> Result<(), StorageError> {
+        if self.is_blank || self.context.snapshots.last() < self.pending_purge {
+            return Ok(());
+        }
+        self.purge_file().await?;
+        self.begin_segment(complete).await.map(drop)
     }
 
     /// Adds a record that need not be durable before the next write.
@@ -287,7 +307,8 @@ impl LogStore {
             let lens = content.entries.values().map(|stored| stored.len);
             (content.weight_since(0) <= SMALL_LOG).then(|| lens.sum::<usize>())
         };
-        if len.is_some_and(|len| self.segments.total_len() > 2 * len + SLACK_BYTES) {
+        // An installed snapshot empties the log, and does not end at a segment.
+        if len.is_some_and(|len| len == 0 || self.segments.total_len() > 2 * len + SLACK_BYTES) {
             return self.begin_segment(true).await.map(drop);
         }
         self.record(Record::Purged(purged)).await?;
@@ -298,92 +319,4 @@ impl LogStore {
 
 fn index(log_id: Option<LogId>) -> Option<u64> {
     log_id.map(|log_id| log_id.index)
-}
-
-fn write_error(error: &impl Display) -> RaftStorageError {
-    // `AnyError::new` would add the path of the error's type to the message.
-    StorageIOError::write_logs(AnyError::error(error)).into()
-}
-
-impl RaftLogReader<Types> for LogStore {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<Entry>, RaftStorageError> {
-        Ok(self.reader().entries(range, usize::MAX))
-    }
-}
-
-impl RaftLogStorage<Types> for LogStore {
-    type LogReader = LogReader;
-
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, RaftStorageError> {
-        let content = self.content.lock();
-        Ok(LogState {
-            last_purged_log_id: content.purged,
-            last_log_id: content.last(),
-        })
-    }
-
-    async fn get_log_reader(&mut self) -> LogReader {
-        self.reader()
-    }
-
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), RaftStorageError> {
-        let saved = self.vote(*vote).await;
-        if saved.is_ok() {
-            self.context.events.voted(vote);
-        }
-        saved.map_err(|error| StorageIOError::write_vote(AnyError::error(error)).into())
-    }
-
-    async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
-        Ok(self.content.lock().vote)
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), RaftStorageError> {
-        let Some(committed) = committed else {
-            return Ok(());
-        };
-        // Need not be durable: a restarted node recovers the commit index.
-        self.buffer(Record::Committed(committed));
-        Ok(())
-    }
-
-    async fn read_committed(&mut self) -> Result<Option<LogId>, RaftStorageError> {
-        Ok(self.content.lock().committed)
-    }
-
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<Types>,
-    ) -> Result<(), RaftStorageError>
-    where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
-    {
-        match self.add(entries).await {
-            Ok(()) => {
-                callback.log_io_completed(Ok(()));
-                Ok(())
-            }
-            Err(error) => {
-                callback.log_io_completed(Err(io::Error::other(error.clone())));
-                Err(write_error(&error))
-            }
-        }
-    }
-
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
-        // Emit the event first: the record may survive even if its sync fails.
-        self.context.events.truncated(log_id.index);
-        let truncated = self.record(Record::Truncated(log_id.index)).await;
-        truncated.map_err(|error| write_error(&error))
-    }
-
-    async fn purge(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
-        let removed = self.remove(log_id).await;
-        removed.map_err(|error| write_error(&error))
-    }
 }

@@ -5,7 +5,8 @@
 //! | `files.rs` | the names of the files |
 //! | `record.rs` | the format of the log |
 //! | `segments.rs` | the segment files of the log |
-//! | `log_store.rs` | writing the log; openraft's log storage |
+//! | `log_store.rs` | writing the log |
+//! | `shared_log.rs` | serializing the writers of the log; openraft's log storage |
 //! | `log_reader.rs` | reading the log |
 //! | `mark.rs` | a second record of how far the log was written |
 //! | `snapshot_file.rs` | writing and loading snapshots |
@@ -19,6 +20,7 @@ mod mark;
 mod record;
 pub(super) mod recovery;
 mod segments;
+mod shared_log;
 mod snapshot_file;
 mod snapshot_progress;
 #[cfg(test)]
@@ -30,5 +32,5 @@ pub(super) use log_store::{LogContext, LogStore};
 pub(super) use mark::MarkWriter;
 pub(super) use record::LogContent;
 pub(super) use recovery::{LoadError, Loss, Recovered, RecoveredData};
-pub(super) use segments::Obsolete;
+pub(super) use shared_log::SharedLog;
 pub(super) use snapshot_file::{SnapshotFiles, SnapshotWriter};

@@ -126,6 +126,14 @@ impl LogContent {
         std::mem::replace(&mut self.entries, kept)
     }
 
+    /// Purges the log up to a snapshot if that includes all [`missing`](Self::missing) entries.
+    pub(crate) fn purge_missing(&mut self, snapshot: LogId) {
+        let purged = self.purged.map(|purged| purged.index);
+        if purged < self.missing && self.missing <= Some(snapshot.index) {
+            self.purge(snapshot);
+        }
+    }
+
     pub(crate) fn last(&self) -> Option<LogId> {
         let last = self.entries.values().next_back();
         last.map(|stored| stored.entry.log_id).or(self.purged)

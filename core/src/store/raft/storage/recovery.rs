@@ -4,8 +4,12 @@
 //! |---|---|
 //! | The log ends in a torn write after an exact mark. | The write was never acknowledged. |
 //! | The log ends in a torn write after a lagging mark. | The node is *suspect*; see `replication/ballot.rs`. |
-//! | A file has less than the mark records, or a snapshot or segment is unreadable. | The data is *lost*; see `membership/repair.rs`. |
+//! | A segment other than the last is unreadable, and the snapshot includes its entries. | The log is purged up to the snapshot. |
+//! | A file has less than the mark records, or a snapshot or any other segment is unreadable. | The data is *lost*; see `membership/repair.rs`. |
 //! | The `cluster` file or the mark is unreadable, and the rest is intact. | The file is written again. |
+//!
+//! Replay resumes after damage only at the start of a file. Elsewhere, a value inside an entry
+//! could pass for a record.
 
 use openraft::entry::RaftPayload as _;
 
@@ -135,6 +139,9 @@ pub(crate) async fn load(
         content.vote = Some(vote);
     }
     let last = snapshot.as_ref().and_then(|it| it.meta.last_log_id);
+    if let Some(last) = last {
+        content.purge_missing(last);
+    }
     // Without a mark, only the other files show that there should be a vote.
     let is_member = affiliation.map_or(last.is_some(), Affiliation::is_established);
     let has_voted = is_member && mark.is_none();

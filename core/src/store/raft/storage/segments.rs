@@ -2,6 +2,9 @@
 //!
 //! Writes go to the last segment. Earlier ones are removed once their entries are purged, so
 //! purging never rewrites more than a small log.
+//!
+//! A segment is also started before each snapshot, which then includes all entries of the earlier
+//! ones. Its first write repeats the rest of the log's state, so recovery needs nothing from them.
 
 use std::sync::Arc;
 
@@ -27,6 +30,8 @@ pub(crate) struct RecoveredLog {
     /// The valid bytes of the last segment.
     pub(crate) last_bytes: Vec<u8>,
     pub(crate) segments: Segments,
+    /// The segments before the last one that have invalid bytes, which no crash causes.
+    pub(crate) damaged: Vec<FileName>,
 }
 
 /// Replays all segments.
@@ -36,8 +41,15 @@ pub(crate) async fn read(files: &Files) -> Result<RecoveredLog, StorageError> {
         tail: Tail::Intact,
         last_bytes: Vec::new(),
         segments: Segments::new(files.clone()),
+        damaged: Vec::new(),
     };
     for file in files.list("log").await? {
+        if found.tail != Tail::Intact {
+            let previous = found.segments.list.last();
+            found
+                .damaged
+                .extend(previous.map(|segment| segment.file.clone()));
+        }
         let mut bytes = files.storage.read(&file).await?;
         let Replayed { len, tail } = found.content.replay(&bytes);
         bytes.truncate(len);
