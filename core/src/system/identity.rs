@@ -33,9 +33,11 @@ pub(super) enum DirectoryError {
     Version { found: u32 },
 }
 
-/// The file was damaged, so the owner of the directory could not be checked.
+/// The file was damaged or missing, so the owner of the directory could not be checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the file `identity` in the data directory was damaged, and has been written again")]
+#[error(
+    "the file `identity` in the data directory was damaged or missing, and has been written again"
+)]
 pub(super) struct Repaired;
 
 /// Checks that the directory belongs to this node, and claims it if it has no readable owner.
@@ -52,7 +54,13 @@ pub(super) async fn claim(
             Err(FormatError::Version(found)) => return Err(DirectoryError::Version { found }),
             Err(FormatError::Damaged) => Some(Repaired),
         },
-        Err(StorageError::NotFound { .. }) => None,
+        Err(StorageError::NotFound { .. }) => {
+            // The first release wrote none of these files. Later ones write this one first.
+            let files = storage.list("store/").await?;
+            let is_later =
+                |file: &FileName| matches!(file.as_str(), "store/cluster" | "store/mark");
+            files.iter().any(is_later).then_some(Repaired)
+        }
         Err(error) => return Err(error.into()),
     };
     storage
@@ -98,6 +106,22 @@ mod tests {
             storage.replace(&file, &damaged).await.unwrap();
             assert_eq!(claim(storage, &shop).await, Ok(Some(Repaired)));
             assert_eq!(claim(storage, &shop).await, Ok(None));
+        });
+    }
+
+    #[test]
+    fn missing_file_is_reported_unless_the_data_predates_it() {
+        run(0, async |node| {
+            let node = node.erased();
+            let storage = node.runtime();
+            let config = SystemConfig::default();
+            for (name, expected) in [("store/log", None), ("store/cluster", Some(Repaired))] {
+                let file = FileName::new(name).unwrap();
+                storage.replace(&file, b"data").await.unwrap();
+                assert_eq!(claim(storage, &config).await, Ok(expected));
+                let identity = FileName::new("identity").unwrap();
+                storage.remove(&identity).await.unwrap();
+            }
         });
     }
 }

@@ -68,7 +68,7 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
     }
     let health = Health::default();
     let log = match recovery::load(&files, &identity, &machine.files).await? {
-        Recovered::Data(data) => resume(node, &machine, context, *data).await?,
+        Recovered::Data(data) => resume(node, &files, &machine, context, *data).await?,
         Recovered::Waiting(segments) => {
             identity.abandon(run);
             LogStore::blank(context, segments)
@@ -107,6 +107,7 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
 /// Continues with the data that was found.
 async fn resume(
     node: &Node,
+    files: &Files,
     machine: &StateMachine,
     context: LogContext,
     mut data: RecoveredData,
@@ -119,7 +120,8 @@ async fn resume(
         .await?;
     if data.is_affiliation_restored {
         identity.persist().await?;
-        node.failure(Problem::Rewritten { node: own })
+        let file = files.name("cluster")?;
+        node.failure(Problem::Rewritten { node: own, file })
             .report(Severity::Warning);
     }
     for file in std::mem::take(&mut data.log.damaged) {
@@ -144,5 +146,11 @@ async fn resume(
         let (last, members) = (loaded.meta.last_log_id, loaded.meta.last_membership);
         machine.shared.install(loaded.machine, last, members);
     }
-    LogStore::open(context, data.log).await
+    let log = LogStore::open(context, data.log).await?;
+    if data.is_mark_damaged {
+        let file = files.name("mark")?;
+        node.failure(Problem::Rewritten { node: own, file })
+            .report(Severity::Warning);
+    }
+    Ok(log)
 }

@@ -44,8 +44,11 @@ pub(crate) enum Problem {
          has caught up with a leader, an election with its vote needs one vote more than a majority"
     )]
     Suspect { node: NodeId },
-    #[error("the file `cluster` of {node} was damaged or missing, and has been written again")]
-    Rewritten { node: NodeId },
+    #[error(
+        "the file `{}` of {node} was damaged or missing, and has been written again",
+        .file.on_disk()
+    )]
+    Rewritten { node: NodeId, file: FileName },
     #[error(
         "the file `{}` of {node} is damaged, but its contents are no longer needed",
         .file.on_disk()

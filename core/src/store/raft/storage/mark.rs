@@ -24,6 +24,13 @@ use crate::sync::Mutex;
 /// The size at which the file is rewritten, in bytes.
 const FILE_LEN_MAX: usize = 1 << 14;
 
+/// An upper bound on the length of one encoded mark, in bytes.
+const MARK_LEN_MAX: usize = 80;
+
+/// The number of writes by which the log can precede an exact mark, or the first one. Each crash
+/// between a write and its mark adds one, as does an explicit bootstrap.
+const UNMARKED_MAX: u64 = 3;
+
 /// The period over which the load of the log is measured.
 const WINDOW: Duration = Duration::from_millis(500);
 
@@ -52,6 +59,23 @@ pub(crate) fn last_mark(bytes: &[u8]) -> Option<(Mark, bool)> {
         let (mark, len) = record::decode(&bytes[at..])?;
         Some((mark, at + len == bytes.len()))
     })
+}
+
+/// Returns `true` if neither a crash nor an earlier release explains the contents of the file.
+/// `writes` is the number of the last write of the log.
+pub(crate) fn is_damaged(file: Option<&[u8]>, writes: u64) -> bool {
+    let Some(bytes) = file else {
+        return writes > UNMARKED_MAX;
+    };
+    let (valid, rest) = bytes.split_at(record::valid_len(bytes));
+    let Some((mark, _)) = last_mark(valid) else {
+        return true;
+    };
+    // A torn append is one record that is cut short, or of which the first or last page is zeroed.
+    let is_cut = record::declared_len(rest).is_none_or(|len| len > rest.len());
+    let is_zeroed = rest.first() == Some(&0) || rest.last() == Some(&0);
+    let is_torn = rest.len() <= MARK_LEN_MAX && (is_cut || is_zeroed);
+    !is_torn || (mark.is_exact && writes > mark.writes + UNMARKED_MAX)
 }
 
 /// The recent load of the log.
@@ -242,7 +266,43 @@ impl MarkWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::raft::identity::ClusterId;
     use crate::testing::run;
+
+    #[test]
+    fn damage_is_distinguished_from_a_torn_append_and_from_an_earlier_release() {
+        let mark = |writes| Mark {
+            writes,
+            is_exact: true,
+            vote: Some(Vote::new(u64::MAX, u32::MAX)),
+            snapshot: Some(u64::MAX),
+            affiliation: Affiliation::Member(ClusterId(u128::MAX)),
+        };
+        let mut largest = Vec::new();
+        record::encode(&mark(u64::MAX), &mut largest);
+        assert!(largest.len() <= MARK_LEN_MAX);
+        let mut whole = Vec::new();
+        (1..=9).for_each(|writes| record::encode(&mark(writes), &mut whole));
+        let last = whole.len() / 9 * 8;
+        for at in 0..whole.len() {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 2;
+            // A longer last record is indistinguishable from one that was cut short.
+            let is_length = (last + 4..last + 8).contains(&at);
+            assert!(is_length || is_damaged(Some(&flipped), 9), "{at}");
+        }
+        for at in last..whole.len() {
+            assert!(!is_damaged(Some(&whole[..at]), 9), "{at}");
+            for page in [last..at, at..whole.len()] {
+                let mut zeroed = whole.clone();
+                zeroed[page].fill(0);
+                assert!(!is_damaged(Some(&zeroed), 9), "{at}");
+            }
+        }
+        assert!(is_damaged(Some(&whole[..last / 2]), 9));
+        assert!(is_damaged(None, 9));
+        assert!(!is_damaged(None, 0));
+    }
 
     #[test]
     fn mark_lags_only_while_the_log_is_busy_and_all_voters_respond() {

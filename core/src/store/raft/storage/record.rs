@@ -231,20 +231,33 @@ pub(crate) fn encode(value: &impl Serialize, bytes: &mut Vec<u8>) {
     *bytes = whole;
 }
 
+/// Returns the length of the record at the start of `bytes`, according to its header.
+pub(crate) fn declared_len(bytes: &[u8]) -> Option<usize> {
+    let [_, _, _, _, l0, l1, l2, l3, ..] = *bytes.first_chunk::<HEADER_LEN>()?;
+    HEADER_LEN.checked_add(u32::from_le_bytes([l0, l1, l2, l3]) as usize)
+}
+
+/// Returns the payload of the record at the start of `bytes`, if its checksum is valid.
+fn payload(bytes: &[u8]) -> Option<&[u8]> {
+    let (header, payload) = bytes.get(..declared_len(bytes)?)?.split_at(HEADER_LEN);
+    let is_valid = header[..4] == MARKER && header[8..] == xxh3_64(payload).to_le_bytes();
+    is_valid.then_some(payload)
+}
+
+/// Returns the length of the valid records at the start of `bytes`.
+pub(crate) fn valid_len(bytes: &[u8]) -> usize {
+    let mut len = 0;
+    while let Some(payload) = payload(&bytes[len..]) {
+        len += HEADER_LEN + payload.len();
+    }
+    len
+}
+
 /// Decodes the value at the start of `bytes`. Returns it with its length.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, usize)> {
-    let (header, rest) = bytes.split_first_chunk::<HEADER_LEN>()?;
-    let [m0, m1, m2, m3, l0, l1, l2, l3, checksum @ ..] = *header;
-    if [m0, m1, m2, m3] != MARKER {
-        return None;
-    }
-    let len = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
-    let payload = rest.get(..len)?;
-    if xxh3_64(payload) != u64::from_le_bytes(checksum) {
-        return None;
-    }
+    let payload = payload(bytes)?;
     let record = postcard::from_bytes(payload).ok()?;
-    Some((record, HEADER_LEN + len))
+    Some((record, HEADER_LEN + payload.len()))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@
 use openraft::entry::RaftPayload as _;
 
 use super::files::Files;
-use super::mark::{Mark, last_mark};
+use super::mark::{self, Mark, last_mark};
 use super::record::{LogContent, Tail};
 use super::segments::{self, RecoveredLog, Segments};
 use super::snapshot_file::{LoadedSnapshot, SnapshotFileError, SnapshotFiles};
@@ -55,6 +55,7 @@ pub(crate) struct RecoveredData {
     pub(crate) affiliation: Option<Affiliation>,
     /// Whether `affiliation` is the copy in the mark, because its own file is unusable.
     pub(crate) is_affiliation_restored: bool,
+    pub(crate) is_mark_damaged: bool,
     pub(crate) snapshot: Option<LoadedSnapshot>,
     pub(crate) log: RecoveredLog,
 }
@@ -113,8 +114,8 @@ pub(crate) async fn load(
     identity: &Identity,
     snapshots: &SnapshotFiles,
 ) -> Result<Recovered, LoadError> {
-    let mark = files.read(&files.name("mark")?).await?;
-    let mark = mark.as_deref().and_then(last_mark);
+    let marks = files.read(&files.name("mark")?).await?;
+    let mark = marks.as_deref().and_then(last_mark);
     let (stored, damaged_identity) = match identity.read().await {
         Ok(stored) => (stored, None),
         Err(IdentityError::Damaged { file }) => (None, Some(Loss::File(file))),
@@ -158,6 +159,7 @@ pub(crate) async fn load(
             return Ok(Recovered::Data(Box::new(RecoveredData {
                 affiliation,
                 is_affiliation_restored: stored != affiliation,
+                is_mark_damaged: mark::is_damaged(marks.as_deref(), content.writes),
                 snapshot,
                 log,
             })));
