@@ -245,6 +245,7 @@ impl Components {
                 options.heartbeat = *election / 4;
                 options.start_limit = config.start_limit;
                 options.quota = config.quota_bytes;
+                options.scrubbed_file = identity::file(node.runtime(), config).ok();
                 options.snapshot_after = config.snapshot_entries.unwrap_or(options.snapshot_after);
                 options.snapshot_bytes = config.snapshot_bytes.unwrap_or(options.snapshot_bytes);
                 let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);

@@ -40,12 +40,21 @@ pub(super) enum DirectoryError {
 )]
 pub(super) struct Repaired;
 
+/// Returns the name of the file, and its contents for this node.
+pub(super) fn file(
+    storage: &AnyRuntime,
+    config: &SystemConfig,
+) -> Result<(FileName, Vec<u8>), StorageError> {
+    let bytes = file_format::encode(VERSION, &(storage.node(), &config.cluster));
+    Ok((FileName::new("identity")?, bytes))
+}
+
 /// Checks that the directory belongs to this node, and claims it if it has no readable owner.
 pub(super) async fn claim(
     storage: &AnyRuntime,
     config: &SystemConfig,
 ) -> Result<Option<Repaired>, DirectoryError> {
-    let file = FileName::new("identity")?;
+    let (file, contents) = file(storage, config)?;
     let ours = (storage.node(), config.cluster.clone());
     let repaired = match storage.read(&file).await {
         Ok(bytes) => match file_format::decode(VERSION, &bytes) {
@@ -63,9 +72,7 @@ pub(super) async fn claim(
         }
         Err(error) => return Err(error.into()),
     };
-    storage
-        .replace(&file, &file_format::encode(VERSION, &ours))
-        .await?;
+    storage.replace(&file, &contents).await?;
     storage.sync(&file).await?;
     Ok(repaired)
 }

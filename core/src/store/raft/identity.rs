@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
+use super::semaphore::Semaphore;
 use crate::runtime::file_format::{self, FormatError};
 use crate::runtime::{AnyRuntime, EntropyStream, FileName, Storage, StorageError};
 use crate::sync::Mutex;
@@ -118,6 +119,11 @@ pub(crate) enum IdentityError {
     Version { file: FileName, found: u32 },
 }
 
+/// Returns `true` if `bytes` are valid contents of the file.
+pub(crate) fn is_valid(bytes: &[u8]) -> bool {
+    file_format::decode::<Affiliation>(VERSION, bytes).is_ok()
+}
+
 /// This node's affiliation, on disk and in memory. Shared by the processes of one run.
 #[derive(Clone)]
 pub(crate) struct Identity {
@@ -129,6 +135,8 @@ pub(crate) struct Identity {
 struct Inner {
     current: Mutex<Affiliation>,
     is_changing: AtomicBool,
+    /// Held during a write, so that rewriting the file cannot undo a change.
+    writer: Semaphore,
 }
 
 /// A guard that grants exclusive permission to change the affiliation.
@@ -154,6 +162,7 @@ impl Identity {
             inner: Arc::new(Inner {
                 current,
                 is_changing,
+                writer: Semaphore::default(),
             }),
         }
     }
@@ -189,6 +198,7 @@ impl Identity {
 
     /// Writes the affiliation to the file. It is durable when this returns.
     pub(crate) async fn persist(&self) -> Result<(), StorageError> {
+        let _writer = self.inner.writer.acquire().await;
         self.write(self.get()).await
     }
 
@@ -218,6 +228,7 @@ impl Identity {
         if self.get() == to {
             return Ok(());
         }
+        let _writer = self.inner.writer.acquire().await;
         self.write(to).await?;
         *self.inner.current.lock() = to;
         Ok(())

@@ -53,6 +53,11 @@ pub struct RaftOptions {
     pub in_flight_max: usize,
     /// The maximum number of concurrent watches on this node.
     pub watches_max: usize,
+    /// The pause before each pass that verifies the files in the background, and writes damaged
+    /// ones again from memory. A pass reads 1 MiB per second. The minimum is `election`.
+    pub scrub_interval: Duration,
+    /// Another file of the node that each pass verifies, with its contents.
+    pub(crate) scrubbed_file: Option<(FileName, Vec<u8>)>,
 }
 
 /// Upper bound for durations, so that their multiples do not overflow.
@@ -83,6 +88,8 @@ impl RaftOptions {
             start_limit: Duration::from_secs(60),
             in_flight_max: 512,
             watches_max: 10_000,
+            scrub_interval: Duration::from_secs(60),
+            scrubbed_file: None,
         }
     }
 
@@ -183,6 +190,7 @@ impl RaftOptions {
         self.snapshot_after = self.snapshot_after.clamp(1, ENTRIES_MAX);
         self.log_kept = self.log_kept.min(ENTRIES_MAX);
         self.start_limit = self.start_limit.min(DURATION_MAX);
+        self.scrub_interval = self.scrub_interval.clamp(self.election, DURATION_MAX);
         self
     }
 

@@ -36,6 +36,7 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
         if let Some(halt) = halted.filter(|_| !std::mem::replace(&mut is_halt_saved, true)) {
             replica.node.failure(halt).report(Severity::Error);
             halt.write(&replica.files).await?;
+            *replica.health.saved_halt.lock() = Some(halt);
         }
         // One proposal at a time; a failed one is repeated in the next round.
         proposed.take_if(PendingProposal::is_settled);

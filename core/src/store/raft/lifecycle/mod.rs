@@ -5,7 +5,9 @@
 //! | `process.rs` | starting openraft and the child processes, and supervising them |
 //! | `open.rs` | opening the files |
 //! | `maintenance.rs` | periodic work |
+//! | `scrub.rs` | verifying and repairing the files in the background |
 
 mod maintenance;
 mod open;
 pub(super) mod process;
+mod scrub;

@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::maintenance;
 use super::open::{Opened, open};
+use super::{maintenance, scrub};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, ProcessSpec, Signal};
 use crate::runtime::{
@@ -237,8 +237,9 @@ fn spawn_children(
     enter("copies", Box::pin(repair::run(run())))?;
     enter("joining", Box::pin(join::run(run())))?;
     enter("upkeep", Box::pin(maintenance::run(run(), options.quota)))?;
-    let compaction = compaction::run(run(), Policy::of(options), log);
+    let compaction = compaction::run(run(), Policy::of(options), log.clone());
     enter("compaction", Box::pin(compaction))?;
+    enter("scrub", Box::pin(scrub::run(run(), options.clone(), log)))?;
     if replica.log.is_suspect() {
         let recovery = maintenance::clear_suspicion(run(), engine.clone());
         spawn("recovery", Box::pin(recovery))?;

@@ -54,11 +54,23 @@ pub(crate) enum Problem {
         .file.on_disk()
     )]
     Obsolete { node: NodeId, file: FileName },
+    #[error(
+        "the file `{}` of {node} is damaged or missing, and is being written again from memory. \
+         Do not stop the node until that is complete",
+        .file.on_disk()
+    )]
+    Rewriting { node: NodeId, file: FileName },
 }
 
 /// Damage that has not been repaired yet. Shared by the processes of one run.
 #[derive(Default)]
-pub(crate) struct Health(Mutex<Option<Damage>>);
+pub(crate) struct Health {
+    damage: Mutex<Option<Damage>>,
+    /// A damaged file whose data is still in memory.
+    pub(crate) rewriting: Mutex<Option<FileName>>,
+    /// The contents of the file `halted`, once this run has written it.
+    pub(crate) saved_halt: Mutex<Option<Halt>>,
+}
 
 struct Damage {
     loss: Loss,
@@ -68,19 +80,22 @@ struct Damage {
 
 impl Health {
     pub(crate) fn damaged(&self, loss: Loss, cluster: Option<ClusterId>) {
-        *self.0.lock() = Some(Damage { loss, cluster });
+        *self.damage.lock() = Some(Damage { loss, cluster });
     }
 
     pub(crate) fn repaired(&self) {
-        *self.0.lock() = None;
+        *self.damage.lock() = None;
     }
 
     pub(crate) fn loss(&self) -> Option<Loss> {
-        self.0.lock().as_ref().map(|damage| damage.loss.clone())
+        self.damage
+            .lock()
+            .as_ref()
+            .map(|damage| damage.loss.clone())
     }
 
     pub(crate) fn damaged_cluster(&self) -> Option<ClusterId> {
-        self.0.lock().as_ref()?.cluster
+        self.damage.lock().as_ref()?.cluster
     }
 }
 
@@ -108,6 +123,8 @@ pub(crate) fn problem(replica: &Replica) -> Option<Problem> {
         Some(Problem::Join(problem))
     } else if let Affiliation::New { must_join, .. } = affiliation {
         must_join.then_some(Problem::Empty { node })
+    } else if let Some(file) = replica.health.rewriting.lock().clone() {
+        Some(Problem::Rewriting { node, file })
     } else {
         let is_suspect = replica.log.is_suspect_for(replica.log.last());
         is_suspect.then_some(Problem::Suspect { node })

@@ -79,9 +79,13 @@ impl Halt {
         )
     }
 
+    /// Returns the contents of the file.
+    pub(crate) fn encode(self) -> Vec<u8> {
+        file_format::encode(HALT_VERSION, &self)
+    }
+
     pub(crate) async fn write(self, files: &Files) -> Result<(), StorageError> {
-        let bytes = file_format::encode(HALT_VERSION, &self);
-        files.write(&files.name("halted")?, &bytes).await
+        files.write(&files.name("halted")?, &self.encode()).await
     }
 }
 

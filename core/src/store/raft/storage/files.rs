@@ -3,6 +3,16 @@
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, FileName, Storage, StorageError};
 
+/// The result of comparing a file with the data that was written to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Condition {
+    /// The file has this many bytes.
+    Intact(usize),
+    /// The store does not depend on the file, or no longer does.
+    Unused,
+    Damaged,
+}
+
 /// The files of one store on one node.
 ///
 /// | name | contents |
@@ -39,6 +49,16 @@ impl Files {
             Err(StorageError::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Reads a file that must exist, and checks its contents.
+    pub(crate) async fn verify(
+        &self,
+        file: &FileName,
+        is_intact: impl FnOnce(&[u8]) -> bool,
+    ) -> Result<Condition, StorageError> {
+        let intact = self.read(file).await?.filter(|bytes| is_intact(bytes));
+        Ok(intact.map_or(Condition::Damaged, |bytes| Condition::Intact(bytes.len())))
     }
 
     /// Replaces a file atomically. It is durable when this returns.

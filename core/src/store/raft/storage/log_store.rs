@@ -1,5 +1,6 @@
 //! The log and the vote, on disk and in memory.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::entry::RaftPayload as _;
@@ -9,7 +10,7 @@ use super::mark::MarkWriter;
 use super::record::{LogContent, Record};
 use super::segments::{Obsolete, RecoveredLog, Segments};
 use super::snapshot_progress::SavedSnapshots;
-use crate::runtime::{AnyRuntime, Clock, StorageError};
+use crate::runtime::{AnyRuntime, Clock, FileName, StorageError};
 use crate::store::raft::adapter::{Entry, LogId, Vote, Weight, discard};
 use crate::store::raft::log_events::{LogEvents, log_entry};
 use crate::sync::Mutex;
@@ -130,6 +131,15 @@ impl LogStore {
 
     pub(crate) fn reader(&self) -> LogReader {
         LogReader::new(self.content.clone())
+    }
+
+    /// Returns the files of this log with their lengths, which are unknown after a failed write.
+    pub(crate) fn files(&self) -> Result<BTreeMap<FileName, usize>, StorageError> {
+        self.broken.clone().map_or(Ok(()), Err)?;
+        if self.is_blank {
+            return Ok(BTreeMap::new());
+        }
+        Ok(self.segments.lens())
     }
 
     /// Emits the event for the opened log. `snapshot` is the last entry in a snapshot.

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::files::{Condition, Files};
 use super::record;
 use crate::runtime::{AnyRuntime, Clock, FileName, Storage, StorageError, Timestamp};
 use crate::store::raft::adapter::Vote;
@@ -226,6 +227,27 @@ impl MarkWriter {
             if let Some(mark) = &mut state.wanted {
                 mark.is_exact |= is_exact;
             }
+        }
+        self.flush().await
+    }
+
+    /// Checks that the file holds the marks that were written to it.
+    pub(crate) async fn verify(&self, files: &Files) -> Result<Condition, StorageError> {
+        let _writer = self.writer.acquire().await;
+        let Some(len) = self.state.lock().file_len else {
+            return Ok(Condition::Unused);
+        };
+        let is_intact = |bytes: &[u8]| bytes.len() == len && record::valid_len(bytes) == len;
+        files.verify(&self.file, is_intact).await
+    }
+
+    /// Replaces the file with the current mark.
+    pub(crate) async fn rewrite(&self) -> Result<(), StorageError> {
+        {
+            let _writer = self.writer.acquire().await;
+            let mut state = self.state.lock();
+            state.saved = None;
+            state.file_len = None;
         }
         self.flush().await
     }

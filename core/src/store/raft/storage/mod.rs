@@ -26,7 +26,7 @@ mod snapshot_progress;
 #[cfg(test)]
 mod tests;
 
-pub(super) use files::Files;
+pub(super) use files::{Condition, Files};
 pub(super) use log_reader::LogReader;
 pub(super) use log_store::{LogContext, LogStore};
 pub(super) use mark::MarkWriter;

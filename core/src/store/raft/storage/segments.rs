@@ -6,6 +6,7 @@
 //! A segment is also started before each snapshot, which then includes all entries of the earlier
 //! ones. Its first write repeats the rest of the log's state, so recovery needs nothing from them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::files::Files;
@@ -108,6 +109,14 @@ impl Segments {
 
     pub(crate) fn total_len(&self) -> usize {
         self.list.iter().map(|segment| segment.len).sum()
+    }
+
+    /// Returns the name and the length of each segment.
+    pub(crate) fn lens(&self) -> BTreeMap<FileName, usize> {
+        let segments = self.list.iter();
+        segments
+            .map(|segment| (segment.file.clone(), segment.len))
+            .collect()
     }
 
     fn last(&mut self) -> Result<&mut Segment, StorageError> {

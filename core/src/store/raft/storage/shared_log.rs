@@ -8,10 +8,12 @@ use std::sync::Arc;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 
+use super::files::{Condition, Files};
 use super::log_reader::LogReader;
 use super::log_store::LogStore;
+use super::record::valid_len;
 use super::segments::Obsolete;
-use crate::runtime::StorageError;
+use crate::runtime::{FileName, StorageError};
 use crate::store::raft::adapter::{Entry, LogId, RaftStorageError, Types, Vote};
 use crate::store::raft::semaphore::Semaphore;
 use crate::sync::Mutex;
@@ -56,6 +58,45 @@ impl SharedLog {
     pub(crate) async fn seal(&self) -> Result<(), StorageError> {
         self.with(async |log| log.rotate(false).await).await
     }
+
+    /// Replaces all segments with the log in memory.
+    pub(crate) async fn rewrite(&self) -> Result<(), StorageError> {
+        self.with(async |log| log.rotate(true).await).await
+    }
+
+    /// Returns the names of the segments.
+    pub(crate) async fn files(&self) -> Result<Vec<FileName>, StorageError> {
+        let lens = self.with(async |log| log.files()).await?;
+        Ok(lens.into_keys().collect())
+    }
+
+    /// Verifies a segment. Writes wait only if it appears damaged, because one of them may have
+    /// replaced or released it during the first read.
+    pub(crate) async fn verify(
+        &self,
+        files: &Files,
+        file: &FileName,
+    ) -> Result<Condition, StorageError> {
+        let len = self.with(async |log| log.files()).await?.remove(file);
+        let condition = verify_segment(files, file, len).await?;
+        if condition != Condition::Damaged {
+            return Ok(condition);
+        }
+        self.with(async |log| verify_segment(files, file, log.files()?.remove(file)).await)
+            .await
+    }
+}
+
+/// Checks that a segment starts with `len` bytes of valid records.
+async fn verify_segment(
+    files: &Files,
+    file: &FileName,
+    len: Option<usize>,
+) -> Result<Condition, StorageError> {
+    let Some(len) = len else {
+        return Ok(Condition::Unused);
+    };
+    files.verify(file, |bytes| valid_len(bytes) >= len).await
 }
 
 fn write_error(error: &impl Display) -> RaftStorageError {

@@ -6,13 +6,13 @@
 //!
 //! In format 1, the file holds a checksum, the metadata and [`Machine::snapshot`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::files::Files;
+use super::files::{Condition, Files};
 use super::snapshot_progress::{SavedSnapshots, SnapshotProgress};
 use crate::runtime::file_format::{self, FormatError};
 use crate::runtime::{FileName, Storage, StorageError};
@@ -59,6 +59,8 @@ pub(crate) struct LoadedSnapshot {
 #[derive(Default)]
 struct State {
     current: Option<Meta>,
+    /// The checksums of the files of the current snapshot.
+    checksums: BTreeMap<FileName, u64>,
     /// The highest ID in use, once the part files have been listed.
     last_id: Option<u64>,
     /// The IDs of snapshots that are being written.
@@ -98,6 +100,21 @@ impl SnapshotFiles {
     /// Returns the metadata of the newest snapshot that this run has saved.
     pub(crate) fn current(&self) -> Option<Meta> {
         self.state.lock().current.clone()
+    }
+
+    /// Returns the files of the current snapshot.
+    pub(crate) fn files(&self) -> Vec<FileName> {
+        self.state.lock().checksums.keys().cloned().collect()
+    }
+
+    /// Verifies a file of the current snapshot, which is not replaced meanwhile.
+    pub(crate) async fn verify(&self, file: &FileName) -> Result<Condition, StorageError> {
+        let _exclusive = self.manifests.acquire().await;
+        let Some(checksum) = self.state.lock().checksums.get(file).copied() else {
+            return Ok(Condition::Unused);
+        };
+        let is_intact = |bytes: &[u8]| xxh3_64(bytes) == checksum;
+        self.files.verify(file, is_intact).await
     }
 
     fn part(&self, id: u64, number: usize) -> Result<FileName, StorageError> {
@@ -193,6 +210,11 @@ impl SnapshotFiles {
         self.state.lock().finished.insert(manifest.id);
         let bytes = file_format::encode(VERSION, manifest);
         self.files.write(&file, &bytes).await?;
+        let mut checksums = BTreeMap::from([(file.clone(), xxh3_64(&bytes))]);
+        for (number, checksum) in manifest.parts.iter().enumerate() {
+            checksums.insert(self.part(manifest.id, number)?, *checksum);
+        }
+        self.state.lock().checksums = checksums;
         self.state.lock().current = Some(manifest.meta.clone());
         if let Some(last) = last {
             self.progress.advance(last);
