@@ -80,6 +80,12 @@ impl Pieces {
         Self { items, piece_len }
     }
 
+    /// Changes the length of the following pieces.
+    #[cfg(feature = "raft")]
+    pub(crate) const fn set_piece_len(&mut self, piece_len: usize) {
+        self.piece_len = piece_len;
+    }
+
     /// Returns the next piece, and whether it is the last.
     pub(crate) fn next_piece(&mut self) -> (Vec<u8>, bool) {
         let mut piece = Vec::new();

@@ -66,6 +66,9 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// Upper bound for entry counts, for the same reason.
 const ENTRIES_MAX: u64 = u64::MAX / 4;
 
+/// The maximum size of a piece of a snapshot, in bytes.
+pub(crate) const PIECE_LEN_MAX: u64 = 1 << 20;
+
 /// The minimum margin between the heartbeat interval and the election timeout. The leader
 /// lease must fit between the two.
 const ELECTION_MARGIN: Duration = Duration::from_millis(3);
@@ -208,7 +211,7 @@ impl RaftOptions {
 
     /// Returns the size of a piece of a snapshot, in bytes.
     pub(crate) fn piece_len(&self) -> usize {
-        (self.snapshot_bytes / 32).clamp(1 << 10, 1 << 20) as usize
+        (self.snapshot_bytes / 32).clamp(1 << 10, PIECE_LEN_MAX) as usize
     }
 
     pub(crate) fn config(&self) -> Config {

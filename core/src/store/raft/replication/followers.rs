@@ -16,6 +16,8 @@ struct Follower {
     /// If it has been sent a snapshot: the index after which it needs the log, and the time of
     /// its last progress.
     needs: Option<(u64, Timestamp)>,
+    /// Whether it has installed a snapshot, and has not reached the commit index since.
+    is_catching_up: bool,
 }
 
 #[derive(Default)]
@@ -58,6 +60,14 @@ impl Followers {
     /// follow `index`.
     pub(crate) fn hold(&self, vote: Vote, node: u32, index: u64, now: Timestamp) {
         self.with(vote, node, |follower| follower.needs = Some((index, now)));
+    }
+
+    /// Records whether a node is catching up from a snapshot. Returns the previous value.
+    pub(crate) fn set_catching_up(&self, vote: Vote, node: u32, is_catching_up: bool) -> bool {
+        let replace = |follower: &mut Follower| {
+            std::mem::replace(&mut follower.is_catching_up, is_catching_up)
+        };
+        self.with(vote, node, replace) == Some(true)
     }
 
     /// Returns the highest index up to which the log can be purged without stranding a node that

@@ -96,6 +96,7 @@ impl Peers {
             return Ok(AppendEntriesResponse::HigherVote(latest));
         }
         let last = rpc.entries.last().map(|it| it.log_id.index).or(previous);
+        let committed = rpc.leader_commit.map(|log_id| log_id.index);
         let metadata = Metadata {
             is_degraded: self.marks.is_degraded(),
             acknowledged: self.followers.acknowledged(vote, target.0),
@@ -111,7 +112,12 @@ impl Peers {
             return Err(PeerError::UnexpectedResponse);
         };
         match response {
-            AppendEntriesResponse::Success => self.followers.responded(vote, target.0, sent, last),
+            AppendEntriesResponse::Success => {
+                self.followers.responded(vote, target.0, sent, last);
+                if committed.is_some() && last >= committed {
+                    self.followers.set_catching_up(vote, target.0, false);
+                }
+            }
             // openraft assumes that this cannot happen. The metadata makes the node request a
             // snapshot.
             AppendEntriesResponse::Conflict if previous <= metadata.acknowledged => {

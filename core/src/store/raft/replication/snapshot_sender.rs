@@ -3,9 +3,11 @@
 use openraft::raft::InstallSnapshotRequest;
 
 use super::network::{PeerError, Peers};
+use crate::failure::Severity;
 use crate::runtime::{Clock, NodeId, RequestError};
 use crate::store::machine::{Machine, Pieces};
 use crate::store::raft::adapter::{Meta, Vote, Weight, current, discard, offload};
+use crate::store::raft::options::PIECE_LEN_MAX;
 use crate::store::raft::transport::{
     PIECE_ELECTIONS_MAX, PeerMismatch, Piece, PieceStatus, Request, Response,
 };
@@ -15,6 +17,16 @@ const WHOLE_CHUNK_LEN: usize = 1 << 18;
 
 /// The number of consecutive attempts without a response after which a transfer is abandoned.
 const ATTEMPTS_MAX: u32 = 8;
+
+/// The log was purged faster than a node caught up.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "{node} needs another snapshot before it has caught up from the previous one. If this repeats, \
+     its disk or link is too slow for the write rate: write less, or replace the node"
+)]
+struct FallingBehind {
+    node: NodeId,
+}
 
 /// A snapshot transfer.
 pub(crate) struct SnapshotTransfer<'a> {
@@ -30,6 +42,26 @@ pub(crate) struct SnapshotTransfer<'a> {
 impl SnapshotTransfer<'_> {
     /// Sends the state. Returns a higher vote if the target or this node has one.
     pub(crate) async fn run(self) -> Result<Option<Vote>, PeerError> {
+        let node = self.target;
+        let followers = &self.peers.followers;
+        if followers.set_catching_up(self.vote, node.0, false) && self.run.is_none() {
+            let failure = self.peers.node.failure(FallingBehind { node });
+            failure.report(Severity::Warning);
+        }
+        let higher = self.send_pieces().await?;
+        followers.set_catching_up(self.vote, node.0, higher.is_none());
+        Ok(higher)
+    }
+
+    /// Returns the size of the next piece of a snapshot. Each piece waits for a sync, so small ones
+    /// could be slower than the writes. They grow with the entries that the node has yet to receive.
+    fn piece_len(&self, meta: &Meta) -> usize {
+        let next = meta.last_log_id.map_or(0, |log_id| log_id.index + 1);
+        let backlog = self.peers.log.weight_since(next).min(PIECE_LEN_MAX);
+        self.peers.piece_len.max(backlog as usize)
+    }
+
+    async fn send_pieces(&self) -> Result<Option<Vote>, PeerError> {
         let (meta, machine) = self.peers.shared.lock().checkpoint();
         if self.peers.transport.uses_protocol_2(self.target) == Some(false) {
             return self.send_whole(meta, machine).await;
@@ -54,6 +86,7 @@ impl SnapshotTransfer<'_> {
                 Ok(None) if !is_last => number += 1,
                 sent => break sent,
             }
+            pieces.set_piece_len(self.piece_len(&meta));
         };
         discard(pieces, Weight(total_len));
         sent
