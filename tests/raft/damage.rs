@@ -28,6 +28,7 @@ where
 {
     let boot = move |node: Node<SimRuntime>| async move {
         let mut options = options().snapshot_after(5_000, 0);
+        options.scrub_interval = LIMIT / 20;
         if node.runtime().node() == NODES[2] {
             options.limits.bytes_max = bytes_max;
         }
@@ -200,9 +201,15 @@ fn single_voter_that_has_lost_marked_data_does_not_start() {
 async fn expect_halted(world: &World, replica: &SimReplica, words: &str) -> Result<(), TestError> {
     until_problem(world, replica.node(), words).await?;
     world.sleep(LIMIT / 10).await;
-    if copy(replica, "store/halted").await?.is_empty() {
-        return Err("the reason is not on disk".into());
-    }
+    let halted = copy(replica, "store/halted").await?;
+    let (file, _) = halted.first().ok_or("the reason is not on disk")?;
+    // The running node writes the file again.
+    replica.node.runtime().remove(file).await?;
+    world.sleep(LIMIT / 5).await;
+    ensure!(
+        copy(replica, "store/halted").await? == halted,
+        "the reason is lost"
+    );
     stop(replica).await?;
     start(replica).await?;
     match replica.raft.store().get("paid").await {

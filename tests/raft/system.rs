@@ -5,13 +5,14 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use steadfast::process::Node;
-use steadfast::runtime::{Clock as _, Identity as _, NodeId};
+use steadfast::runtime::{Clock as _, FileName, Identity as _, NodeId, Storage as _};
 use steadfast::store::{KeyRange, TransactError};
 use steadfast::{StoreSettings, System, SystemConfig, SystemError};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{SimRuntime, Test, TestError, World};
 
 use crate::fixture::{NODES, ensure, lock, on_note, simulation};
+use crate::incidents::Incidents;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -242,4 +243,22 @@ fn snapshot_is_taken_after_snapshot_bytes() {
         config.snapshot_bytes = Some(4 * VALUE_LEN as u64);
     })
     .run(|world| expect_snapshot(world, 4, VALUE_LEN));
+}
+
+#[test]
+fn identity_file_is_repaired_while_the_node_runs() {
+    let incidents = Incidents::default().with("the file `identity` of n1 is damaged or missing");
+    systems("raft_scrub_identity", 1, |_| {})
+        .plan(|plan| plan.limits.safety = SECOND * 90)
+        .checker(move || incidents.clone())
+        .run(|world| async move {
+            let system = next_start(&world, NODES[0]).await.0?;
+            let storage = system.node().runtime();
+            let file = FileName::new("identity")?;
+            let intact = storage.read(&file).await?;
+            storage.replace(&file, b"damaged").await?;
+            world.sleep(SECOND * 62).await;
+            ensure!(storage.read(&file).await? == intact, "still damaged");
+            Ok(())
+        });
 }

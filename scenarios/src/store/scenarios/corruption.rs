@@ -1,16 +1,18 @@
 //! Synced data is damaged on one node at a time, preferably while that node and only one
-//! other have the latest writes.
+//! other have the latest writes. Finally, all nodes are damaged while they run, and restart
+//! together once they have had time to repair their files.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
+use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Corruption, Delay, Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::common::Rng;
 use crate::store::workload::{
-    CRASH, CUT, Cue, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted,
+    CRASH, CUT, Cue, Load, Replicas, SAFETY, VOTERS, boot_replica, frequent_snapshots, scripted,
     shuffled_voters,
 };
 
@@ -31,6 +33,10 @@ const BUSY_DAMAGE: &[Corruption] = &[
     Corruption::ZeroPage,
     Corruption::RemoveFile,
 ];
+
+/// The pause between a node's passes over its files, and the time for a pass and a repair.
+const SCRUB_INTERVAL: Duration = Duration::from_millis(500);
+const SCRUB_TIME: Duration = Duration::from_secs(3);
 
 const LOAD: Load = Load {
     pause_max: 250,
@@ -135,6 +141,37 @@ impl Round {
     }
 }
 
+/// The cues at which all nodes are damaged, and at which they restart.
+fn final_cues(plan: &Plan) -> [Cue; 2] {
+    ["all nodes are damaged", "all nodes restart"].map(|name| Cue::new(plan, name))
+}
+
+fn final_episodes(plan: &Plan) -> Vec<Episode> {
+    let [damage, restart] = final_cues(plan);
+    let mut rng = Rng::new(plan.seed, "final round");
+    let time = Duration::from_millis(50);
+    let episodes = VOTERS.map(|node| {
+        let corrupt = ExtendedFault::Corrupt(rng.one_of(Corruption::ALL));
+        [
+            damage.starts(corrupt.into(), node, time),
+            restart.starts(CRASH, node, time),
+        ]
+    });
+    episodes.concat()
+}
+
+fn episodes(plan: &Plan) -> Vec<Episode> {
+    let rounds = (1..=ROUNDS).map(|number| Round::new(plan, number));
+    let rounds = rounds.flat_map(|round| round.episodes);
+    rounds.chain(final_episodes(plan)).collect()
+}
+
+fn options() -> RaftOptions {
+    let mut options = frequent_snapshots().snapshot_bytes(64 << 10);
+    options.scrub_interval = SCRUB_INTERVAL;
+    options
+}
+
 const fn tolerated_damage(is_busy: bool) -> &'static [Corruption] {
     if is_busy {
         BUSY_DAMAGE
@@ -152,10 +189,9 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     )
     .plan(|plan| {
         plan.limits.safety = SAFETY;
-        let rounds = (1..=ROUNDS).map(|number| Round::new(plan, number));
-        plan.episodes = rounds.flat_map(|round| round.episodes).collect();
+        plan.episodes = episodes(plan);
     })
-    .boot(|node, _plan| boot_replica(node, frequent_snapshots().snapshot_bytes(64 << 10), LOAD))
+    .boot(|node, _plan| boot_replica(node, options(), LOAD))
     .drive(drive)
     .build()
 }
@@ -171,5 +207,17 @@ async fn drive(world: World) -> Result<(), TestError> {
         replicas.converge().await?;
         replicas.check_data().await?;
     }
-    Ok(())
+    // A fault that a guided sweep has added or changed could interrupt the repair.
+    let generated = episodes(world.plan());
+    let actual = &world.plan().episodes;
+    if !actual.iter().all(|episode| generated.contains(episode)) {
+        return Ok(());
+    }
+    let [damage, restart] = final_cues(world.plan());
+    damage.fire(&world);
+    world.sleep(SCRUB_TIME).await;
+    restart.fire(&world);
+    world.sleep(Duration::from_millis(10)).await;
+    replicas.converge().await?;
+    replicas.check_data().await
 }

@@ -193,6 +193,46 @@ fn any_damage_to_one_file_is_detected_or_loses_nothing() {
 }
 
 #[test]
+fn damaged_segment_is_dropped_only_if_the_snapshot_includes_its_entries() {
+    for snapshot in [2, 3, 4] {
+        run(0, async move |node| {
+            let node = node.erased();
+            let (mut log, snapshots) = start(&node).await.unwrap();
+            log.add((0..6).map(|index| entry(1, index))).await.unwrap();
+            log.rotate(false).await.unwrap();
+            // The damaged segment records a truncation and a vote.
+            log.truncate(4).await.unwrap();
+            log.vote(Vote::new(10, 1)).await.unwrap();
+            let file = files(&node).list("log").await.unwrap().pop().unwrap();
+            log.rotate(false).await.unwrap();
+            log.add([entry(2, 4)]).await.unwrap();
+            save(&snapshots, log.reader().entries(snapshot.., 0)[0].log_id).await;
+            let storage = node.runtime();
+            // The vote must not depend on its copy in the mark.
+            storage
+                .remove(&files(&node).name("mark").unwrap())
+                .await
+                .unwrap();
+            let whole = storage.read(&file).await.unwrap();
+            for offset in 0..whole.len() {
+                let mut flipped = whole.clone();
+                flipped[offset] ^= 1;
+                storage.replace(&file, &flipped).await.unwrap();
+                let Recovered::Data(data) = recover(&node).await.0 else {
+                    assert_eq!(snapshot, 2, "{offset}");
+                    continue;
+                };
+                let log = &data.log.content;
+                assert!(snapshot > 2, "{offset}");
+                assert!(log.entries.keys().copied().eq(snapshot + 1..5));
+                assert_eq!(log.last(), Some(log_id(2, 4)));
+                assert_eq!(log.vote, Some(Vote::new(10, 1)));
+            }
+        });
+    }
+}
+
+#[test]
 fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
     run(0, async |node| {
         let node = node.erased();
