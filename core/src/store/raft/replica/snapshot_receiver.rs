@@ -50,6 +50,9 @@ struct State {
     progress: Option<Progress>,
     /// By transfer. The snapshot data that passes through openraft is only that number.
     complete: BTreeMap<u64, Complete>,
+    /// The last transfer that succeeded. Its sender repeats the last piece if the installation
+    /// outlasts the request, and would otherwise start again with a newer snapshot.
+    installed: Option<u64>,
 }
 
 /// The snapshot that this node is receiving. Shared by the processes of one run.
@@ -101,6 +104,9 @@ pub(crate) async fn receive(replica: &Replica, piece: Piece) -> Option<PieceStat
     };
     let expected = {
         let state = incoming.state.lock();
+        if state.installed == Some(piece.transfer) {
+            return Some(PieceStatus::Stored);
+        }
         let unfinished = state.unfinished.as_ref();
         unfinished
             .filter(|it| it.transfer == piece.transfer)
@@ -180,9 +186,9 @@ async fn install(replica: &Replica, unfinished: Unfinished, piece: Piece) -> Opt
     // openraft ignores a snapshot that is not newer than its state.
     discard(replica.incoming.take(&data), Weight(piece.total_len));
     let own = installed.ok()?.vote;
-    Some(if own > piece.vote {
-        PieceStatus::HigherVote(own)
-    } else {
-        PieceStatus::Stored
-    })
+    if own > piece.vote {
+        return Some(PieceStatus::HigherVote(own));
+    }
+    replica.incoming.state.lock().installed = Some(piece.transfer);
+    Some(PieceStatus::Stored)
 }

@@ -44,12 +44,14 @@ impl SnapshotTransfer<'_> {
     pub(crate) async fn run(self) -> Result<Option<Vote>, PeerError> {
         let node = self.target;
         let followers = &self.peers.followers;
-        if followers.set_catching_up(self.vote, node.0, false) && self.run.is_none() {
+        // openraft does not know of a repair, and may follow it with a snapshot of its own.
+        let is_repair = self.run.is_some();
+        if followers.set_catching_up(self.vote, node.0, false) && !is_repair {
             let failure = self.peers.node.failure(FallingBehind { node });
             failure.report(Severity::Warning);
         }
         let higher = self.send_pieces().await?;
-        followers.set_catching_up(self.vote, node.0, higher.is_none());
+        followers.set_catching_up(self.vote, node.0, higher.is_none() && !is_repair);
         Ok(higher)
     }
 
