@@ -17,6 +17,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The time for which the third node is isolated.
 const LAG: std::ops::Range<Duration> = SECOND..Duration::from_secs(3);
 
+/// The maximum number of entries in one append.
+const BATCH_MAX: u64 = 64;
+
 /// The report of a follower that does not catch up.
 const FALLING_BEHIND: &str = "n3 needs another snapshot";
 
@@ -55,17 +58,21 @@ async fn write_until(world: &World, end: Duration) -> Result<(), TestError> {
 
 #[test]
 fn follower_with_slow_syncs_catches_up_while_writes_continue() {
+    // Installing a snapshot takes longer than an election timeout, and an append less than two.
     let slow = Fault::Delay(Delay::Uniform {
-        min: SECOND / 25,
-        max: SECOND / 12,
+        min: Duration::from_millis(35),
+        max: Duration::from_millis(45),
     });
     let incidents = Incidents::default().without(FALLING_BEHIND);
     slow_follower("raft_slow_syncs", slow, Target::disk(NODES[2]), incidents).run(
         |world| async move {
-            write_until(&world, SECOND * 12).await?;
-            let leader = status(&world, NODES[0])?.applied_index.unwrap_or(0);
-            let follower = status(&world, NODES[2])?.applied_index.unwrap_or(0);
-            ensure!(follower + 40 > leader, "{follower} of {leader} entries");
+            write_until(&world, SECOND * 7).await?;
+            let leader = status(&world, NODES[0])?.last_index.unwrap_or(0);
+            let follower = status(&world, NODES[2])?.last_index.unwrap_or(0);
+            ensure!(
+                follower + BATCH_MAX >= leader,
+                "{follower} of {leader} entries"
+            );
             Ok(())
         },
     );

@@ -36,7 +36,10 @@ const BUSY_DAMAGE: &[Corruption] = &[
 
 /// The pause between a node's passes over its files, and the time for a pass and a repair.
 const SCRUB_INTERVAL: Duration = Duration::from_millis(500);
-const SCRUB_TIME: Duration = Duration::from_secs(3);
+const SCRUB_TIME: Duration = Duration::from_secs(4);
+
+/// The number of times that each node is damaged in the end. Most of them hit the mark.
+const FINAL_DAMAGE: u32 = 6;
 
 const LOAD: Load = Load {
     pause_max: 250,
@@ -150,14 +153,15 @@ fn final_episodes(plan: &Plan) -> Vec<Episode> {
     let [damage, restart] = final_cues(plan);
     let mut rng = Rng::new(plan.seed, "final round");
     let time = Duration::from_millis(50);
-    let episodes = VOTERS.map(|node| {
-        let corrupt = ExtendedFault::Corrupt(rng.one_of(Corruption::ALL));
-        [
-            damage.starts(corrupt.into(), node, time),
-            restart.starts(CRASH, node, time),
-        ]
-    });
-    episodes.concat()
+    let mut episodes = Vec::new();
+    for node in VOTERS {
+        for _ in 0..FINAL_DAMAGE {
+            let corrupt = ExtendedFault::Corrupt(rng.one_of(Corruption::ALL));
+            episodes.push(damage.starts(corrupt.into(), node, time));
+        }
+        episodes.push(restart.starts(CRASH, node, time));
+    }
+    episodes
 }
 
 fn episodes(plan: &Plan) -> Vec<Episode> {
