@@ -11,8 +11,8 @@ use crate::store::raft::log_events::LogEvents;
 use crate::store::raft::replica::{Health, Incoming, Problem, StateMachine};
 use crate::store::raft::state::Halt;
 use crate::store::raft::storage::{
-    Files, LoadError, LogContext, LogStore, MarkWriter, Recovered, RecoveredData, SnapshotFiles,
-    recovery,
+    Files, LoadError, LogContext, LogStore, MarkWriter, Recovered, RecoveredData, SharedLog,
+    SnapshotFiles, recovery,
 };
 
 /// The store cannot start on its files.
@@ -31,7 +31,7 @@ pub(crate) struct Opened {
     pub(crate) files: Files,
     pub(crate) health: Health,
     pub(crate) machine: StateMachine,
-    pub(crate) log: LogStore,
+    pub(crate) log: SharedLog,
 }
 
 /// Loads the files into the engine's state. A node that has lost synced data starts empty, and
@@ -68,7 +68,7 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
     }
     let health = Health::default();
     let log = match recovery::load(&files, &identity, &machine.files).await? {
-        Recovered::Data(data) => resume(node, &machine, context, *data).await?,
+        Recovered::Data(data) => resume(node, &files, &machine, context, *data).await?,
         Recovered::Waiting(segments) => {
             identity.abandon(run);
             LogStore::blank(context, segments)
@@ -100,13 +100,14 @@ pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
         files,
         health,
         machine,
-        log,
+        log: SharedLog::new(log),
     })
 }
 
 /// Continues with the data that was found.
 async fn resume(
     node: &Node,
+    files: &Files,
     machine: &StateMachine,
     context: LogContext,
     mut data: RecoveredData,
@@ -119,7 +120,12 @@ async fn resume(
         .await?;
     if data.is_affiliation_restored {
         identity.persist().await?;
-        node.failure(Problem::Rewritten { node: own })
+        let file = files.name("cluster")?;
+        node.failure(Problem::Rewritten { node: own, file })
+            .report(Severity::Warning);
+    }
+    for file in std::mem::take(&mut data.log.damaged) {
+        node.failure(Problem::Obsolete { node: own, file })
             .report(Severity::Warning);
     }
     if content.suspect.is_some() {
@@ -140,5 +146,11 @@ async fn resume(
         let (last, members) = (loaded.meta.last_log_id, loaded.meta.last_membership);
         machine.shared.install(loaded.machine, last, members);
     }
-    LogStore::open(context, data.log).await
+    let log = LogStore::open(context, data.log).await?;
+    if data.is_mark_damaged {
+        let file = files.name("mark")?;
+        node.failure(Problem::Rewritten { node: own, file })
+            .report(Severity::Warning);
+    }
+    Ok(log)
 }

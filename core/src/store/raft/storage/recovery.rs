@@ -4,13 +4,17 @@
 //! |---|---|
 //! | The log ends in a torn write after an exact mark. | The write was never acknowledged. |
 //! | The log ends in a torn write after a lagging mark. | The node is *suspect*; see `replication/ballot.rs`. |
-//! | A file has less than the mark records, or a snapshot or segment is unreadable. | The data is *lost*; see `membership/repair.rs`. |
+//! | A segment other than the last is unreadable, and the snapshot includes its entries. | The log is purged up to the snapshot. |
+//! | A file has less than the mark records, or a snapshot or any other segment is unreadable. | The data is *lost*; see `membership/repair.rs`. |
 //! | The `cluster` file or the mark is unreadable, and the rest is intact. | The file is written again. |
+//!
+//! Replay resumes after damage only at the start of a file. Elsewhere, a value inside an entry
+//! could pass for a record.
 
 use openraft::entry::RaftPayload as _;
 
 use super::files::Files;
-use super::mark::{Mark, last_mark};
+use super::mark::{self, Mark, last_mark};
 use super::record::{LogContent, Tail};
 use super::segments::{self, RecoveredLog, Segments};
 use super::snapshot_file::{LoadedSnapshot, SnapshotFileError, SnapshotFiles};
@@ -21,7 +25,7 @@ use crate::store::raft::identity::{Affiliation, ClusterId, Identity, IdentityErr
 /// Evidence that synced data was lost.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Loss {
-    #[error("{0} is damaged or missing")]
+    #[error("{} is damaged or missing", .0.on_disk())]
     File(FileName),
     #[error("the snapshot up to entry {0} is missing")]
     Snapshot(u64),
@@ -51,6 +55,7 @@ pub(crate) struct RecoveredData {
     pub(crate) affiliation: Option<Affiliation>,
     /// Whether `affiliation` is the copy in the mark, because its own file is unusable.
     pub(crate) is_affiliation_restored: bool,
+    pub(crate) is_mark_damaged: bool,
     pub(crate) snapshot: Option<LoadedSnapshot>,
     pub(crate) log: RecoveredLog,
 }
@@ -109,8 +114,8 @@ pub(crate) async fn load(
     identity: &Identity,
     snapshots: &SnapshotFiles,
 ) -> Result<Recovered, LoadError> {
-    let mark = files.read(&files.name("mark")?).await?;
-    let mark = mark.as_deref().and_then(last_mark);
+    let marks = files.read(&files.name("mark")?).await?;
+    let mark = marks.as_deref().and_then(last_mark);
     let (stored, damaged_identity) = match identity.read().await {
         Ok(stored) => (stored, None),
         Err(IdentityError::Damaged { file }) => (None, Some(Loss::File(file))),
@@ -135,6 +140,9 @@ pub(crate) async fn load(
         content.vote = Some(vote);
     }
     let last = snapshot.as_ref().and_then(|it| it.meta.last_log_id);
+    if let Some(last) = last {
+        content.purge_missing(last);
+    }
     // Without a mark, only the other files show that there should be a vote.
     let is_member = affiliation.map_or(last.is_some(), Affiliation::is_established);
     let has_voted = is_member && mark.is_none();
@@ -151,6 +159,7 @@ pub(crate) async fn load(
             return Ok(Recovered::Data(Box::new(RecoveredData {
                 affiliation,
                 is_affiliation_restored: stored != affiliation,
+                is_mark_damaged: mark::is_damaged(marks.as_deref(), content.writes),
                 snapshot,
                 log,
             })));
