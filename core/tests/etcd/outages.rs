@@ -9,7 +9,7 @@ use steadfast::coordination::{FencingToken, Mutex, SessionEnd};
 use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
-use steadfast::store::{KeyRange, Unavailable, WatchError};
+use steadfast::store::{Compare, KeyRange, Transaction, Unavailable, WatchError};
 use steadfast::{System, SystemBuilder, SystemConfig};
 use tokio::sync::{Notify, mpsc};
 
@@ -230,5 +230,21 @@ fn running_node_continues_with_higher_tokens_after_a_safe_restore() {
         let ready = system.ready().await;
         assert!(ready.ok, "{ready:?}");
         system.stop().await;
+    });
+}
+
+#[test]
+fn transaction_with_only_comparisons_needs_a_quorum() {
+    with_etcd(async {
+        let node = node();
+        let servers = cluster(&node).await;
+        let store = connect(&node, [&servers[0]]).within(SESSION_TTL / 2);
+        let failed = store.transact(Transaction::when([Compare::exists("key")]));
+        let failed = failed.await.unwrap();
+        assert!(!failed.succeeded && failed.done.is_empty(), "{failed:?}");
+        servers[1..].iter().for_each(Server::hang);
+        let alone = store.transact(Transaction::when([Compare::missing("key")]));
+        let alone = alone.await;
+        assert!(alone.is_err(), "{alone:?}");
     });
 }

@@ -141,15 +141,26 @@ impl EtcdEngine {
 
     async fn txn(
         &self,
-        transaction: Transaction,
+        mut transaction: Transaction,
         limit: Duration,
     ) -> Result<Transacted, TransactError> {
+        // A member would evaluate a transaction without operations on its local state.
+        let is_bare = transaction.success.is_empty() && transaction.failure.is_empty();
+        if let Some(compare) = transaction.compares.first().filter(|_| is_bare) {
+            let read = Read::new(compare.range().clone()).limit(1);
+            transaction.failure.push(Operation::Read(read));
+        }
         let deadline = self.deadline(limit);
         let done = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
             Box::pin(self.revisions.txn(wire, endpoint, transaction.clone()))
         });
         match done.await {
-            Ok(transacted) => Ok(transacted),
+            Ok(mut transacted) => {
+                if is_bare {
+                    transacted.done.clear();
+                }
+                Ok(transacted)
+            }
             Err(RequestFailure::Refused(WireRefusal::LeaseNotFound)) => {
                 let missing = self.missing_lease(&transaction, deadline, limit).await;
                 Err(match missing {
