@@ -258,7 +258,17 @@ fn data_of_the_first_release_is_complete_and_gets_a_stable_id() {
 
 #[test]
 fn directory_and_backup_of_format_1_are_read_completely() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/fa4f1cb");
+    read_release("fa4f1cb", &[("a/", 5_200), ("b/", 40)]);
+}
+
+#[test]
+fn directory_and_backup_of_format_2_are_read_completely() {
+    read_release("6771922a", &[("k/", 450), ("big/", 12)]);
+}
+
+/// Opens the files of a release, and compares the number of keys under each prefix.
+fn read_release(commit: &str, counts: &[(&str, usize)]) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("released/{commit}"));
     run(async {
         let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
         let (member, restored) = (released(root.join("n1"))?, TempDir::new()?);
@@ -272,7 +282,7 @@ fn directory_and_backup_of_format_1_are_read_completely() {
             let network = LocalNetwork::default();
             let started = Started::new((NodeId(1), directory.path()), &NODES, &network)?;
             let store = started.raft.store().within(LIMIT);
-            for (prefix, count) in [("a/", 5_200), ("b/", 40)] {
+            for &(prefix, count) in counts {
                 let read = Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
                 assert_eq!(store.read(read).await?.count, count, "{prefix}");
             }
