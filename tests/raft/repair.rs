@@ -78,7 +78,7 @@ async fn damage(world: &World, node: NodeId, prefix: &str) -> Result<(), TestErr
         Corruption::FlipBit => bytes[at] ^= 1,
         Corruption::ZeroPage => bytes.iter_mut().take(4096).for_each(|byte| *byte = 0),
         Corruption::Truncate => bytes.truncate(at),
-        _ => return Ok(storage.remove(file).await?),
+        Corruption::RemoveFile | _ => return Ok(storage.remove(file).await?),
     }
     Ok(storage.replace(file, &bytes).await?)
 }

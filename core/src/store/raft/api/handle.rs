@@ -235,8 +235,8 @@ impl<R: Runtime> RaftStore<R> {
     /// Transfers leadership to another voter. Must be called on the leader. Succeeds
     /// immediately if `to` is the leader itself.
     ///
-    /// Writes are delayed during the transfer. If the target is not elected within `limit`,
-    /// this node remains the leader.
+    /// Writes are delayed while the target catches up, and then for at most two election
+    /// timeouts. If the target is not elected within `limit`, this node remains the leader.
     ///
     /// # Errors
     ///

@@ -92,7 +92,7 @@ pub(crate) async fn transfer(
         return Err(timed_out);
     }
     let transfer = replica.leadership.begin_transfer(to.0);
-    let _transfer = transfer.map_err(|other| TransferError::UnderWay {
+    let transfer = transfer.map_err(|other| TransferError::UnderWay {
         heir: NodeId(other),
     })?;
     let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
@@ -103,8 +103,10 @@ pub(crate) async fn transfer(
         Some(TransferState::CatchingUp | TransferState::Silent) | None => return Err(timed_out),
     }
     let vote = replica.raft.server_metrics().borrow().vote;
-    let remaining = deadline.since(replica.runtime().now());
-    let request = Request::TimeoutNow(vote);
+    // The request may be lost or the election may fail, so writes wait for one election only.
+    let now = replica.runtime().now();
+    let resume_at = deadline.min(now + replica.timeouts.election * 2);
+    let (request, remaining) = (Request::TimeoutNow(vote), resume_at.since(now));
     // The target may start an election even if no response arrives.
     drop(replica.transport.try_call(to.0, &request, remaining).await);
     let settled = |state: &TransferState| {
@@ -113,6 +115,8 @@ pub(crate) async fn transfer(
             TransferState::Done | TransferState::OtherLeader(Some(_))
         )
     };
+    wait_until(replica, to.0, resume_at, settled).await;
+    drop(transfer);
     match wait_until(replica, to.0, deadline, settled).await {
         Some(TransferState::Done) => Ok(()),
         Some(TransferState::OtherLeader(leader)) => Err(not_leader(replica, leader)),
