@@ -161,9 +161,9 @@ fn compare_views(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
             .into_iter()
             .map(|child| (child.name, child.location));
         let children = Vec::from_iter(children);
-        let is_stranded = children.iter().any(|(_, location)| match location {
-            ChildLocation::Node(host) => !nodes.contains(host),
-            other => *other == ChildLocation::Pending,
+        let is_stranded = children.iter().any(|(_, location)| {
+            let is_on_removed = matches!(location, ChildLocation::Node(it) if !nodes.contains(it));
+            is_on_removed || *location == ChildLocation::Pending
         });
         let first = first.get_or_insert_with(|| children.clone());
         if is_stranded || *first != children {

@@ -183,7 +183,67 @@ impl Checker for Excuses {
             TraceEvent::Run(RunEvent::Note { text }) => {
                 self.observe_note(record.time, text, findings);
             }
-            _ => {}
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast::runtime::NodeId;
+    use steadfast_sim::fault::{Episode, Fault, Target};
+    use steadfast_sim::isolation::{Ending, on_fresh_thread};
+    use steadfast_sim::trace::Capture;
+    use steadfast_sim::{Outcome, ScenarioBuilder, run_plan};
+
+    use super::*;
+
+    /// Returns whether a complaint is excused that is made at `time`, after a fault from 1 to 2 s.
+    fn is_excused(excuse: Excuse, fault: Fault, time: Duration) -> bool {
+        let scenario = ScenarioBuilder::new("excuses", "one complaint")
+            .plan(move |plan| {
+                let during = Duration::from_secs(1)..Duration::from_secs(2);
+                plan.episodes = vec![Episode::during(fault, Target::Node(NodeId(1)), during)];
+                plan.limits.safety = RECOVERY * 2;
+            })
+            .drive(move |world| async move {
+                world.sleep_until(time).await;
+                world.note(beginning("call"));
+                world.note(excuse.complaint("invariant", "call", "detail"));
+                Ok(())
+            })
+            .checker(|| Excuses::new(&[]))
+            .build();
+        let run = || run_plan(&*scenario, &scenario.plan(0), Capture::Nothing);
+        let ending = on_fresh_thread(|| run().report.outcome).unwrap();
+        ending == Ending::Returned(Outcome::Passed)
+    }
+
+    #[test]
+    fn complaint_needs_a_fault_of_its_class_that_is_recent() {
+        let (crash, stop) = (
+            Fault::Crash { wipe_disk: false },
+            ExtendedFault::Stop.into(),
+        );
+        let (before, soon) = (Duration::ZERO, RECOVERY);
+        let late = RECOVERY + Duration::from_secs(3);
+        for (excuse, fault, time, expected) in [
+            (Excuse::Disturbance, crash, before, false),
+            (Excuse::Disturbance, crash, soon, true),
+            (Excuse::Disturbance, crash, late, false),
+            (Excuse::Disturbance, stop, soon, true),
+            (Excuse::Disturbance, Fault::DiskFull, soon, false),
+            (Excuse::Accident, stop, soon, false),
+            (Excuse::Accident, crash, soon, true),
+            (Excuse::Nothing, crash, soon, false),
+        ] {
+            let case = format!("{excuse:?} with {fault:?} at {time:?}");
+            assert_eq!(is_excused(excuse, fault, time), expected, "{case}");
         }
     }
 }

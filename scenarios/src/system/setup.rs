@@ -7,12 +7,12 @@ use steadfast::cluster::ChildType;
 use steadfast::process::{FullPolicy, Node, ProcessSpec};
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{BackendConfig, RegistryConfig};
-use steadfast::runtime::Identity as _;
+use steadfast::runtime::{Clock as _, Identity as _};
 use steadfast::{System, SystemBuilder, SystemConfig};
 use steadfast_sim::fault::{Episode, ExtendedFault, ExtendedFaultKind, FaultKind, Swarm, Target};
 use steadfast_sim::{Plan, SimRuntime, TestError};
 
-use super::excuses::violate;
+use super::excuses::{self, Excuse, violate};
 use super::ledger::Ledger;
 use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
 use super::{driver, operations};
@@ -167,7 +167,21 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
         let store = start_etcd(node, nodes).await?;
         builder = builder.store_from(move |_| store.clone());
     }
-    let system = SystemBuilder::start_on(builder, node).await?;
+    let (runtime, subject) = (
+        node.runtime(),
+        format!("the start of {}", node.runtime().node()),
+    );
+    let system = loop {
+        runtime.note(excuses::beginning(&subject));
+        match SystemBuilder::start_on(builder.clone(), node).await {
+            Ok(system) => break system,
+            Err(error) => {
+                runtime.note(Excuse::Disturbance.complaint("every_node_starts", &subject, error));
+                // A service manager starts the program again.
+                runtime.sleep(Duration::from_secs(1)).await;
+            }
+        }
+    };
     Handles::publish(node.runtime(), system.clone());
     if let Err(error) = System::ended(&system).await {
         violate(

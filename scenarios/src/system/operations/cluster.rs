@@ -143,10 +143,11 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let monitor = cluster.monitor(process);
     address.call(limit, Request::Deposit).await?;
     Cluster::stop_child(cluster, ACCOUNTS, name, limit).await?;
-    match caller.within(monitor).await? {
-        Down::Exited(_) => Ok(()),
-        down => Err(format!("the monitor reports {down:?}").into()),
+    let down = caller.within(monitor).await?;
+    if !matches!(down, Down::Exited(_)) {
+        return Err(format!("the monitor reports {down:?}").into());
     }
+    Ok(())
 }
 
 /// Starts, provokes or stops a misbehaving child. It must not affect the healthy ones.

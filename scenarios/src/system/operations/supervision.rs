@@ -54,7 +54,7 @@ async fn adopt(caller: &Caller, child: ChildSpec) -> Outcome {
 async fn dismiss(caller: &Caller) -> Outcome {
     let root = caller.system.supervisor()?;
     let terminated = SupervisorRef::terminate_child(root, &caller.own_name()).await;
-    unless!(terminated, TerminateChildError::NotFound { .. });
+    unless!(terminated, TerminateChildError::NotFound);
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchE
 use super::{MILLISECOND, episode, ms, node, plan};
 use crate::fault::{Episode, ExtendedFault, Fault};
 use crate::run::script::{events, of_node, script};
-use crate::trace::{NodeEvent, TraceEvent};
+use crate::trace::NodeEvent;
 
 const STOP: Fault = ExtendedFault::Stop.to_fault();
 const KILL: Fault = ExtendedFault::Kill.to_fault();
