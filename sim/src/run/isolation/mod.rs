@@ -19,7 +19,6 @@ mod isolate;
 mod libc_io;
 mod real_io;
 mod relay;
-mod shared_file;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +33,6 @@ pub use real_io::warn_once;
 pub(crate) use real_io::{Monitor, RealIo};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{relay_with_digest, test_name, with_environment};
-pub(crate) use shared_file::shared_file;
 
 pub use super::os::Stopwatch;
+pub(crate) use super::os::shared_file;

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::call_site::call_site;
-use super::shared_file::shared_file;
+use super::shared_file;
 use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
