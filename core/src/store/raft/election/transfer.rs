@@ -10,11 +10,11 @@ use std::time::Duration;
 use openraft::raft::VoteRequest;
 
 use crate::process::impl_into_exit_reason;
-use crate::runtime::{Clock, NodeId, Timestamp, timeout};
+use crate::runtime::{Clock, NodeId, RequestError, Timestamp, timeout};
 use crate::store::Unavailable;
 use crate::store::raft::adapter::Vote;
 use crate::store::raft::replica::Replica;
-use crate::store::raft::transport::{Request, Response};
+use crate::store::raft::transport::{Metadata, Request, Response};
 
 /// Leadership was not transferred. Unless the error is [`Unavailable`], this node is still the
 /// leader.
@@ -72,12 +72,39 @@ pub(crate) async fn transfer(
     deadline: Timestamp,
     limit: Duration,
 ) -> Result<(), TransferError> {
+    let runtime = replica.runtime();
+    while attempt(replica, to, deadline, limit).await? == Attempt::Declined {
+        // Writes continue meanwhile, because the target may need a commit to become ready.
+        let remaining = deadline.since(runtime.now());
+        runtime
+            .sleep(remaining.min(replica.timeouts.election))
+            .await;
+        if runtime.now() >= deadline {
+            return Err(TransferError::TimedOut { node: to, limit });
+        }
+    }
+    Ok(())
+}
+
+#[derive(PartialEq, Eq)]
+enum Attempt {
+    Succeeded,
+    /// The target may not campaign yet, for example because it started without data.
+    Declined,
+}
+
+async fn attempt(
+    replica: &Replica,
+    to: NodeId,
+    deadline: Timestamp,
+    limit: Duration,
+) -> Result<Attempt, TransferError> {
     let leader = replica.leader();
+    if leader == Some(to.0) && to.0 == replica.id() {
+        return Ok(Attempt::Succeeded);
+    }
     if leader != Some(replica.id()) {
         return Err(not_leader(replica, leader));
-    }
-    if to.0 == replica.id() {
-        return Ok(());
     }
     if !replica.is_voter(to.0) {
         return Err(TransferError::NoVoter { node: to });
@@ -98,7 +125,7 @@ pub(crate) async fn transfer(
     let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
     match wait_until(replica, to.0, deadline, has_caught_up).await {
         Some(TransferState::Ready) => {}
-        Some(TransferState::Done) => return Ok(()),
+        Some(TransferState::Done) => return Ok(Attempt::Succeeded),
         Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
         Some(TransferState::CatchingUp | TransferState::Silent) | None => return Err(timed_out),
     }
@@ -107,8 +134,16 @@ pub(crate) async fn transfer(
     let now = replica.runtime().now();
     let resume_at = deadline.min(now + replica.timeouts.election * 2);
     let (request, remaining) = (Request::TimeoutNow(vote), resume_at.since(now));
-    // The target may start an election even if no response arrives.
-    drop(replica.transport.try_call(to.0, &request, remaining).await);
+    let sent = replica
+        .transport
+        .call(to, &request, Metadata::default(), remaining);
+    let sent = sent
+        .await
+        .map_err(|error| replica.node.failure(error).into_error());
+    // After any other error, the target may still start an election.
+    if let Err(RequestError::Declined { .. }) = sent {
+        return Ok(Attempt::Declined);
+    }
     let settled = |state: &TransferState| {
         matches!(
             state,
@@ -118,7 +153,7 @@ pub(crate) async fn transfer(
     wait_until(replica, to.0, resume_at, settled).await;
     drop(transfer);
     match wait_until(replica, to.0, deadline, settled).await {
-        Some(TransferState::Done) => Ok(()),
+        Some(TransferState::Done) => Ok(Attempt::Succeeded),
         Some(TransferState::OtherLeader(leader)) => Err(not_leader(replica, leader)),
         Some(TransferState::Ready | TransferState::CatchingUp | TransferState::Silent) | None => {
             Err(timed_out)
