@@ -292,6 +292,56 @@ mod tests {
         assert!(matches!(plain, Some((Response::PreVote(true), None))));
     }
 
+    /// These types belong to openraft, and every release must be able to read them.
+    #[test]
+    fn messages_of_openraft_have_a_fixed_encoding() {
+        let log_id = LogId::new(CommittedLeaderId::new(3, 1), 7);
+        let vote = Vote::new_committed(4, 2);
+        let voters = openraft::Membership::new(vec![[1].into(), [2].into()], ());
+        let entry = |payload| Entry { log_id, payload };
+        let append = Request::Append(AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: vec![
+                entry(EntryPayload::Blank),
+                entry(EntryPayload::Membership(voters.clone())),
+            ],
+            leader_commit: Some(log_id),
+        });
+        let joint = [2, 1, 1, 1, 2, 2, 1, 2];
+        let start = [0, 4, 2, 1, 0, 2, 3, 1, 7, 0, 3, 1, 7, 2];
+        assert_eq!(
+            encode(&append),
+            [&start[..], &joint, &[1, 3, 1, 7]].concat()
+        );
+        let snapshot = Request::Snapshot(InstallSnapshotRequest {
+            vote,
+            meta: Meta {
+                last_log_id: Some(log_id),
+                last_membership: openraft::StoredMembership::new(None, voters),
+                snapshot_id: "a".to_owned(),
+            },
+            offset: 5,
+            data: vec![9],
+            done: true,
+        });
+        let start = [2, 4, 2, 1, 1, 3, 1, 7, 0];
+        let end = [1, b'a', 5, 1, 9, 1];
+        assert_eq!(encode(&snapshot), [&start[..], &joint, &end].concat());
+        let request = Request::Vote(VoteRequest::new(Vote::new(4, 2), Some(log_id)), None);
+        assert_eq!(encode(&request), [1, 4, 2, 0, 1, 3, 1, 7, 0]);
+        let granted = Response::Vote(VoteResponse::new(vote, Some(log_id), true));
+        assert_eq!(encode(&granted), [1, 4, 2, 1, 1, 1, 3, 1, 7]);
+        for (response, bytes) in [
+            (AppendEntriesResponse::Success, &[0, 0][..]),
+            (AppendEntriesResponse::PartialSuccess(None), &[0, 1, 0]),
+            (AppendEntriesResponse::Conflict, &[0, 2]),
+            (AppendEntriesResponse::HigherVote(vote), &[0, 3, 4, 2, 1]),
+        ] {
+            assert_eq!(encode(&Response::Append(response)), bytes);
+        }
+    }
+
     #[test]
     fn damaged_messages_cause_no_panic() {
         let log_id = LogId::new(CommittedLeaderId::new(3, 1), 7);
