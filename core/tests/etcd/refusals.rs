@@ -23,6 +23,9 @@ fn small() -> Server {
 
 /// Writes concurrently until the store rejects a put. Returns the rejected keys.
 async fn fill(store: &Store) -> Vec<String> {
+    for member in 0..3 {
+        store.put(format!("spare/{member}"), "").await.unwrap();
+    }
     for round in 0..100 {
         let puts = (0..16).map(async |number| {
             let key = format!("fill/{round}/{number}");
@@ -47,15 +50,19 @@ async fn fill(store: &Store) -> Vec<String> {
 /// Applies the remedy that the error message recommends.
 async fn free_space(servers: &[Server], store: &Store) {
     store.delete(KeyRange::prefix("fill/")).await.unwrap();
-    let mut client = servers[0].client().await;
-    let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
-    // Wait for compaction to finish: defragmentation frees only compacted data.
-    let options = CompactionOptions::new().with_physical();
-    let compacted = client.compact(present.revision.0 as i64, Some(options));
-    compacted.await.unwrap();
-    for server in servers {
-        server.client().await.defragment().await.unwrap();
+    for (member, server) in servers.iter().enumerate() {
+        // Defragmentation frees only compacted data, and a compaction waits only for the member
+        // that receives it. Each needs a new revision.
+        let spare = KeyRange::key(format!("spare/{member}"));
+        store.delete(spare).await.unwrap();
+        let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
+        let options = CompactionOptions::new().with_physical();
+        let mut client = server.client().await;
+        let compacted = client.compact(present.revision.0 as i64, Some(options));
+        compacted.await.unwrap();
+        client.defragment().await.unwrap();
     }
+    let mut client = servers[0].client().await;
     let alarms = client.alarm(AlarmAction::Get, AlarmType::Nospace, None);
     for alarm in alarms.await.unwrap().alarms() {
         let mut member = AlarmOptions::new();
