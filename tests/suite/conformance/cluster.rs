@@ -391,6 +391,27 @@ fn children_are_started_once_given_up_revived_and_removed() {
 }
 
 #[test]
+fn child_that_another_caller_has_just_revived_is_not_given_up() {
+    let test = test("concurrent_revival").nodes(1).seeds(0..10);
+    test.system(supervising).run(async |world| {
+        let cluster = first(&world).await?;
+        let child = cluster.address("counters", "a");
+        cluster.start_child("counters", "a", LIMIT, 1_usize).await?;
+        for _ in 0..4 {
+            child.send(LIMIT, Request::Fail).await?;
+            world.sleep(SECOND / 2).await;
+        }
+        let revive = async || {
+            let started = cluster.start_child("counters", "a", LIMIT, 1_usize).await;
+            (started.is_ok(), child.call(LIMIT, Request::Count).await)
+        };
+        let (one, other) = tokio::join!(biased; revive(), revive());
+        assert_eq!((one, other), ((true, Ok(1)), (false, Ok(1))));
+        Ok(())
+    });
+}
+
+#[test]
 fn cast_just_before_a_graceful_stop_is_not_reported_as_failed() {
     three_nodes("cast_before_stop", messaging).run(async |world| {
         let to = first(&world).await?.address("names", "waits-2");

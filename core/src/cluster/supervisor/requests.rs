@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::directory::Directory;
 use super::record::{self, HostRecord, Phase, Record};
 use crate::cluster::deadline::Deadline;
-use crate::cluster::error::ChildError;
+use crate::cluster::error::{ChildError, Rejection};
 use crate::store::{Compare, KeyRange, Operation, Read, Revision, Transaction, Value};
 use crate::types::Key;
 
@@ -47,7 +47,16 @@ pub(crate) async fn start_child(
             Some(entry) if matches!(Record::read(&entry.value).phase, Phase::GivenUp(_)) => {
                 entry.mod_revision
             }
-            Some(_) => return Err(ChildError::AlreadyStarted(key.clone())),
+            Some(entry) => {
+                // Another caller may just have restarted the child. This caller's next message
+                // must not find it given up.
+                let mut deadline = Deadline::new(directory.coordinator.node().runtime(), limit);
+                while directory.view.lock().revision < Some(entry.mod_revision)
+                    && matches!(directory.locate(key), Err(Rejection::GivenUp(_)))
+                    && deadline.back_off().await
+                {}
+                return Err(ChildError::AlreadyStarted(key.clone()));
+            }
         };
     }
 }
