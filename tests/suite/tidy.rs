@@ -211,6 +211,7 @@ const SIM_LAYERS: &[&str] = &[
     "plan/definition",
     "record/decode",
     "record/outcome",
+    "record/subject",
     "record/history",
     "record/trace",
     "record/run_report",

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use super::error::{ReceiverError, RemoteError};
 use super::messaging::Hub;
 use crate::process::{ExitReason, ProcessId};
-use crate::runtime::{BoxFuture, Identity as _};
+use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::runtime::{AnyRuntime, BoxFuture, Identity as _};
 
 /// The reason why a [`Monitor`] fired.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +28,7 @@ pub enum Down {
 pub struct Monitor {
     process: ProcessId,
     down: BoxFuture<'static, Down>,
+    runtime: AnyRuntime,
 }
 
 impl Monitor {
@@ -44,7 +46,12 @@ impl Monitor {
         } else {
             Box::pin(async { Down::Unreachable })
         };
-        Self { process, down }
+        let runtime = hub.runtime().clone();
+        Self {
+            process,
+            down,
+            runtime,
+        }
     }
 }
 
@@ -52,7 +59,12 @@ impl Future for Monitor {
     type Output = Down;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Down> {
-        self.down.as_mut().poll(context)
+        let down = ready!(self.down.as_mut().poll(context));
+        if let Down::Exited(_) = down {
+            let observed = ClusterEvidence::ExitObserved(self.process);
+            self.runtime.attest(|| Evidence::Cluster(observed));
+        }
+        Poll::Ready(down)
     }
 }
 

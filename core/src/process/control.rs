@@ -100,6 +100,12 @@ impl Control {
         }
     }
 
+    fn attest_termination(&self) {
+        if let Some((runtime, process)) = self.audited.get().map(Box::as_ref) {
+            runtime.attest_failure(FailureEvidence::Terminated(*process));
+        }
+    }
+
     /// Returns the reason if the process must exit, and registers `waker` for changes. A kill
     /// takes precedence over any other exit reason.
     pub(super) fn pending_exit(&self, waker: &Waker) -> Option<ExitReason> {
@@ -115,6 +121,7 @@ impl Control {
     pub(super) fn kill(&self) -> Option<Waker> {
         let mut state = self.state.lock();
         state.kill = true;
+        self.attest_termination();
         state.task.take()
     }
 
@@ -146,6 +153,7 @@ impl Control {
         }
         state.exit = Some(reason.clone());
         self.attest(from, false, reason);
+        self.attest_termination();
         state.task.take()
     }
 

@@ -34,6 +34,7 @@ struct Shared {
     runtime: AnyRuntime,
     table: Mutex<Table>,
     failure_count: AtomicU64,
+    hub_count: AtomicU64,
     exit_hooks: RwLock<Vec<Weak<dyn ExitHook>>>,
     claims: Claims,
     /// Whether a call to `stop` has completed.
@@ -101,6 +102,7 @@ impl<R: Runtime> Node<R> {
             runtime: AnyRuntime::new(runtime),
             table: Mutex::default(),
             failure_count: AtomicU64::new(0),
+            hub_count: AtomicU64::new(0),
             exit_hooks: RwLock::default(),
             claims: Claims::default(),
             stopped: AtomicBool::new(false),
@@ -267,6 +269,11 @@ impl<R: Runtime> Node<R> {
             incarnation: self.0.runtime.incarnation(),
             ordinal: self.0.failure_count.fetch_add(1, Ordering::Relaxed) + 1,
         }
+    }
+
+    /// Returns the number of earlier calls: a node has one messaging hub per system start.
+    pub(crate) fn next_hub_number(&self) -> u64 {
+        self.0.hub_count.fetch_add(1, Ordering::Relaxed)
     }
 
     pub(crate) fn sink(&self) -> Arc<dyn FailureBook> {

@@ -13,7 +13,7 @@ use super::node::Node;
 use super::panic_location;
 use crate::failure::FailureBook as _;
 use crate::runtime::BoxFuture;
-use crate::runtime::audit::FailureEvidence;
+use crate::runtime::audit::{Evidence, FailureEvidence};
 use crate::types::{ExitReason, ProcessId};
 
 /// A boxed body.
@@ -53,13 +53,16 @@ impl ProcessTask {
             return Poll::Ready(ExitReason::Normal);
         };
         let (process, table) = (self.process, self.node.table_address());
-        let poll = AssertUnwindSafe(|| {
+        let poll = || {
             let _guard = PollGuard::begin(process, table);
             body.as_mut().poll(context)
-        });
-        match std::panic::catch_unwind(poll) {
+        };
+        match catch_panic(&self.node, process, poll) {
             Ok(Poll::Pending) => Poll::Pending,
             Ok(Poll::Ready(reason)) => {
+                if let ExitReason::Error(_) = reason {
+                    attest_failure(&self.node, process, || reason.to_string());
+                }
                 // A finished async body holds nothing; this only frees its memory.
                 self.body = None;
                 Poll::Ready(reason)
@@ -71,14 +74,20 @@ impl ProcessTask {
         }
     }
 
-    /// Drops an unfinished body. A panic in a destructor replaces the exit reason.
+    /// Drops an unfinished body. A panic in a destructor replaces the exit reason, or is added
+    /// to an earlier panic.
     fn drop_body(&mut self, reason: ExitReason) -> ExitReason {
         self.node.attest(FailureEvidence::Interrupted(self.process));
         self.control.interrupted.store(true, Ordering::Release);
         let body = self.body.take();
-        match std::panic::catch_unwind(AssertUnwindSafe(|| drop(body))) {
-            Ok(()) => reason,
-            Err(payload) => self.panicked(&*payload),
+        let Err(payload) = catch_panic(&self.node, self.process, || drop(body)) else {
+            return reason;
+        };
+        match (self.panicked(&*payload), reason) {
+            (ExitReason::Panic(last), ExitReason::Panic(first)) => {
+                ExitReason::Panic(format!("{last}, after another panic: {first}").into())
+            }
+            (panicked, _) => panicked,
         }
     }
 
@@ -87,6 +96,24 @@ impl ProcessTask {
         self.location = panic_location::take(&text);
         ExitReason::Panic(text.into())
     }
+}
+
+/// Catches a panic of a process's code, and attests it before anything can discard it.
+fn catch_panic<T>(
+    node: &Node,
+    process: ProcessId,
+    code: impl FnOnce() -> T,
+) -> std::thread::Result<T> {
+    std::panic::catch_unwind(AssertUnwindSafe(code)).inspect_err(|payload| {
+        attest_failure(node, process, || crate::runtime::panic_text(&**payload));
+    })
+}
+
+fn attest_failure(node: &Node, process: ProcessId, text: impl FnOnce() -> String) {
+    node.runtime().attest(|| {
+        let text = text().into();
+        Evidence::Failure(FailureEvidence::BodyFailed { process, text })
+    });
 }
 
 impl Future for ProcessTask {

@@ -59,6 +59,7 @@ trait DynRuntime: Send + Sync {
     fn is_observed(&self) -> bool;
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str);
     fn fault_point(&self, name: &'static str) -> bool;
+    fn sometimes(&self, name: &'static str, condition: bool);
     fn is_audited(&self) -> bool;
     fn audit(&self, evidence: &Evidence);
     fn spawn(
@@ -123,6 +124,10 @@ impl<R: Runtime> DynRuntime for R {
 
     fn fault_point(&self, name: &'static str) -> bool {
         Observer::fault_point(self, name)
+    }
+
+    fn sometimes(&self, name: &'static str, condition: bool) {
+        Observer::sometimes(self, name, condition);
     }
 
     fn is_audited(&self) -> bool {
@@ -237,6 +242,10 @@ impl Observer for AnyRuntime {
 
     fn fault_point(&self, name: &'static str) -> bool {
         self.0.fault_point(name)
+    }
+
+    fn sometimes(&self, name: &'static str, condition: bool) {
+        self.0.sometimes(name, condition);
     }
 
     fn is_audited(&self) -> bool {

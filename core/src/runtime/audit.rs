@@ -32,6 +32,50 @@ pub enum Evidence {
 /// identified by its sender and an ID, which increases in the order of sending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterEvidence {
+    /// A request was queued for a node.
+    Requested {
+        /// The sending node.
+        from: Member,
+        /// The request.
+        id: u64,
+        /// The receiving node.
+        to: NodeId,
+        /// The process that made the request, if any.
+        caller: Option<ProcessId>,
+        /// The kind of request and its addressee, for reports.
+        what: Label,
+        /// Whether it is a cast, whose sender does not wait for the outcome.
+        is_cast: bool,
+    },
+    /// The sender of a message has concluded that it was delivered.
+    Confirmed {
+        /// The sending node.
+        from: Member,
+        /// The request.
+        id: u64,
+    },
+    /// A monitor has reported that this process has exited.
+    ExitObserved(ProcessId),
+    /// A node has closed its link to another.
+    LinkClosed {
+        /// The node.
+        from: Member,
+        /// The other node.
+        peer: NodeId,
+        /// The reason, for reports.
+        reason: Label,
+    },
+    /// A node's view of the cluster's children has changed. Omitted for large views.
+    View {
+        /// The node.
+        from: Member,
+        /// The store revision of the view.
+        revision: u64,
+        /// Whether the view was read from the store, and does not follow from the previous one.
+        is_loaded: bool,
+        /// Each child and host, with the revision of a child's record.
+        contents: Vec<(Label, u64)>,
+    },
     /// A mailbox has accepted a message from another node.
     Delivered {
         /// The sending node.
@@ -143,6 +187,17 @@ pub enum FailureEvidence {
     },
     /// The process is one of this crate's supervisors.
     Supervises(ProcessId),
+    /// The process reports each of its failed children as an incident.
+    ReportsChildren(ProcessId),
+    /// The body of a process, or its destructor, has failed or panicked.
+    BodyFailed {
+        /// The process.
+        process: ProcessId,
+        /// The message of the error or panic.
+        text: Label,
+    },
+    /// The process has been killed or signalled to exit, so its body will not run again.
+    Terminated(ProcessId),
     /// The body of the process is about to be dropped before it has returned.
     Interrupted(ProcessId),
     /// The body of the process is gone, so it reads no more signals.

@@ -54,6 +54,22 @@ pub trait Observer {
         false
     }
 
+    /// Asserts that `condition` holds at least once in some run of a sweep, so that the sweep
+    /// tests the case that `name` describes. Does nothing in production.
+    ///
+    /// A sweep lists the assertions that were evaluated but never held. Names that start with
+    /// `steadfast.` are reserved.
+    ///
+    /// ```
+    /// use steadfast::runtime::Observer;
+    ///
+    /// fn finish(runtime: &impl Observer, attempts: u32) {
+    ///     runtime.sometimes("an import is retried", attempts > 1);
+    /// }
+    /// ```
+    #[inline]
+    fn sometimes(&self, _name: &'static str, _condition: bool) {}
+
     /// Returns `true` if [`audit`](Self::audit) consumes evidence. Must be constant. A
     /// runtime that wraps another forwards both methods or neither.
     #[doc(hidden)]

@@ -127,11 +127,15 @@ impl Store {
     }
 
     /// Like [`request`](Self::request), for one that changes the store.
-    fn write<'a, T, E: From<Unavailable> + From<Unknown>>(
+    fn write<'a, T: 'a, E: From<Unavailable> + From<Unknown> + 'a>(
         &self,
         operation: &'static str,
         send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
+        let send = || match injected::before_write(&*self.engine) {
+            Ok(()) => send(),
+            Err(lost) => Box::pin(async { Err(lost.into()) }),
+        };
         self.request(operation, send).map(|response| {
             let response = response?;
             injected::after_write(&*self.engine)?;

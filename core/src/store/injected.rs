@@ -37,6 +37,14 @@ pub(super) fn before_request(engine: &dyn Engine, limit: Duration) -> Result<(),
     Ok(())
 }
 
+/// Returns an error for a write that is to be lost without the caller's knowledge.
+pub(super) fn before_write(engine: &dyn Engine) -> Result<(), Unknown> {
+    if fires(engine, "store.error.lost") {
+        return Err(connection_lost());
+    }
+    Ok(())
+}
+
 /// Returns an error for a write whose response is to be lost.
 pub(super) fn after_write(engine: &dyn Engine) -> Result<(), Unknown> {
     if fires(engine, "store.error.unknown") {
@@ -51,10 +59,11 @@ pub(super) fn watch(engine: &dyn Engine, watch: Watch, limit: Duration) -> Watch
         return watch;
     };
     Watch::new(FallibleWatch {
+        position: watch.position(),
         watch,
         runtime: runtime.clone(),
         limit,
-        withheld: None,
+        error: None,
     })
 }
 
@@ -62,28 +71,36 @@ struct FallibleWatch {
     watch: Watch,
     runtime: AnyRuntime,
     limit: Duration,
-    /// The revision in place of which the watch has failed.
-    withheld: Option<Revision>,
+    /// The position after the last delivered revision, at which a slow watch would still be.
+    position: Revision,
+    error: Option<WatchError>,
 }
 
 impl WatchSource for FallibleWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
+        if let Some(error) = &self.error {
+            return Poll::Ready(Err(error.clone()));
+        }
         let changes = ready!(self.watch.poll_next(context))?;
-        let error = if self.runtime.fault_point("store.error.compacted") {
+        let is_behind = self.position < changes.revision;
+        let error = if is_behind && self.runtime.fault_point("store.error.compacted") {
             WatchError::Compacted {
-                requested: changes.revision,
-                compacted: self.watch.position(),
+                requested: self.position,
+                compacted: changes.revision,
             }
         } else if self.runtime.fault_point("store.error.watch_unavailable") {
             unreachable(self.limit).into()
         } else {
+            self.position = self.watch.position();
             return Poll::Ready(Ok(changes));
         };
-        self.withheld = Some(changes.revision);
-        Poll::Ready(Err(error))
+        Poll::Ready(Err(self.error.insert(error).clone()))
     }
 
     fn position(&self) -> Revision {
-        self.withheld.unwrap_or_else(|| self.watch.position())
+        match self.error {
+            Some(_) => self.position,
+            None => self.watch.position(),
+        }
     }
 }

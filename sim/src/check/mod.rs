@@ -15,6 +15,7 @@ mod run;
 mod standard;
 mod supervision;
 
+pub use crate::record::Subject;
 pub use cluster::{ClusterChildren, Membership, RemoteMessages, RemoteTasks};
 pub use coordination::{
     Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `decode` | decoding of input files to UTF-8 |
 //! | `outcome` | whether a run passed, and why not |
+//! | `subject` | the entities that a violation concerns |
 //! | `history` | client operations and their results |
 //! | `trace` | the records of a run, their digest, and their text and file formats |
 //! | `run_report` | a finished run with its statistics |
@@ -14,6 +15,7 @@ mod decode;
 pub(crate) mod history;
 mod outcome;
 mod run_report;
+mod subject;
 pub mod trace;
 
 pub use build::Build;
@@ -21,3 +23,4 @@ pub use decode::DecodedText;
 pub(crate) use outcome::WAITING_FOR;
 pub use outcome::{Outcome, Violation, WALL_CLOCK};
 pub use run_report::{EpisodeReport, PlannedRun, Run, RunReport};
+pub use subject::Subject;

@@ -4,7 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `os` | framed pipes, the real clock, and panic messages of aborted processes |
+//! | `os` | framed pipes, the real clock, and what the process of a run reports besides its result |
 //! | `panic` | conversion of panics into outcomes |
 //! | `injector` | the state of each fault episode, without side effects |
 //! | `runtime` | simulated nodes with their tasks, clocks, network, sockets and disks |
@@ -34,6 +34,7 @@ mod world;
 
 pub use driver::run_plan;
 pub use history_recorder::{HistoryRecorder, RecordedCall};
+pub use os::Reachability;
 pub(crate) use os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 pub(crate) use panic::{Quiet, catch};
 pub(crate) use scenario::error_chain;

@@ -16,7 +16,7 @@ use super::test_id::TestId;
 use crate::isolation::{Monitor, Separation};
 use crate::record::Outcome;
 use crate::run::{Quiet, Scenario, catch};
-use crate::sweep::{PlannedRun, Seeds, Sweep, Watchdog, run_seed};
+use crate::sweep::{PlannedRun, Reachability, Seeds, Sweep, Watchdog, run_seed};
 
 /// The runs of a test and their settings.
 pub(super) struct Runs {
@@ -58,6 +58,8 @@ impl Runs {
         crate::run::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut summary = Summary::new(self.scenario.name(), separation);
+        // On threads, the process is shared with other tests.
+        let reachability = (separation == Separation::Process).then(Reachability::collect);
         for stored in &self.stored {
             match run_kept(&*self.scenario, stored, watchdog)? {
                 Kept::Passed { reports, warning } => {
@@ -83,6 +85,10 @@ impl Runs {
         if let Some(tally) = &self.tally {
             summary.counts = tally.totals();
         }
+        summary.never_held = reachability
+            .iter()
+            .flat_map(Reachability::never_held)
+            .collect();
         summary.run_warnings = self.monitor.warnings();
         Ok(TestResult::Passed(summary))
     }

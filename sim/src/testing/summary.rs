@@ -25,6 +25,8 @@ pub(super) struct Summary {
     pub(super) counts: OperationCounts,
     /// Warnings about kept failures that may no longer test their bugs.
     pub(super) warnings: Vec<String>,
+    /// The reachability assertions that held in no run.
+    pub(super) never_held: Vec<String>,
     /// Warnings from inside the runs, which hold even for a single run.
     pub(super) run_warnings: Vec<String>,
 }
@@ -79,6 +81,14 @@ impl Summary {
                 "{name} passed, but none of its {planned} planned faults had any effect: check \
                  that they overlap with the workload"
             ));
+        }
+        for assertion in &self.never_held {
+            // A test need not reach every case of the library.
+            if !assertion.starts_with("steadfast.") {
+                warnings.push(format!(
+                    "{name} passed, but the assertion {assertion:?} held in none of its runs"
+                ));
+            }
         }
         if self.counts.invoked > 0 && self.counts.ok == 0 {
             let error = self.counts.error.as_deref().unwrap_or("none");

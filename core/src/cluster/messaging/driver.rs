@@ -17,9 +17,9 @@ use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal};
-use crate::runtime::audit::ClusterEvidence;
+use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
 use crate::runtime::{
-    Clock as _, Inbox, Message, Network as _, NodeId, Port, SendError, Timestamp,
+    Clock as _, Inbox, Message, Network as _, NodeId, Observer as _, Port, SendError, Timestamp,
 };
 use crate::types::Member;
 
@@ -79,6 +79,8 @@ pub(crate) async fn run_driver(
     tasks: Vec<TaskType>,
 ) -> Result<ExitReason, ExitReason> {
     let inbox = context.track_failure(context.runtime().bind(PORT, INBOX_CAPACITY))?;
+    let reports = FailureEvidence::ReportsChildren(context.id());
+    context.runtime().attest_failure(reports);
     let mut driver = Driver {
         context,
         hub,
@@ -347,8 +349,15 @@ impl Driver {
         let Some(mut peer) = self.hub.lock().peers.remove(&node) else {
             return;
         };
+        self.hub.attest(|from| ClusterEvidence::LinkClosed {
+            from,
+            peer: node,
+            reason: reason.to_string().into(),
+        });
         if let CloseReason::Goodbye(last_seen) = reason {
             let runtime = self.hub.runtime();
+            let is_busy = peer.unsettled() > 0;
+            runtime.sometimes("steadfast.cluster.peer_stops_during_a_message", is_busy);
             peer.link.schedule_ack(Timestamp::ZERO);
             peer.link.transmit(runtime.now(), |packet| {
                 // Without the acknowledgement, the peer stops after its linger period.

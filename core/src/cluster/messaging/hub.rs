@@ -12,10 +12,11 @@ use super::link::{Epoch, Link};
 use super::peer::{Outcome, PENDING_MAX, Peer};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::failure::FailureBook as _;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
-use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _};
 use crate::sync::Mutex;
 use crate::types::Member;
 
@@ -36,6 +37,24 @@ impl<'a> Request<'a> {
             Self::Message(envelope) => Frame::Message(id, envelope),
             Self::Task(name, version) => Frame::Task(id, name, version),
             Self::Monitor(process) => Frame::Monitor(id, process),
+        }
+    }
+
+    const fn mode(self) -> Option<Mode> {
+        match self {
+            Self::Message(envelope) => Some(envelope.mode),
+            Self::Task(..) | Self::Monitor(_) => None,
+        }
+    }
+
+    fn describe(self) -> String {
+        match self {
+            Self::Message(envelope) => {
+                let mode = format!("{:?}", envelope.mode).to_lowercase();
+                format!("{mode} to {}/{}", envelope.scope, envelope.name)
+            }
+            Self::Task(name, _) => format!("task {name}"),
+            Self::Monitor(process) => format!("monitor of {process}"),
         }
     }
 
@@ -94,10 +113,15 @@ impl Hub {
     pub(crate) fn new(node: Node) -> Arc<Self> {
         let endpoints = Arc::new(Endpoints::default());
         node.on_exit(Arc::<Endpoints>::downgrade(&endpoints));
+        // A system that starts again within one incarnation must not reuse epochs.
+        let state = State {
+            last_number: node.next_hub_number() << 44,
+            ..State::default()
+        };
         Arc::new(Self {
             node,
             endpoints,
-            state: Mutex::default(),
+            state: Mutex::new(state),
         })
     }
 
@@ -171,7 +195,15 @@ impl Hub {
         state.counts.sent += u64::from(matches!(request, Request::Message(_)));
         let peer = state.peer(self.runtime(), to);
         peer.write(&request.frame(id), body);
-        let is_cast = matches!(request, Request::Message(it) if it.mode == Mode::Cast);
+        let is_cast = request.mode() == Some(Mode::Cast);
+        self.attest(|from| ClusterEvidence::Requested {
+            from,
+            id,
+            to,
+            caller: self.node.current_process(),
+            what: request.describe().into(),
+            is_cast,
+        });
         let pending = (!is_cast).then(|| {
             let (requester, outcome) = reply();
             peer.pending.insert(id, requester);
@@ -182,6 +214,7 @@ impl Hub {
                 outcome,
                 is_settled: false,
                 is_task: matches!(request, Request::Task(..)),
+                is_message: matches!(request.mode(), Some(Mode::Send | Mode::Call)),
             }
         });
         wake_driver(state);
@@ -224,10 +257,13 @@ impl Waiter<'_> {
             }
         }
         let number = state.next_number();
-        let peer = state.peer(self.hub.runtime(), self.to);
-        let Some(lane) = peer.blocked_on(request.lane()) else {
+        let runtime = self.hub.runtime();
+        let peer = state.peer(runtime, self.to);
+        let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
+        let Some(lane) = peer.blocked_on(request.lane(), credit) else {
             return Poll::Ready(Ok(self.hub.queue(state, self.to, request, body)));
         };
+        runtime.sometimes("steadfast.cluster.sender_lacks_credit", lane != Lane::NONE);
         peer.waiters.insert((lane, number), waker.clone());
         self.waiting = Some((peer.link.epoch(), (lane, number)));
         match peer.link.established() {
@@ -256,6 +292,7 @@ pub(crate) struct PendingRequest {
     outcome: ReplyReceiver<Outcome>,
     is_settled: bool,
     is_task: bool,
+    is_message: bool,
 }
 
 impl Future for PendingRequest {
@@ -264,10 +301,17 @@ impl Future for PendingRequest {
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Outcome> {
         let outcome = std::task::ready!(Pin::new(&mut self.outcome).poll(task));
         self.is_settled = true;
-        if let Some(Err(RemoteError::NotDelivered(_))) = &outcome {
-            let id = self.id;
-            self.hub
-                .attest(|from| ClusterEvidence::NotDelivered { from, id });
+        let id = self.id;
+        match &outcome {
+            Some(Err(RemoteError::NotDelivered(_))) => {
+                self.hub
+                    .attest(|from| ClusterEvidence::NotDelivered { from, id });
+            }
+            Some(Ok(_)) if self.is_message => {
+                self.hub
+                    .attest(|from| ClusterEvidence::Confirmed { from, id });
+            }
+            Some(_) | None => {}
         }
         let lost = RemoteError::Unknown(Interruption::Disconnected(self.to));
         Poll::Ready(outcome.unwrap_or(Err(lost)))

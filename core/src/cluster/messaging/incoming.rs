@@ -12,7 +12,7 @@ use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
 use crate::process::{EncodedReply, ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
-use crate::runtime::{BoxFuture, Timestamp};
+use crate::runtime::{BoxFuture, Observer as _, Timestamp};
 use crate::types::Member;
 
 /// The encoded result of a call or task, or the exit reason of a monitored process.
@@ -124,6 +124,9 @@ impl Incoming {
             receiver,
             reply: offered.reply,
         };
+        let is_full = offered.waiting.is_some();
+        hub.runtime()
+            .sometimes("steadfast.cluster.mailbox_is_full", is_full);
         let Some(waiting) = offered.waiting else {
             self.accept(hub, id, delivery);
             return true;
@@ -212,6 +215,8 @@ impl Incoming {
     ) -> Vec<u8> {
         while let Some((id, (delivery, sent))) = self.waiting.next(task) {
             let lane = delivery.lane;
+            hub.runtime()
+                .sometimes("steadfast.cluster.full_mailbox_closes", sent.is_err());
             match sent {
                 Ok(()) => self.accept(hub, id, delivery),
                 Err(cause) => self.reject(id, lane, cause),

@@ -91,12 +91,11 @@ impl Peer {
             && self.pending.len() < PENDING_MAX
     }
 
-    /// Returns the lane to wait under, or `None` if a request can be sent.
-    pub(crate) fn blocked_on(&self, lane: Lane) -> Option<Lane> {
+    /// Returns the lane to wait under, or `None` if a request can be sent. A lane holds at most
+    /// `credit` unsettled messages.
+    pub(crate) fn blocked_on(&self, lane: Lane, credit: usize) -> Option<Lane> {
         match self.lanes.get(&lane) {
-            Some(it) if it.messages.len() >= Lane::MESSAGES_MAX || it.len >= Lane::BYTES_MAX => {
-                Some(lane)
-            }
+            Some(it) if it.messages.len() >= credit || it.len >= Lane::BYTES_MAX => Some(lane),
             Some(_) | None => (!self.has_room()).then_some(Lane::NONE),
         }
     }

@@ -16,16 +16,18 @@ use crate::coordination::Coordinator;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::Context;
-use crate::runtime::NodeId;
 use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::runtime::{Identity as _, NodeId, Observer as _};
 use crate::store::{
     Change, Entry, KeyRange, LeaseId, Read, ReadError, Revision, Store, Value, WatchError,
 };
 use crate::sync::Mutex;
-use crate::types::Key;
+use crate::types::{Key, Member};
 
 /// The number of records per read.
 const PAGE: usize = 512;
+/// The number of children up to which each state of the view is attested.
+const ATTESTED_MAX: usize = 64;
 /// The delay before a failed request to the store is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -206,10 +208,33 @@ impl Directory {
         });
     }
 
+    fn attest_view(&self, view: &View, is_loaded: bool) {
+        if view.children.len() > ATTESTED_MAX {
+            return;
+        }
+        let runtime = self.coordinator.node().runtime();
+        runtime.attest(|| {
+            let children = view.children.iter();
+            let children = children.map(|(key, stored)| (key.to_string(), stored.modified.0));
+            let hosts = view.hosts.keys().map(|lease| (format!("host {lease}"), 0));
+            let contents = children.chain(hosts);
+            Evidence::Cluster(ClusterEvidence::View {
+                from: Member {
+                    node: runtime.node(),
+                    incarnation: runtime.incarnation(),
+                },
+                revision: view.revision.unwrap_or(Revision::NONE).0,
+                is_loaded,
+                contents: contents.map(|(name, at)| (name.into(), at)).collect(),
+            })
+        });
+    }
+
     /// Changes the view atomically, and reports the children that cannot run.
-    fn update(&self, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
+    fn update(&self, is_load: bool, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
         let mut view = self.view.lock();
         let put = change(&mut view);
+        self.attest_view(&view, is_load);
         let host = view.changed.as_mut().and_then(|it| it.waker.take());
         drop(view);
         host.into_iter().for_each(Waker::wake);
@@ -244,8 +269,9 @@ impl Directory {
             let read = Read::new(rest).at(revision).limit(page_len);
             page = self.store().read(read).await?;
         }
-        self.update(|view| {
+        self.update(true, |view| {
             let before = std::mem::take(&mut view.children);
+            runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
             view.hosts.clear();
             view.revision = Some(revision);
             if let Some(changed) = &mut view.changed {
@@ -272,7 +298,7 @@ impl Directory {
         loop {
             let changes = watch.next().await?;
             *next = Some(Revision(changes.revision.0 + 1));
-            self.update(|view| {
+            self.update(false, |view| {
                 view.revision = Some(changes.revision);
                 let put = changes.changes.iter().filter_map(|change| match change {
                     Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),

@@ -21,8 +21,8 @@ use crate::coordination::{Session, SessionOptions};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Signal};
-use crate::runtime::audit::ClusterEvidence;
-use crate::runtime::{Clock as _, Identity as _, NodeId, Timestamp};
+use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
+use crate::runtime::{Clock as _, Identity as _, NodeId, Observer as _, Timestamp, panic_text};
 use crate::store::{LeaseId, Operation, Revision, Transaction};
 use crate::sync::{Either, either};
 use crate::types::Key;
@@ -54,13 +54,15 @@ enum HostError {
     Lagging,
     #[error("{0} cluster children were not handed over, and restart from their stored state")]
     Handover(usize),
-    #[error("the placement of {0} panicked or selected an unavailable node")]
-    Placement(Key),
+    #[error("the placement of {0} panicked or selected an unavailable node: {1}")]
+    Placement(Key, String),
 }
 
 /// The body of the process, which must trap exits.
 pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> ExitReason {
     let directory = &settings.directory;
+    let reports = FailureEvidence::ReportsChildren(context.id());
+    context.runtime().attest_failure(reports);
     for child_type in directory.child_types.keys() {
         settings.hub.attest(|_| ClusterEvidence::Hosts {
             process: context.id(),
@@ -187,6 +189,10 @@ impl<'a> Host<'a> {
         })
         .await;
         settings.directory.view.lock().changed = None;
+        let has_children = host.leaving.is_none() && host.instances.is_any_running();
+        context
+            .runtime()
+            .sometimes("steadfast.cluster.host_loses_its_lease", has_children);
         match (host.instances.kill_all(), &host.leaving) {
             (0, _) => {}
             (count, Some(_)) => host.report(HostError::Handover(count), Severity::Error),
@@ -461,7 +467,11 @@ impl<'a> Host<'a> {
         if now < claim_at && self.place(child_type, key) != Some(self.context.id().node) {
             return;
         }
-        if let Some(group) = plan::isolation(record, child_type.limit.intensity) {
+        let group = plan::isolation(record, child_type.limit.intensity);
+        let runtime = self.context.runtime();
+        runtime.sometimes("steadfast.cluster.placement_is_overridden", now >= claim_at);
+        runtime.sometimes("steadfast.cluster.child_is_a_suspect", group.is_some());
+        if let Some(group) = group {
             if self.suspects.len() >= self.suspects.values().copied().fold(group, usize::min) {
                 self.settings.directory.attest(key, revision, false);
                 self.blocked.insert(key.clone());
@@ -475,10 +485,13 @@ impl<'a> Host<'a> {
     fn place(&self, child_type: &ChildType, key: &Key) -> Option<NodeId> {
         let nodes = self.nodes.get(&key.scope).filter(|it| !it.is_empty())?;
         if let Some(place) = &child_type.placement {
-            match catch_unwind(AssertUnwindSafe(|| place(&key.name, nodes))) {
+            let problem = match catch_unwind(AssertUnwindSafe(|| place(&key.name, nodes))) {
                 Ok(node) if nodes.contains(&node) => return Some(node),
-                Ok(_) | Err(_) => self.report(HostError::Placement(key.clone()), Severity::Warning),
-            }
+                Ok(node) => node.to_string(),
+                Err(payload) => panic_text(&*payload),
+            };
+            let error = HostError::Placement(key.clone(), problem);
+            self.report(error, Severity::Warning);
         }
         plan::place(key, nodes)
     }

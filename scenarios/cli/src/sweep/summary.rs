@@ -34,7 +34,8 @@ pub(crate) struct SummaryOptions {
     pub(crate) was_interrupted: bool,
     /// The exit code of an error in the sweep itself.
     pub(crate) error: Option<ExitCode>,
-
+    /// The reachability assertions that held in no run.
+    pub(crate) never_held: Vec<String>,
     /// Whether to print a row for every scenario and fault.
     pub(crate) verbose: bool,
 }
@@ -61,6 +62,8 @@ pub(crate) struct Summary {
     /// Coverage reached by guided runs, per scenario.
     #[serde(skip_serializing_if = "Option::is_none")]
     explored: Option<BTreeMap<String, Explored>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    assertions_never_held: Vec<String>,
     #[serde(skip)]
     options: SummaryOptions,
 }
@@ -165,6 +168,7 @@ impl Summary {
             total: sum,
             interrupted_of: options.planned,
             explored: None,
+            assertions_never_held: options.never_held.clone(),
             options,
         }
     }
@@ -222,6 +226,13 @@ impl Summary {
         if !self.failures.is_empty() {
             output.line("");
             self.write_failures(output);
+        }
+        if !self.assertions_never_held.is_empty() {
+            output.line("");
+            output.line("Reachability assertions that held in no run:");
+            for name in &self.assertions_never_held {
+                output.line(format!("  {}", name.escape_debug()));
+            }
         }
         output.line("");
         let shard = match self.shard {

@@ -12,13 +12,12 @@ use steadfast::runtime::audit::{ClusterEvidence, CoordinationEvidence, Evidence}
 use steadfast::store::LeaseId;
 
 use crate::check::framework::{
-    Checker, ClockTolerance, Findings, checker_metadata, remove_terminated,
+    Checker, ClockTolerance, Findings, HOST, checker_metadata, remove_terminated,
 };
 use crate::fault::Fault;
+use crate::record::Subject;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
-/// The path of the process whose children are the instances, each named `TYPE/NAME`.
-const HOST: &str = "system/cluster/children";
 /// The prefix of the supervisor's keys in the store.
 const KEYS: &[u8] = b"steadfast-cluster/";
 /// The total clock drift that a lease tolerates, with a margin.
@@ -33,7 +32,7 @@ const RECOVERY: Duration = Duration::from_secs(15);
 /// | `one_instance` | an instance has not exited promptly after the next one started |
 /// | `no_lost_child` | a stored child has no instance, although a node can run it, and there was no fault or restart for 15 s plus twice the session TTL |
 ///
-/// "Promptly" excludes the time for which the old instance's node is paused. `one_instance`
+/// "Promptly" excludes the time for which the old instance's node is paused or slowed. `one_instance`
 /// is not checked after clocks have drifted by more than 8% in total. Neither invariant is
 /// checked after a disk is wiped, a live session is revoked, or the supervisor's keys are
 /// deleted. `no_lost_child` needs evidence, so it is not checked on real processes.
@@ -122,13 +121,13 @@ impl ClusterChildren {
     fn disturbance(&mut self, record: &Record) {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) = &record.event {
             self.faults.insert(*episode);
+            self.is_disabled |= *fault == Fault::Crash { wipe_disk: true };
             if let Fault::ClockDrift { rate_ppm } = fault {
                 self.drift = self.drift.saturating_add(rate_ppm.unsigned_abs());
             }
         } else if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = &record.event {
             self.faults.remove(episode);
         } else if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
-            self.is_disabled |= matches!(event, NodeEvent::Crashed { wiped: true, .. });
             match event {
                 NodeEvent::Started { .. } | NodeEvent::Resumed => self.down.remove(&node),
                 NodeEvent::Crashed { .. }
@@ -163,7 +162,13 @@ impl ClusterChildren {
             let absent = Duration::from_nanos(now - since);
             if absent > RECOVERY.saturating_add(self.session_ttl.saturating_mul(2)) {
                 let detail = format!("{child} has not run for {absent:?} without any fault");
-                return findings.violated("no_lost_child", detail);
+                let path = Subject::Name(format!("{HOST}/{}/{}", child.scope, child.name).into());
+                let subjects = newest
+                    .copied()
+                    .map(Subject::Process)
+                    .into_iter()
+                    .chain([path]);
+                return findings.violated_by("no_lost_child", detail, subjects);
             }
             self.missing.insert(child.clone(), since);
         }
@@ -185,13 +190,16 @@ impl Checker for ClusterChildren {
         }
         let now = record.time;
         for (old, (new, since)) in &self.replaced {
+            // The timer that ends the session was set this long before, and is late on a slow node.
+            let timer = self.session_ttl.min(Duration::from_nanos(*since));
+            let set_at = since - timer.as_nanos() as u64;
             if self.drift <= DRIFT_PPM_MAX
-                && now > self.clocks.latest(old.node, *since, now, Duration::ZERO)
+                && now > self.clocks.latest(old.node, set_at, now, timer)
                 && let Some(child) = self.instances.get(old)
             {
                 let after = Duration::from_nanos(now - since);
                 let detail = format!("{old} still runs {child} {after:?} after {new} started it");
-                findings.violated("one_instance", detail);
+                findings.violated_by("one_instance", detail, [*old, *new].map(Subject::Process));
             }
         }
         self.clocks.observe(record);

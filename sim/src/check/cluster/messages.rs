@@ -1,13 +1,16 @@
 //! Checks the delivery of messages between nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use steadfast::event::{Event, FailureEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
-use steadfast::runtime::audit::{ClusterEvidence, Evidence};
+use steadfast::runtime::NodeId;
+use steadfast::runtime::audit::{ClusterEvidence, Evidence, FailureEvidence};
 
 use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
-use crate::trace::Record;
+use crate::record::Subject;
+use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The number of recent requests that are remembered for each sender.
 const HISTORY_MAX: usize = 8_192;
@@ -17,16 +20,32 @@ const HISTORY_MAX: usize = 8_192;
 ///
 /// | invariant | violated when |
 /// |---|---|
-/// | `at_most_once` | a message is delivered twice, or is delivered although its sender concluded that it was not |
+/// | `at_most_once` | a message or task is delivered twice, or is delivered although its sender concluded that it was not |
+/// | `a_confirmed_message_was_delivered` | a `send` or `call` succeeds although no mailbox accepted its message |
+/// | `a_lost_cast_is_reported` | a node stops having reported fewer casts as failed than were lost |
 /// | `in_order` | a process receives the messages of a node out of order |
 /// | `to_the_addressee` | a message reaches a process other than the one that it was addressed to |
 #[derive(Debug, Default)]
 pub struct RemoteMessages {
-    /// The recent requests of each sender, and whether each was delivered.
-    requests: BTreeMap<Member, BTreeMap<u64, bool>>,
+    /// The recent requests of each sender, and the receiver of each that was delivered.
+    requests: BTreeMap<Member, BTreeMap<u64, Option<ProcessId>>>,
     /// The last message of each sender that each live process has received.
     last: BTreeMap<ProcessId, BTreeMap<Member, u64>>,
-    violation: Option<(&'static str, String)>,
+    casts: BTreeMap<Member, Casts>,
+    /// The nodes that have emitted evidence, which a wrapped runtime does not.
+    audited: BTreeSet<NodeId>,
+    /// Whether a request went to another node, so that deliveries can be missing.
+    is_incomplete: bool,
+    violation: Option<(&'static str, String, Subject)>,
+}
+
+/// The casts of one sender.
+#[derive(Debug, Default)]
+struct Casts {
+    /// The most recent ones that no mailbox has accepted, each with its caller.
+    undelivered: BTreeMap<u64, Option<ProcessId>>,
+    /// The number that incidents have reported as failed.
+    reported: usize,
 }
 
 impl RemoteMessages {
@@ -36,9 +55,40 @@ impl RemoteMessages {
         Self::default()
     }
 
-    fn concluded(&mut self, from: Member, id: u64, is_delivered: bool) {
+    fn confirmed(&mut self, from: Member, id: u64) {
         let requests = self.requests.entry(from).or_default();
-        let problem = match (requests.insert(id, is_delivered), is_delivered) {
+        let is_forgotten = requests.len() == HISTORY_MAX && requests.keys().next() > Some(&id);
+        if !matches!(requests.get(&id), Some(Some(_))) && !is_forgotten && !self.is_incomplete {
+            let detail = format!("message {id} of {from} was confirmed, but never delivered");
+            let invariant = "a_confirmed_message_was_delivered";
+            self.violation
+                .get_or_insert((invariant, detail, Subject::Node(from.node)));
+        }
+    }
+
+    fn check_casts(&mut self, from: Member) {
+        let casts = self.casts.remove(&from).unwrap_or_default();
+        let lost = casts.undelivered.len();
+        if let Some((id, caller)) = casts.undelivered.last_key_value()
+            && lost > casts.reported
+            && !self.is_incomplete
+        {
+            let detail = format!(
+                "{lost} casts of {from} were lost, such as message {id}, but it reported {}",
+                casts.reported
+            );
+            let subject = caller.map_or(Subject::Node(from.node), Subject::Process);
+            self.violation
+                .get_or_insert(("a_lost_cast_is_reported", detail, subject));
+        }
+    }
+
+    /// Records the outcome of a request. `receiver` has accepted it, or else it was not delivered.
+    fn concluded(&mut self, from: Member, id: u64, receiver: Option<ProcessId>) {
+        let requests = self.requests.entry(from).or_default();
+        let earlier = requests.insert(id, receiver);
+        let was_delivered = earlier.map(|receiver| receiver.is_some());
+        let problem = match (was_delivered, receiver.is_some()) {
             (Some(true), true) => Some("was delivered twice"),
             (Some(true), false) | (Some(false), true) => {
                 Some("was delivered, but its sender concluded that it was not")
@@ -50,7 +100,10 @@ impl RemoteMessages {
         }
         if let Some(problem) = problem {
             let detail = format!("message {id} of {from} {problem}");
-            self.violation.get_or_insert(("at_most_once", detail));
+            let receiver = receiver.or(earlier.flatten());
+            let subject = receiver.map_or(Subject::Node(from.node), Subject::Process);
+            self.violation
+                .get_or_insert(("at_most_once", detail, subject));
         }
     }
 }
@@ -60,15 +113,54 @@ impl Checker for RemoteMessages {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         remove_terminated(&mut self.last, record);
+        if let TraceEvent::Core(Event::Failure(FailureEvent::Incident { failure, what, .. })) =
+            &record.event
+            && let Some(failure) = failure
+            && let Some((count, _)) = what.split_once(" cast messages to ")
+        {
+            let from = Member {
+                node: failure.node,
+                incarnation: failure.incarnation,
+            };
+            let reported = &mut self.casts.entry(from).or_default().reported;
+            *reported = reported.saturating_add(count.parse().unwrap_or(0));
+        } else if let TraceEvent::Node(NodeEvent::Stopped { incarnation, .. }) = record.event
+            && let Some(node) = record.node
+        {
+            self.check_casts(Member { node, incarnation });
+        }
         self.finish(findings);
     }
 
     fn audit(&mut self, _time: u64, evidence: &Evidence) {
+        if let Evidence::Failure(FailureEvidence::ReportsChildren(driver)) = evidence {
+            self.audited.insert(driver.node);
+        }
         let Evidence::Cluster(evidence) = evidence else {
             return;
         };
+        if let ClusterEvidence::Requested { to, .. } = evidence {
+            self.is_incomplete |= !self.audited.contains(to);
+        }
         if let ClusterEvidence::NotDelivered { from, id } = *evidence {
-            self.concluded(from, id, false);
+            self.concluded(from, id, None);
+        } else if let ClusterEvidence::TaskStarted { from, id, process } = *evidence {
+            self.concluded(from, id, Some(process));
+        } else if let ClusterEvidence::Confirmed { from, id } = *evidence {
+            self.confirmed(from, id);
+        } else if let ClusterEvidence::Requested {
+            from,
+            id,
+            caller,
+            is_cast: true,
+            ..
+        } = *evidence
+        {
+            let undelivered = &mut self.casts.entry(from).or_default().undelivered;
+            undelivered.insert(id, caller);
+            if undelivered.len() > HISTORY_MAX {
+                undelivered.pop_first();
+            }
         } else if let ClusterEvidence::Delivered {
             from,
             id,
@@ -76,22 +168,28 @@ impl Checker for RemoteMessages {
             receiver,
         } = *evidence
         {
-            self.concluded(from, id, true);
+            self.concluded(from, id, Some(receiver));
+            if let Some(casts) = self.casts.get_mut(&from) {
+                casts.undelivered.remove(&id);
+            }
+            let subject = Subject::Process(receiver);
             let last = self.last.entry(receiver).or_default().insert(from, id);
             if let Some(last) = last.filter(|last| *last > id) {
                 let detail = format!("{receiver} received message {id} of {from} after {last}");
-                self.violation.get_or_insert(("in_order", detail));
+                self.violation
+                    .get_or_insert(("in_order", detail, subject.clone()));
             }
             if let Some(addressee) = addressee.filter(|it| *it != receiver) {
                 let detail = format!("{receiver} received message {id} of {from} to {addressee}");
-                self.violation.get_or_insert(("to_the_addressee", detail));
+                self.violation
+                    .get_or_insert(("to_the_addressee", detail, subject));
             }
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if let Some((invariant, detail)) = self.violation.take() {
-            findings.violated(invariant, detail);
+        if let Some((invariant, detail, subject)) = self.violation.take() {
+            findings.violated_by(invariant, detail, [subject]);
         }
     }
 }

@@ -3,6 +3,8 @@
 mod children;
 mod membership;
 mod messages;
+#[cfg(test)]
+mod request_tests;
 mod tasks;
 #[cfg(test)]
 mod tests;

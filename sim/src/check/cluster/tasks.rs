@@ -1,8 +1,9 @@
-//! Checks that a task does not outlive its caller on another node.
+//! Checks that a task does not outlive its caller on another node, and that monitors are truthful.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use steadfast::event::{Event, ProcessEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
@@ -10,6 +11,7 @@ use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 use crate::check::framework::{
     Checker, ClockTolerance, Findings, checker_metadata, remove_terminated,
 };
+use crate::record::Subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The documented time within which an abandoned task is killed.
@@ -31,6 +33,7 @@ struct Running {
 /// | invariant | violated when |
 /// |---|---|
 /// | `no_remote_orphan` | a task still runs 7 s after its caller stopped waiting or the caller's node went down |
+/// | `a_monitor_reports_only_exits` | a monitor reports the exit of a process that is running |
 ///
 /// The bound is extended by the pauses and clock faults of both nodes.
 #[derive(Debug)]
@@ -38,6 +41,9 @@ pub struct RemoteTasks {
     running: BTreeMap<ProcessId, Running>,
     released: BTreeSet<(u64, Member)>,
     down: BTreeSet<Member>,
+    live: BTreeMap<ProcessId, ()>,
+    /// A live process whose exit a monitor has reported.
+    misreported: Option<ProcessId>,
     clocks: ClockTolerance,
 }
 
@@ -49,6 +55,8 @@ impl RemoteTasks {
             running: BTreeMap::new(),
             released: BTreeSet::new(),
             down: BTreeSet::new(),
+            live: BTreeMap::new(),
+            misreported: None,
             clocks: ClockTolerance::new(),
         }
     }
@@ -81,11 +89,22 @@ impl Checker for RemoteTasks {
             if is_late {
                 let (caller, after) = (task.caller, Duration::from_nanos(now - since));
                 let detail = format!("{process} runs {after:?} after {caller} stopped waiting");
-                findings.violated("no_remote_orphan", detail);
+                findings.violated_by("no_remote_orphan", detail, [Subject::Process(*process)]);
             }
             !is_late
         });
         self.clocks.observe(record);
+        if let Some(process) = self.misreported.take() {
+            let detail = format!("a monitor reported the exit of {process}, which is running");
+            let subjects = [Subject::Process(process)];
+            findings.violated_by("a_monitor_reports_only_exits", detail, subjects);
+        }
+        if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, .. })) =
+            record.event
+        {
+            self.live.insert(process, ());
+        }
+        remove_terminated(&mut self.live, record);
         remove_terminated(&mut self.running, record);
         if let TraceEvent::Node(
             NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
@@ -110,6 +129,10 @@ impl Checker for RemoteTasks {
                 abandoned: is_abandoned.then_some(time),
             };
             self.running.insert(process, task);
+        } else if let ClusterEvidence::ExitObserved(process) = *evidence {
+            if self.live.contains_key(&process) {
+                self.misreported = Some(process);
+            }
         } else if let ClusterEvidence::TaskReleased { from, id } = *evidence {
             self.abandon(time, |task| (task.caller, task.id) == (from, id));
             self.released.insert((id, from));

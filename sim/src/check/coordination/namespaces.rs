@@ -179,7 +179,8 @@ impl<C: Checker> Checker for PerNamespace<C> {
                 self.report(false, findings);
             }
             TraceEvent::Fault(FaultEvent::Fired {
-                fault: Fault::Slow { .. } | Fault::ClockDrift { .. },
+                fault:
+                    Fault::Slow { .. } | Fault::ClockDrift { .. } | Fault::Crash { wipe_disk: true },
                 ..
             })
             | TraceEvent::Node(NodeEvent::Paused | NodeEvent::Crashed { wiped: true, .. }) => {

@@ -2,7 +2,8 @@
 
 use steadfast::runtime::audit::Evidence;
 
-use crate::record::Violation;
+use super::requests::RecentRequests;
+use crate::record::{Subject, Violation};
 use crate::trace::Record;
 
 /// Observes a run and reports invariant violations.
@@ -54,6 +55,7 @@ pub struct Findings {
     index: u64,
     time: u64,
     violations: Vec<Violation>,
+    pub(crate) requests: RecentRequests,
 }
 
 impl Findings {
@@ -68,6 +70,7 @@ impl Findings {
             index: 0,
             time: 0,
             violations: Vec::new(),
+            requests: RecentRequests::new(),
         }
     }
 
@@ -91,6 +94,23 @@ impl Findings {
                 time: self.time,
             });
         }
+    }
+
+    /// Reports a violation like [`violated`](Self::violated), and names what it concerns.
+    ///
+    /// The report then shows the events of these subjects, whatever the wording of `detail`,
+    /// and the last requests between nodes that the processes among them made or received.
+    pub fn violated_by(
+        &mut self,
+        invariant: &str,
+        detail: impl Into<String>,
+        subjects: impl IntoIterator<Item = Subject>,
+    ) {
+        let mut subjects: Vec<Subject> = subjects.into_iter().collect();
+        let mut lines = vec![detail.into()];
+        lines.extend(self.requests.describe(&mut subjects));
+        lines.push(Subject::line(&subjects));
+        self.violated(invariant, lines.join("\n"));
     }
 
     /// Returns the reported violations, oldest first.

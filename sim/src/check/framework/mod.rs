@@ -4,14 +4,17 @@
 //! - `clock_tolerance`: bounds on a node's local time under clock faults.
 //! - `deadlines`: a queue of deadlines.
 //! - `records`: helpers for reading trace records and notes.
+//! - `requests`: the recent requests between nodes, for reports.
 
 mod checker;
 mod clock_tolerance;
 mod deadlines;
 mod records;
+mod requests;
 
 pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};
 pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
 pub(crate) use deadlines::Deadlines;
 pub(crate) use records::{note_text, parse_note, remove_terminated, reset_node, write_note};
+pub(crate) use requests::HOST;

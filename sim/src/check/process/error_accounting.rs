@@ -25,10 +25,11 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// | `a_returned_failure_is_received` | an error that is sent to a caller is neither read nor reported |
 /// | `an_escalated_failure_is_received` | an escalated failure is in no exit reason, and reaches no live process as a signal |
 /// | `a_failure_ends_only_with_its_holder` | a failure is settled as ended with a holder that was not terminated |
+/// | `an_exit_reason_contains_the_failure` | the error or panic of a body or its destructor is missing from the exit reason |
 /// | `a_failed_child_reaches_its_parent` | the error or panic of a child neither reaches a live parent nor is reported |
-/// | `a_supervisor_settles_each_failed_child` | a supervisor exits without having created a failure for such an exit |
+/// | `a_supervisor_settles_each_failed_child` | a supervisor, or the parent of remote tasks or cluster children, exits without having created a failure for such an exit |
 ///
-/// The last five are checked only in simulation. A crash discards the open failures of its
+/// The last six are checked only in simulation. A crash discards the open failures of its
 /// incarnation. Memory is bounded by the numbers of open failures, live processes and
 /// senders of abnormal exit signals.
 #[derive(Default)]
@@ -230,6 +231,9 @@ impl Checker for ErrorAccounting {
             }
             E::Signalled { to: process, .. }
             | E::Supervises(process)
+            | E::ReportsChildren(process)
+            | E::BodyFailed { process, .. }
+            | E::Terminated(process)
             | E::Interrupted(process)
             | E::BodyEnded(process)
             | E::ValueReturned(process) => (process.node, process.incarnation),

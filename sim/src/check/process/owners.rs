@@ -9,6 +9,7 @@ use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
 use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
+use crate::record::Subject;
 use crate::trace::{Record, TraceEvent};
 
 /// The live processes that are not being stopped.
@@ -83,7 +84,8 @@ impl Owners {
                 "{process} {path} has not begun to stop {after:?} after the {owner} that owned \
                  it was dropped"
             );
-            findings.violated("no_process_outlives_its_owner", detail);
+            let subjects = [Subject::Process(process)];
+            findings.violated_by("no_process_outlives_its_owner", detail, subjects);
             self.running.remove(&process);
         }
     }

@@ -12,6 +12,7 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::audit::FailureEvidence;
 
 use crate::check::framework::Findings;
+use crate::record::Subject;
 
 const ESCALATED: &str = "an_escalated_failure_is_received";
 
@@ -29,6 +30,8 @@ pub(super) struct Receipts {
     linked: BTreeMap<FailureId, ProcessId>,
     /// The senders of abnormal exit signals that a live process has received.
     signalled_by: BTreeSet<ProcessId>,
+    /// The processes that report their failed children without holding the failure.
+    reporters: BTreeSet<ProcessId>,
     /// Failed processes, each with its parent, which has not received the exit, and the reason.
     unreceived_exits: BTreeMap<ProcessId, (ProcessId, String)>,
 }
@@ -37,8 +40,11 @@ pub(super) struct Receipts {
 struct Process {
     parent: Option<ProcessId>,
     body: Body,
+    is_terminated: bool,
     is_interrupted: bool,
     has_returned_value: bool,
+    /// The errors and panics of its body, which its exit reason must contain.
+    body_failures: Vec<Label>,
     /// For one of the library's supervisors, the failed children for which it has yet to
     /// create a failure, and their reasons.
     failed_children: Option<Vec<(ProcessId, String)>>,
@@ -89,6 +95,14 @@ impl Receipts {
                 reason,
             } => self.signalled(*to, *from, *is_child_exit, reason),
             E::Supervises(id) => self.update(*id, |it| it.failed_children = Some(Vec::new())),
+            E::ReportsChildren(id) => {
+                self.reporters.insert(*id);
+                self.audit(&E::Supervises(*id));
+            }
+            E::BodyFailed { process, text } => {
+                self.update(*process, |entry| entry.body_failures.push(text.clone()));
+            }
+            E::Terminated(id) => self.update(*id, |entry| entry.is_terminated = true),
             E::Interrupted(id) => self.update(*id, |it| it.is_interrupted = true),
             E::BodyEnded(id) => self.update(*id, |it| it.body = Body::Ended),
             E::ValueReturned(id) => self.update(*id, |it| it.has_returned_value = true),
@@ -113,6 +127,7 @@ impl Receipts {
             return;
         };
         match from {
+            Some(_) if is_child_exit && receiver.is_terminated => {}
             Some(child) if is_child_exit => {
                 self.unreceived_exits.remove(&child);
                 if let Some(failed) = &mut receiver.failed_children {
@@ -153,6 +168,9 @@ impl Receipts {
 
     pub(super) fn incident(&mut self, failure: FailureId, what: &str) {
         self.returned.remove(&failure);
+        for reporter in self.reporters.clone() {
+            self.delivered(reporter, what);
+        }
         self.unreceived_exits.retain(|child, (_, text)| {
             !(what.contains(&child.to_string()) && what.contains(&**text))
         });
@@ -213,6 +231,15 @@ impl Receipts {
         let Some(process) = self.processes.remove(&id) else {
             return;
         };
+        self.reporters.remove(&id);
+        for text in &process.body_failures {
+            if !reason.to_string().contains(&**text) {
+                let detail =
+                    format!("{id} exited with `{reason}`, which omits its failure: {text}");
+                let invariant = "an_exit_reason_contains_the_failure";
+                findings.violated_by(invariant, detail, [Subject::Process(id)]);
+            }
+        }
         self.discharge(reason);
         let is_superseded = process.is_interrupted || reason.is_abnormal();
         for (failure, (_, what)) in self.escalated.extract_if(.., |_, (by, _)| *by == id) {
@@ -232,12 +259,14 @@ impl Receipts {
                 "{child} failed, but its parent {id} did not receive the exit and no incident \
                  was reported: {text}"
             );
-            findings.violated("a_failed_child_reaches_its_parent", detail);
+            let subjects = [child, id].map(Subject::Process);
+            findings.violated_by("a_failed_child_reaches_its_parent", detail, subjects);
         }
         let failed = process.failed_children.filter(|_| !process.is_interrupted);
         for (child, text) in failed.into_iter().flatten() {
             let detail = format!("supervisor {id} ignored the failure of {child}: {text}");
-            findings.violated("a_supervisor_settles_each_failed_child", detail);
+            let subjects = [Subject::Process(child)];
+            findings.violated_by("a_supervisor_settles_each_failed_child", detail, subjects);
         }
         if let (Some(parent), Body::Ended) = (process.parent, process.body)
             && let Some(text) = failure_text(reason)

@@ -154,14 +154,11 @@ impl Checker for Agreement {
                     NodeEvent::Started { incarnation } => {
                         self.up.insert(node, *incarnation);
                     }
-                    NodeEvent::Crashed { .. } => {
+                    NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. } => {
                         self.up.remove(&node);
                         self.alive.retain(|process| process.node != node);
                     }
-                    NodeEvent::Paused
-                    | NodeEvent::Resumed
-                    | NodeEvent::Stopping { .. }
-                    | NodeEvent::Stopped { .. } => {}
+                    NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
                 }
             }
             TraceEvent::Run(RunEvent::CoreHealed { core }) => self.core.clone_from(core),

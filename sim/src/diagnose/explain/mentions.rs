@@ -1,4 +1,4 @@
-//! Extracts the identifiers that a failure message mentions.
+//! The subjects of a failure: those that its checker named, or else the identifiers in its message.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::subject::{Kind, Subject};
-use crate::record::Outcome;
+use crate::record::{self, Outcome};
 use crate::trace::TaskId;
 
 /// Maximum number of bytes of a message that are scanned.
@@ -40,6 +40,8 @@ pub(super) struct Mentions {
     pub(super) records: BTreeSet<u64>,
     /// Index of the record that follows the words `since record`.
     pub(super) since: Option<u64>,
+    /// Whether the checker named the subjects, so that all others are irrelevant.
+    pub(super) are_exact: bool,
 }
 
 impl Mentions {
@@ -48,11 +50,30 @@ impl Mentions {
         match outcome {
             // For a stall, the pending operations are more informative than the live tasks.
             Outcome::Passed | Outcome::Stalled { .. } => {}
-            Outcome::Violated(violation) => mentions.read(&violation.detail),
+            Outcome::Violated(violation) => match record::Subject::of_detail(&violation.detail) {
+                Some(subjects) => mentions.add(subjects),
+                None => mentions.read(&violation.detail),
+            },
             Outcome::Diverged { found, .. } => mentions.read(found),
             Outcome::Panicked { text, .. } => mentions.read(text),
         }
         mentions
+    }
+
+    fn add(&mut self, subjects: Vec<record::Subject>) {
+        self.are_exact = true;
+        for subject in subjects {
+            match subject {
+                record::Subject::Node(node) => self.nodes.insert(node),
+                record::Subject::Name(name) => self.words.insert(name.to_string()),
+                record::Subject::Process(process) => {
+                    // Notes name a process by its ID.
+                    self.words
+                        .extend(words(&process.to_string()).map(str::to_owned));
+                    self.processes.insert(process)
+                }
+            };
+        }
     }
 
     fn read(&mut self, text: &str) {
@@ -150,12 +171,14 @@ impl Mentions {
                 self.nodes.contains(node) && self.nodes.contains(member),
                 100,
             ),
+            Subject::Process(process) if self.are_exact => (self.processes.contains(process), 200),
             Subject::Process(process) => (self.processes.contains(process), 50),
             Subject::Task(task) => (self.tasks.contains(task), 100),
             Subject::Failure(failure) => (self.failures.contains(failure), 100),
             Subject::Session(session) => (self.sessions.contains(session), 100),
             // If specific operations are mentioned, other operations are irrelevant.
             Subject::Named(Kind::Text | Kind::History, _) if !self.records.is_empty() => (false, 0),
+            Subject::Named(Kind::Text, text) if self.are_exact => (word(text), 100),
             Subject::Named(Kind::Text, text) => {
                 (COMMON.binary_search(text).is_err() && word(text), 30)
             }

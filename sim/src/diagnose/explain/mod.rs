@@ -1,6 +1,6 @@
 //! Selects and renders the records that led to a failure.
 //!
-//! `mentions` parses the failure message and `subject` extracts what each record concerns.
+//! `mentions` finds the subjects of the failure, and `subject` those of each record.
 //! `relevance` ranks the records by both, or `step` does if the failure names a workload step.
 //! `pending`, `origins` and `causal_past` add remarks, and `explanation` renders the result.
 //!

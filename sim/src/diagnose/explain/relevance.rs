@@ -9,8 +9,9 @@ use steadfast::event::{
 use steadfast::failure::Severity;
 use steadfast::runtime::NodeId;
 
+use super::causal_past::causal_past;
 use super::mentions::Mentions;
-use super::subject::{Subject, subjects};
+use super::subject::{Kind, Subject, subjects};
 use crate::fault::Fault;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
@@ -53,6 +54,8 @@ struct Subjects {
     counts: Vec<u32>,
     /// The relevance of each subject to the failure, in percent.
     shares: Vec<u32>,
+    /// Whether each subject is a word of a note or a path, which unrelated records share.
+    are_vague: Vec<bool>,
     /// Pairs of record position and subject number, in trace order.
     links: Vec<(usize, usize)>,
 }
@@ -63,6 +66,7 @@ impl Subjects {
         let mut found = Self {
             counts: Vec::new(),
             shares: Vec::new(),
+            are_vague: Vec::new(),
             links: Vec::new(),
         };
         for (position, record) in records.iter().enumerate() {
@@ -70,6 +74,8 @@ impl Subjects {
                 let number = *numbers.entry(subject).or_insert_with(|| {
                     found.counts.push(0);
                     found.shares.push(mentions.share(&subject));
+                    let is_vague = matches!(subject, Subject::Named(Kind::Text | Kind::Path, _));
+                    found.are_vague.push(is_vague);
                     found.counts.len() - 1
                 });
                 found.counts[number] += 1;
@@ -116,7 +122,8 @@ pub(super) fn rank(
     // If the failure identifies its records, there is no need to infer related subjects.
     if mentions.records.is_empty() {
         for (position, subject) in &subjects.links {
-            if direct_matches.contains(position) && weights[*subject] == 0 {
+            let is_ignored = mentions.are_exact && subjects.are_vague[*subject];
+            if direct_matches.contains(position) && weights[*subject] == 0 && !is_ignored {
                 weights[*subject] = RELATED * subjects.rarity(*subject);
             }
         }
@@ -125,13 +132,16 @@ pub(super) fn rank(
     for (all, direct) in score.iter_mut().zip(&direct) {
         *all = (*all).max(*direct);
     }
-    add_recent(records, stop, &mut score);
+    if mentions.are_exact {
+        drop_concurrent(records, &direct, &mut score);
+    } else {
+        add_recent(records, stop, &mut score);
+    }
     let nodes = direct_matches
         .iter()
         .filter_map(|position| records[*position].node);
     let since = direct_matches.iter().copied().min().unwrap_or(0);
-    let has_operations = !mentions.records.is_empty();
-    add_disruptions(records, since, &nodes.collect(), has_operations, &mut score);
+    add_disruptions(records, since, &nodes.collect(), mentions, &mut score);
     let best = best(&score, usize::MAX);
     let most = best.iter().map(|position| score[*position]);
     let most = most.clone().find(|score| *score < NAMED / 2).unwrap_or(0);
@@ -190,7 +200,9 @@ fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) 
 const fn informativeness(event: &TraceEvent) -> u32 {
     match event {
         TraceEvent::Core(event) => match event {
-            Event::Process(ProcessEvent::Spawned { .. }) => 20,
+            Event::Process(
+                ProcessEvent::Spawned { .. } | ProcessEvent::MessageDiscarded { .. },
+            ) => 20,
             Event::Process(ProcessEvent::Exited { .. }) => 40,
             Event::Supervision(event) => supervision(event),
             Event::Coordination(CoordinationEvent::Lock(
@@ -203,8 +215,7 @@ const fn informativeness(event: &TraceEvent) -> u32 {
             )) => 50,
             Event::Coordination(CoordinationEvent::Session(SessionEvent::Opened { .. }))
             | Event::Failure(FailureEvent::Settled { .. }) => 40,
-            Event::Process(_)
-            | Event::Boot(_)
+            Event::Boot(_)
             | Event::Membership(_)
             | Event::Registry(_)
             | Event::Coordination(_)
@@ -238,6 +249,18 @@ const fn supervision(event: &SupervisionEvent) -> u32 {
     }
 }
 
+/// Clears the scores of records that concern no subject of the failure, and cannot have
+/// influenced its last record.
+fn drop_concurrent(records: &[Record], direct: &[u32], score: &mut [u32]) {
+    let past = causal_past(records, records.len().saturating_sub(1));
+    for (position, record) in records.iter().enumerate() {
+        let precedes = |node| past.is_empty() || past.get(&node) >= Some(&position);
+        if direct[position] == 0 && !record.node.is_none_or(precedes) {
+            score[position] = 0;
+        }
+    }
+}
+
 /// Adds a small bonus to the last events before the failure, as a fallback for failures
 /// that mention no subject.
 fn add_recent(records: &[Record], stop: usize, score: &mut [u32]) {
@@ -266,7 +289,7 @@ fn add_disruptions(
     records: &[Record],
     since: usize,
     concerned: &BTreeSet<NodeId>,
-    has_operations: bool,
+    mentions: &Mentions,
     score: &mut [u32],
 ) {
     let effective: BTreeSet<u32> = records
@@ -281,12 +304,18 @@ fn add_disruptions(
     let mut later: BTreeMap<(Option<NodeId>, Disruption), u32> = BTreeMap::new();
     let mut healed: BTreeMap<u32, usize> = BTreeMap::new();
     for (position, record) in records.iter().enumerate().rev() {
-        let Some(category) = disruption(&record.event, &effective) else {
+        let is_stop = matches!(record.event, TraceEvent::Node(NodeEvent::Stopping { .. }));
+        let stop = (is_stop && mentions.are_exact).then_some(Disruption::Crash);
+        let Some(category) = disruption(&record.event, &effective).or(stop) else {
             continue;
         };
         // Errors matter for a history violation, because the operation may have been
         // retried.
-        if category == Disruption::Error && !has_operations {
+        if category == Disruption::Error && mentions.records.is_empty() {
+            continue;
+        }
+        // An alarm about an exact subject already has a score.
+        if category == Disruption::Alarm && mentions.are_exact && score[position] == 0 {
             continue;
         }
         // A fault stays active until it is healed.

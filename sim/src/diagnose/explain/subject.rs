@@ -12,6 +12,7 @@ use steadfast::runtime::NodeId;
 
 use crate::check::Claims;
 use crate::history::history_of;
+use crate::record;
 use crate::trace::subject::subject as supervisor_and_child;
 use crate::trace::{DiskEvent, NodeEvent, Record, RunEvent, TaskEvent, TaskId, TraceEvent};
 
@@ -259,7 +260,15 @@ fn failure<'a>(event: &'a FailureEvent, take: &mut impl FnMut(Subject<'a>)) {
         FailureEvent::Settled { failure, .. } | FailureEvent::Dropped { failure, .. } => {
             take(Subject::Failure(*failure));
         }
-        FailureEvent::Incident { failure, .. } => {
+        FailureEvent::Incident { failure, what, .. } => {
+            let named = super::mentions::words(what).take(WORDS_MAX);
+            for word in named.filter(|word| word.contains('.')) {
+                if let Some((record::Subject::Process(process), _)) =
+                    record::Subject::parse_first(word)
+                {
+                    take(Subject::Process(process));
+                }
+            }
             if let Some(failure) = failure {
                 take(Subject::Failure(*failure));
             }

@@ -8,7 +8,7 @@ use steadfast::runtime::{FileName, Incarnation, NodeId, Port};
 use steadfast::store::{LeaseId, Revision};
 
 use super::explain;
-use crate::record::{Outcome, Violation};
+use crate::record::{Outcome, Subject, Violation};
 use crate::trace::{DiskEvent, MessageId, NetEvent, NodeEvent, Record, TraceEvent, fixture};
 
 fn message(ordinal: u64) -> TraceEvent {
@@ -142,4 +142,15 @@ fn stall_reports_stale_queue_entries_of_live_sessions() {
         matches!(&lines[..], [line] if line.contains("session 2")),
         "{lines:?}"
     );
+}
+
+#[test]
+fn named_subjects_take_precedence_over_the_wording() {
+    let records = trace(vec![
+        (1, granted("named", 1, 7)),
+        (1, granted("mentioned", 2, 8)),
+    ]);
+    let subjects = Subject::line(&[Subject::Name("named".into())]);
+    let outcome = violated(&records, &format!("mentioned is wrong\n{subjects}"));
+    assert_eq!(explain(&records, &outcome).records(), [1_000]);
 }

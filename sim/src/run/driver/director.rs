@@ -380,11 +380,15 @@ impl<'a> Director<'a> {
         let limit = self.shared.plan.limits.stop;
         self.spawn(async move {
             request_exit(&instance, limit).await;
-            if instance.is_alive() {
-                processes.stop(limit).await;
-            }
+            let is_late = instance.is_alive() && !processes.stop(limit).await;
             let now = instance.shared.now();
             let mut state = instance.shared.lock();
+            // Other faults can delay a stop, so this is not a violation.
+            if is_late && instance.is_alive() {
+                let text = format!("the stop timed out after {limit:?}, and killed processes");
+                let note = RunEvent::Note { text: text.into() };
+                state.record(now, Some(id), TraceEvent::Run(note));
+            }
             // In the last phase, `stop_node` has taken over.
             if instance.is_alive() && !state.is_stopping {
                 let exit = QueuedEvent::ProgramExit(id);

@@ -2,6 +2,7 @@
 
 mod frame;
 mod panic_message;
+mod reachability;
 mod shared_file;
 mod stopwatch;
 
@@ -9,5 +10,7 @@ pub(crate) use frame::{
     FRAME_MAX, FrameError, FrameReader, read_frame, wait_readable, write_frame,
 };
 pub(crate) use panic_message::{PanicMessage, record_panic_message};
+pub use reachability::Reachability;
+pub(crate) use reachability::record_assertion;
 pub(crate) use shared_file::shared_file;
 pub use stopwatch::Stopwatch;

@@ -70,6 +70,7 @@ impl Journal {
     /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.
     pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
         if !self.closed {
+            self.findings.requests.audit(time, evidence);
             for checker in &mut self.checkers {
                 checker.audit(time, evidence);
             }

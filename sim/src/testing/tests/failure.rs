@@ -201,7 +201,15 @@ fn test_without_effective_faults_or_successful_operations_warns() {
         ok: 0,
         error: Some("no route".to_owned()),
     };
-    let coverage_warnings = summary.coverage_warnings();
+    summary.never_held = vec!["a retry".to_owned(), "steadfast.case".to_owned()];
+    let mut coverage_warnings = summary.coverage_warnings();
+    assert_eq!(coverage_warnings.len(), 3);
+    assert!(
+        coverage_warnings
+            .remove(1)
+            .contains("\"a retry\" held in none")
+    );
+    summary.never_held.clear();
     assert!(
         coverage_warnings[0].contains("none of its 1 planned faults"),
         "{coverage_warnings:?}"

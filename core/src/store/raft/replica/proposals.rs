@@ -127,7 +127,7 @@ impl Proposals {
     }
 
     /// Waits for proposals, and takes those for the next entry.
-    fn poll_batch(&self, shared: &SharedState, waker: &Waker) -> Poll<NextEntry> {
+    fn poll_batch(&self, shared: &SharedState, len_max: usize, waker: &Waker) -> Poll<NextEntry> {
         // In this order, because lease checkpoints are queued under the lock of the state.
         let (state, mut queue) = (shared.lock(), self.0.lock());
         let (mut entry, mut repeated, mut bytes) = (NextEntry::default(), Vec::new(), 0);
@@ -136,7 +136,7 @@ impl Proposals {
             if !next.sender.is_awaited() {
                 continue;
             }
-            let full = entry.steps.len() == BATCH_LEN_MAX || bytes + next.bytes > BATCH_BYTES_MAX;
+            let full = entry.steps.len() == len_max || bytes + next.bytes > BATCH_BYTES_MAX;
             if full && !entry.steps.is_empty() {
                 queue.waiting.push_front(next);
                 break;
@@ -247,7 +247,9 @@ fn poll_write(
         if entries.len() == ENTRIES_MAX {
             return Poll::Pending;
         }
-        let batch = replica.proposals.poll_batch(&replica.shared, task.waker());
+        let len_max = replica.runtime().threshold("store.batch", BATCH_LEN_MAX);
+        let proposals = &replica.proposals;
+        let batch = proposals.poll_batch(&replica.shared, len_max, task.waker());
         entries.push(Box::pin(write(replica.clone(), std::task::ready!(batch))));
     }
 }

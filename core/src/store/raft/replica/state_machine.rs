@@ -8,7 +8,7 @@ use openraft::{
 };
 
 use super::snapshot_receiver::Incoming;
-use crate::runtime::{AnyRuntime, Clock};
+use crate::runtime::{AnyRuntime, Clock, Observer as _};
 use crate::store::machine::Machine;
 use crate::store::raft::adapter::{
     Batch, Entry, LogId, Membership, Meta, RaftStorageError, Reply, Step, Types, offload,
@@ -35,7 +35,8 @@ impl StateMachine {
     async fn apply_batch(&self, at: LogId, batch: Batch) -> Option<Reply> {
         let copy = {
             let machine = &self.shared.lock().machine;
-            let is_slow = machine.is_slow(batch.0.iter().filter_map(Step::command));
+            let is_slow = machine.is_slow(batch.0.iter().filter_map(Step::command))
+                || self.runtime.fault_point("store.apply_to_a_copy");
             is_slow.then(|| machine.clone())
         };
         let Some(mut machine) = copy else {

@@ -10,7 +10,7 @@ use super::mark::MarkWriter;
 use super::record::{LogContent, Record};
 use super::segments::{Obsolete, RecoveredLog, Segments};
 use super::snapshot_progress::SavedSnapshots;
-use crate::runtime::{AnyRuntime, Clock, FileName, StorageError};
+use crate::runtime::{AnyRuntime, Clock, FileName, Observer as _, StorageError};
 use crate::store::raft::adapter::{Entry, LogId, Vote, Weight, discard};
 use crate::store::raft::log_events::{LogEvents, log_entry};
 use crate::sync::Mutex;
@@ -313,9 +313,12 @@ impl LogStore {
             return Ok(());
         };
         let len = {
+            let runtime = &self.context.runtime;
             let content = self.content.lock();
             let lens = content.entries.values().map(|stored| stored.len);
-            (content.weight_since(0) <= SMALL_LOG).then(|| lens.sum::<usize>())
+            let is_small = content.weight_since(0) <= SMALL_LOG
+                && (content.entries.is_empty() || !runtime.fault_point("store.large_log"));
+            is_small.then(|| lens.sum::<usize>())
         };
         // An installed snapshot empties the log, and does not end at a segment.
         if len.is_some_and(|len| len == 0 || self.segments.total_len() > 2 * len + SLACK_BYTES) {

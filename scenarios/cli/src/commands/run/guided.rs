@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use steadfast_sim::isolation::Stopwatch;
-use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures};
+use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures, Reachability};
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
@@ -51,6 +51,7 @@ pub(super) fn run_guided(
     let mut groups = FailureGroups::default();
     let since = Stopwatch::start();
     let sweep = arguments.sweep(scenarios.clone(), &interruption);
+    let reachability = Reachability::collect();
     let on_progress = |_: &CoveredResult| bar.inc(1);
     let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
         figures.add(&covered.result);
@@ -69,6 +70,7 @@ pub(super) fn run_guided(
     });
     bar.finish_and_clear();
     let wall = since.elapsed();
+    let never_held = reachability.never_held();
     let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));
     failures.report_unwritten();
     let (explored, error) = match explored {
@@ -92,6 +94,7 @@ pub(super) fn run_guided(
         planned: interruption.is_requested().then_some(planned),
         was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
+        never_held,
         verbose: arguments.verbose,
     };
     let explored = names.iter().map(ToString::to_string).zip(explored);

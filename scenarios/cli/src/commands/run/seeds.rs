@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use steadfast_sim::Scenario;
 use steadfast_sim::isolation::Stopwatch;
-use steadfast_sim::sweep::{Hunt, SeedResult};
+use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
@@ -57,7 +57,11 @@ pub(super) fn run_seeds(
     let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
     junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
     let interruption = Interruption::install()?;
+    // A journal does not record the assertions of earlier runs.
+    let reachability = (sweep.results.done == 0).then(Reachability::collect);
     let error = sweep.run(&scenarios, &interruption, output);
+    let never_held = reachability.iter().flat_map(Reachability::never_held);
+    let never_held = never_held.collect();
     let SeedSweep {
         results,
         failures,
@@ -81,6 +85,7 @@ pub(super) fn run_seeds(
         planned: (!is_complete).then(|| sweep.results.planned().count()),
         was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
+        never_held,
         verbose: arguments.verbose,
     };
     let summary = Summary::new(Totals::of(vec![sweep.results]), options);

@@ -161,3 +161,42 @@ fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
     let settled = delivered(delivered(both, 12), 1);
     assert!(violated(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
 }
+
+#[test]
+fn failure_of_a_body_must_be_in_its_exit_reason() {
+    let failed = || {
+        Trace::top().evidence(|trace| FailureEvidence::BodyFailed {
+            process: trace.process(1),
+            text: "failure 1".into(),
+        })
+    };
+    assert!(violated(failed().exited(1, reason())).is_empty());
+    assert_eq!(
+        violated(failed().exited(1, ExitReason::Killed)),
+        ["an_exit_reason_contains_the_failure"]
+    );
+}
+
+#[test]
+fn terminated_parent_cannot_receive_the_failure_of_a_child() {
+    let fails = |trace: Trace| {
+        let failed = trace.body_ended(2).exited(2, reason()).signalled(2, 1);
+        violated(failed.exited(1, ExitReason::Killed))
+    };
+    assert!(fails(parent_and_children()).is_empty());
+    let terminated = |trace: &Trace| FailureEvidence::Terminated(trace.process(1));
+    assert_eq!(
+        fails(parent_and_children().evidence(terminated)),
+        ["a_failed_child_reaches_its_parent"]
+    );
+}
+
+#[test]
+fn parent_of_remote_tasks_must_report_a_failed_child() {
+    let reports = |trace: &Trace| FailureEvidence::ReportsChildren(trace.process(1));
+    let failed = parent_and_children().evidence(reports).signalled(2, 1);
+    assert_eq!(
+        violated(failed.exited(1, ExitReason::Normal)),
+        ["a_supervisor_settles_each_failed_child"]
+    );
+}

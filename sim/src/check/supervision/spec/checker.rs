@@ -48,7 +48,7 @@ pub struct Supervisors {
     /// The supervisor of each pending call.
     calls: BTreeMap<u64, ProcessId>,
     clocks: ClockTolerance,
-    stopping: bool,
+    stopping: BTreeSet<NodeId>,
 }
 
 struct Call {
@@ -90,7 +90,7 @@ impl Supervisors {
             supervisors: BTreeMap::new(),
             calls: BTreeMap::new(),
             clocks: ClockTolerance::new(),
-            stopping: false,
+            stopping: BTreeSet::new(),
         }
     }
 
@@ -153,7 +153,7 @@ impl Supervisors {
             supervisor.view = view;
         }
         if let Some(supervisor) = self.supervisors.get_mut(&id) {
-            let stopping = self.stopping;
+            let stopping = self.stopping.contains(&id.node);
             supervisor.apply(record, id, event, (&self.clocks, stopping), findings);
         }
     }
@@ -221,8 +221,11 @@ impl Checker for Supervisors {
             TraceEvent::Node(event) => {
                 self.clocks.observe(record);
                 match (event, record.node) {
-                    (NodeEvent::Stopping { .. }, _) => self.stopping = true,
+                    (NodeEvent::Stopping { .. }, Some(node)) => {
+                        self.stopping.insert(node);
+                    }
                     (NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }, Some(node)) => {
+                        self.stopping.remove(&node);
                         self.remove_node(node);
                     }
                     _ => {}

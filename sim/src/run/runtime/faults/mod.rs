@@ -22,7 +22,7 @@ use super::node::{Program, begin_stop, terminate_program};
 use super::sockets::Kernel;
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{ExtendedFault, Fault};
-use crate::plan::Key;
+use crate::plan::{Key, SimulationModel};
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 /// A call that the director makes into madsim after the world's lock is released. Commands are
@@ -125,7 +125,12 @@ fn end_program(
         None
     };
     let Some(dead) = dead.map(Box::new) else {
-        return fault == (Fault::Crash { wipe_disk: true }) && state.node_mut(node).disk.wipe();
+        let Fault::Crash { wipe_disk } = fault else {
+            return false;
+        };
+        // A program that was killed or has stopped may have left data in the page cache.
+        let has_lost = state.model != SimulationModel::V1 && lose_page_cache(state, now, node, 0);
+        return wipe_disk && state.node_mut(node).disk.wipe() || has_lost;
     };
     commands.push(NodeCommand::Kill { node, dead });
     true
@@ -140,17 +145,27 @@ pub(crate) fn crash(
     wiped: bool,
 ) -> Option<DeadIncarnation> {
     let (incarnation, mut dead) = state.take_incarnation(node)?;
+    lose_page_cache(state, now, node, incarnation.0);
+    if wiped {
+        state.node_mut(node).disk.wipe();
+    }
+    let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
+    state.record(now, Some(node), event);
+    Kernel::new(state, now, &mut dead.wakers).crash(node);
+    Some(dead)
+}
+
+/// Discards the unsynced data of a node, and returns whether it had any.
+fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) -> bool {
     let (seed, model) = (state.seed, state.model);
     let node_state = state.node_mut(node);
     let torn = !node_state.faults.torn_tail.is_empty();
     let key = Key::new(seed, "crash")
         .with(u64::from(node.0))
-        .with(u64::from(incarnation.0));
+        .with(u64::from(incarnation));
     let losses = node_state.disk.crash(torn.then_some(key), model);
     let is_torn = losses.iter().any(|loss| loss.torn);
-    if wiped {
-        node_state.disk.wipe();
-    }
+    let has_lost = !losses.is_empty();
     for loss in losses {
         let event = TraceEvent::Disk(DiskEvent::Lost {
             file: loss.file,
@@ -162,10 +177,7 @@ pub(crate) fn crash(
     if is_torn {
         state.mark_effective_on(now, node, |faults| &faults.torn_tail);
     }
-    let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
-    state.record(now, Some(node), event);
-    Kernel::new(state, now, &mut dead.wakers).crash(node);
-    Some(dead)
+    has_lost
 }
 
 /// Ends an episode that has expired or whose end trigger fired.

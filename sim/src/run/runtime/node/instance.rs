@@ -13,6 +13,7 @@ use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
 
 use crate::plan::Key;
+use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::faults::fault_point;
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
@@ -231,6 +232,12 @@ impl Observer for SimRuntime {
         }
         let now = shared.now();
         fault_point(&mut shared.lock(), now, self.0.node, name)
+    }
+
+    fn sometimes(&self, name: &'static str, condition: bool) {
+        if self.0.is_alive() {
+            record_assertion(name, condition);
+        }
     }
 
     fn is_audited(&self) -> bool {

@@ -89,6 +89,12 @@ fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
         episode(CRASH, node(2), 400, 500),
     ]));
     assert_eq!(*lens.lock().unwrap(), [2, 2, 1]);
+    lens.lock().unwrap().clear();
+    script.run_passing(&plan([
+        episode(KILL, node(2), 200, 500),
+        episode(CRASH, node(2), 300, 400),
+    ]));
+    assert_eq!(*lens.lock().unwrap(), [2, 1]);
 }
 
 #[test]
@@ -132,7 +138,9 @@ fn store_errors_are_those_that_an_engine_may_return() {
         async move {
             let node = world.node(NodeId(1)).unwrap();
             let store = LocalStore::start(&node, "store", LocalOptions::default())?;
-            let mut watch = store.watch(KeyRange::all()).await?;
+            let mut watch = store.watch(KeyRange::key("key")).await?;
+            // Only a watch that is behind can be compacted.
+            store.put("other", "").await?;
             world.sleep_until(ms(300)).await;
             let written = store.put("key", "value").await;
             let changes = world.within(ms(100), watch.next()).await;
@@ -140,9 +148,11 @@ fn store_errors_are_those_that_an_engine_may_return() {
             let is_applied = store.get("key").await?.is_some();
             let word = match (written, changes) {
                 (Err(TransactError::Unavailable(_)), _) => "unavailable",
-                (Err(TransactError::Unknown(_)), _) => "unknown",
+                (Err(TransactError::Unknown(_)), _) if is_applied => "applied",
+                (Err(TransactError::Unknown(_)), _) => "lost",
                 (Ok(revision), Some(Err(error))) => {
-                    assert_eq!(watch.position(), revision);
+                    assert!(watch.position() <= revision);
+                    assert_eq!(watch.next().await, Err(error.clone()));
                     if matches!(error, WatchError::Compacted { .. }) {
                         "compacted"
                     } else {
@@ -152,16 +162,16 @@ fn store_errors_are_those_that_an_engine_may_return() {
                 (Ok(_), Some(Ok(_))) => "ok",
                 other => panic!("{other:?}"),
             };
-            assert_eq!(is_applied, word != "unavailable");
+            assert_eq!(is_applied, !["unavailable", "lost"].contains(&word));
             found.lock().unwrap().insert(word);
             Ok(())
         }
     });
-    for seed in 0..100 {
+    for seed in 0..200 {
         let errors = ExtendedFault::StoreErrors.into();
         let mut plan = plan([episode(errors, node(1), 200, 600)]);
         plan.seed = seed;
         script.run_passing(&plan);
     }
-    assert_eq!(seen.lock().unwrap().len(), 5, "{seen:?}");
+    assert_eq!(seen.lock().unwrap().len(), 6, "{seen:?}");
 }
