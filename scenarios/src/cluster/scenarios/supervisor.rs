@@ -12,8 +12,8 @@ use steadfast::process::{Node, ProcessSpec, Reply};
 use steadfast::runtime::{Clock as _, Entropy as _, Identity as _};
 use steadfast::{Context, System, SystemConfig, SystemError};
 use steadfast_sim::check::{Checker, Findings, NoteChecker};
-use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::{Handles, Rng, await_safety_end, fault_profiles, generate_latency, panics};
 
@@ -192,26 +192,25 @@ fn plan(plan: &mut Plan) {
         if rng.chance(0.6) {
             let at = rng.time(earliest, earliest + TIMEOUT * 2);
             let node = rng.one_of(&Vec::from_iter(plan.topology.ids()));
-            plan.operations.push(Operation {
-                at,
-                node,
-                action: "shut down".into(),
-                value: 0,
-            });
-            plan.episodes.push(Episode {
-                fault: Fault::Crash { wipe_disk: false },
-                target: Target::Node(node),
-                start: Start::At(at + GRACE_PERIOD),
-                duration: Some(rng.time(TIMEOUT / 20, TIMEOUT)),
-            });
+            let time = at..at + rng.time(TIMEOUT / 20, TIMEOUT * 2);
+            let stop = Episode::during(ExtendedFault::Stop.into(), Target::Node(node), time);
+            plan.episodes.push(stop);
         }
     }
 }
 
+/// Carries out the operations of earlier capsules, which stop a node that a crash then restarts.
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        if let Some(node) = world.node(operation.node) {
+        let restarts = |episode: &Episode| {
+            matches!(episode.fault, Fault::Crash { .. })
+                && episode.target == Target::Node(operation.node)
+                && episode.start == Start::At(operation.at + GRACE_PERIOD)
+        };
+        if world.plan().episodes.iter().any(restarts)
+            && let Some(node) = world.node(operation.node)
+        {
             world.within(GRACE_PERIOD, node.stop(TIMEOUT)).await;
         }
     }
