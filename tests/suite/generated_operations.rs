@@ -49,7 +49,7 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         "is not exposed by a system; see `boot` and `membership`",
     ),
     (
-        &["process::Context::signal", "process::Node::exited"],
+        &["process::Context::signal"],
         "has a result only for a process that the caller controls; see `processes`",
     ),
     (

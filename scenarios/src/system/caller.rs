@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use steadfast::process::ProcessSpec;
+use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{NodeId, timeout};
 use steadfast::store::{Revision, Store};
 use steadfast::{Context, Label, System};
@@ -14,6 +14,7 @@ use steadfast_sim::{TestError, World};
 use super::excuses::{self, Excuse};
 use super::ledger::{SharedLedger, ledger, simulator};
 use super::operations;
+use super::sources::READS;
 use crate::common::Rng;
 
 /// The time within which every operation must return, whatever the faults.
@@ -29,8 +30,18 @@ pub(super) struct Call {
     pub(super) seed: u64,
     /// The members of the cluster.
     pub(super) nodes: Vec<NodeId>,
-    /// Whether the caller may be cancelled or use short timeouts.
+    /// Whether the caller may be cancelled.
     pub(super) may_give_up: bool,
+    /// Whether it may use short timeouts.
+    pub(super) may_hurry: bool,
+}
+
+/// The way in which a call is abandoned at an `await`.
+#[derive(Clone, Copy)]
+enum Cancellation {
+    Drop,
+    Kill,
+    Panic,
 }
 
 /// The process that runs an operation.
@@ -51,7 +62,13 @@ pub(super) struct Caller {
 pub(super) fn start(world: &World, system: &System, call: Call) {
     let own = system.clone();
     let body = move |context| perform(context, own, call);
-    if let Err(error) = system.node().start(ProcessSpec::new("caller"), body) {
+    // A panic that no process awaits would fail the run.
+    let parent = async move |context: Context| {
+        if let Ok(caller) = context.spawn_child(ProcessSpec::new("call"), body) {
+            Node::exited(context.node(), caller).await;
+        }
+    };
+    if let Err(error) = system.node().start(ProcessSpec::new("caller"), parent) {
         world.note(format!("no call is made: {error}"));
     }
 }
@@ -66,22 +83,26 @@ async fn perform(context: Context, system: System, call: Call) {
         caller.system.node().clone(),
     );
     let process = caller.context.id();
-    // The number of polls after which the call is dropped, or its process killed.
+    // The number of polls after which the call is cancelled.
     let is_cancelled = call.may_give_up && caller.rng.chance(0.25);
     let polls_max = caller.rng.one_of(&[2, 6, 20]);
     let mut polls = is_cancelled.then(|| caller.rng.between(1, polls_max));
-    let is_killed = caller.rng.chance(0.5);
+    let cancellations = [Cancellation::Drop, Cancellation::Kill, Cancellation::Panic];
+    let cancellation = caller.rng.one_of(&cancellations);
     let outcome = {
         let mut running = operation(&mut caller);
         let cancellable = poll_fn(|task| {
             let polled = running.as_mut().poll(task);
             polls = polls.map(|polls| polls.saturating_sub(1));
             match (polls, polled) {
-                (Some(0), Poll::Pending) if is_killed => {
-                    node.kill(process);
-                    Poll::Pending
-                }
-                (Some(0), Poll::Pending) => Poll::Ready(Ok(())),
+                (Some(0), Poll::Pending) => match cancellation {
+                    Cancellation::Drop => Poll::Ready(Ok(())),
+                    Cancellation::Kill => {
+                        node.kill(process);
+                        Poll::Pending
+                    }
+                    Cancellation::Panic => panic!("the caller was told to panic"),
+                },
                 (_, polled) => polled,
             }
         });
@@ -109,8 +130,9 @@ impl Caller {
         simulator(&context).note(excuses::beginning(&subject));
         let mut rng = Rng::new(call.seed, "call");
         let mut limit = AMPLE;
-        if call.may_give_up && rng.chance(0.1) {
+        if call.may_hurry && rng.chance(0.1) {
             limit = Duration::from_millis(rng.one_of(&[0, 1, 3, 10, 30]));
+            simulator(&context).note(excuses::HURRIES);
         }
         Self {
             context,
@@ -126,6 +148,11 @@ impl Caller {
 
     pub(super) fn complain(&self, excuse: Excuse, invariant: &str, detail: impl std::fmt::Display) {
         simulator(&self.context).note(excuse.complaint(invariant, &self.subject, detail));
+    }
+
+    /// Notes a result that may contain the failure of a task.
+    pub(super) fn read(&self, result: impl Debug) {
+        simulator(&self.context).note(format!("{READS}{result:?}"));
     }
 
     /// Checks a promise that holds under all faults.

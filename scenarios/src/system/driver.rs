@@ -1,10 +1,12 @@
-//! The phases of a run: random calls under faults, recovery, and a round of all operations.
+//! The phases of a run: random calls under faults, recovery, a round of all operations, and a
+//! power failure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::System;
 use steadfast::cluster::ChildLocation;
+use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Start};
 use steadfast_sim::{Plan, TestError, World};
@@ -19,9 +21,12 @@ use crate::common::Mutex;
 use crate::common::{Handles, Rng};
 
 /// The time within which all nodes must learn of a change.
-const PROPAGATION: Duration = Duration::from_secs(2);
+const PROPAGATION: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The note at which some plans crash all nodes.
+pub(super) const POWER_FAILS: &str = "the power may fail";
 
 /// The time within which the operator must be able to remove a node after the last fault.
 const REMOVAL_MAX: Duration = Duration::from_secs(30);
@@ -39,7 +44,7 @@ fn faults_end(plan: &Plan) -> Duration {
 
 /// Returns the time by which [`drive`] returns.
 pub(super) fn length_max(plan: &Plan) -> Duration {
-    faults_end(plan) + REMOVAL_MAX + (RECOVERY + CALL_MAX) * 3
+    faults_end(plan) + REMOVAL_MAX + (RECOVERY + CALL_MAX) * 6
 }
 
 pub(super) async fn drive(world: World) -> Result<(), TestError> {
@@ -56,9 +61,23 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
     };
     futures_util::future::join(make_planned_calls(&world), operate).await;
     world.sleep_until(faults_end(plan)).await;
-    world.sleep(RECOVERY).await;
+    await_recovery(&world).await;
     last_round(&world, &mut rng).await;
+    survive_a_power_failure(&world).await;
     Ok(())
+}
+
+/// Waits until no node has started for the recovery time, because a stop can outlast its episode.
+async fn await_recovery(world: &World) {
+    let incarnations =
+        || Vec::from_iter(members(world).iter().map(|node| world.incarnation(*node)));
+    for _ in 0..3 {
+        let before = incarnations();
+        world.sleep(RECOVERY).await;
+        if incarnations() == before {
+            return;
+        }
+    }
 }
 
 fn system(world: &World, node: NodeId) -> Option<System> {
@@ -82,6 +101,7 @@ async fn make_planned_calls(world: &World) {
             seed: operation.value,
             nodes: members(world),
             may_give_up: true,
+            may_hurry: world.plan().seed.is_multiple_of(3),
         };
         if let Some(system) = system(world, operation.node) {
             caller::start(world, &system, call);
@@ -95,12 +115,14 @@ async fn remove(world: &World, node: NodeId) {
         for (_, system) in Handles::<System>::running(world) {
             world.note(OPERATOR_ACTS);
             let removal = System::remove_node(&system, node.0);
-            if let Some(Ok(())) = world.within(PROPAGATION, removal).await {
+            if let Some(Ok(())) = world.within(PROPAGATION * 2, removal).await {
                 world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
                 if let Some(system) = self::system(world, node) {
                     world.within(RECOVERY, System::stop(&system)).await;
                 } else if let Some(node) = world.node(node) {
-                    world.within(RECOVERY, node.stop(PROPAGATION)).await;
+                    world
+                        .within(RECOVERY, Node::stop(&node, PROPAGATION * 2))
+                        .await;
                 }
                 return world.note(OPERATOR_ACTS);
             }
@@ -109,7 +131,8 @@ async fn remove(world: &World, node: NodeId) {
     }
 }
 
-/// Runs every operation to its end, and compares the views of the nodes.
+/// Runs every operation to its end, and then calls every object from every node. Compares the
+/// views of the nodes before and afterwards.
 async fn last_round(world: &World, rng: &mut Rng) {
     const SUBJECT: &str = "the last round";
     let complain = |invariant, detail: String| {
@@ -118,29 +141,67 @@ async fn last_round(world: &World, rng: &mut Rng) {
     world.note(excuses::beginning(SUBJECT));
     let nodes = members(world);
     let anywhere = operations::names().into_iter();
-    let mut calls = Vec::from_iter(anywhere.map(|action| (rng.one_of(&nodes), action)));
-    calls.extend(nodes.iter().map(|node| (*node, operations::EVERY_OBJECT)));
-    for (node, action) in calls {
-        let Some(system) = system(world, node) else {
-            return complain("every_node_starts", format!("{node} has not started"));
-        };
-        let call = Call {
-            action: action.into(),
-            seed: rng.between(0, u32::MAX.into()),
-            nodes: nodes.clone(),
-            may_give_up: false,
-        };
-        caller::start(world, &system, call);
-        world.sleep(POLL_INTERVAL / 10).await;
-    }
+    let all_operations = Vec::from_iter(anywhere.map(|action| (rng.one_of(&nodes), action)));
+    let all_objects = Vec::from_iter(nodes.iter().map(|node| (*node, operations::EVERY_OBJECT)));
     let ledger = world.shared_state::<Mutex<Ledger>>();
-    let deadline = world.time() + CALL_MAX;
-    while ledger.lock().calls.1 > 0 && world.time() < deadline {
-        world.sleep(POLL_INTERVAL).await;
+    for calls in [Vec::new(), all_operations, all_objects] {
+        for (node, action) in calls {
+            let Some(system) = system(world, node) else {
+                return complain("every_node_starts", format!("{node} has not started"));
+            };
+            let call = Call {
+                action: action.into(),
+                seed: rng.between(0, u32::MAX.into()),
+                nodes: nodes.clone(),
+                may_give_up: false,
+                may_hurry: false,
+            };
+            caller::start(world, &system, call);
+            world.sleep(POLL_INTERVAL / 10).await;
+        }
+        let deadline = world.time() + CALL_MAX;
+        while ledger.lock().calls.1 > 0 && world.time() < deadline {
+            world.sleep(POLL_INTERVAL).await;
+        }
+        world.sleep(PROPAGATION).await;
+        if let Err(difference) = compare_views(world, &nodes) {
+            complain("views_agree", difference.to_string());
+        }
     }
-    world.sleep(PROPAGATION).await;
-    if let Err(difference) = compare_views(world, &nodes) {
-        complain("views_agree", difference.to_string());
+}
+
+/// Checks that the files of every node load, and that the last acknowledged write survives.
+async fn survive_a_power_failure(world: &World) {
+    const KEY: &str = "last";
+    let nodes = members(world);
+    let writer = system(world, nodes[0]).and_then(|system| system.store().ok().cloned());
+    let mut written = None;
+    if let Some(store) = writer {
+        written = world
+            .within(RECOVERY, store.put(KEY, ""))
+            .await
+            .and_then(Result::ok);
+    }
+    world.note(POWER_FAILS);
+    world.sleep(POLL_INTERVAL).await;
+    for node in nodes {
+        let read = async {
+            loop {
+                if let Some(system) = system(world, node)
+                    && let Ok(store) = system.store()
+                    && let Some(Ok(entry)) = world.within(RECOVERY, store.get(KEY)).await
+                {
+                    return entry.map(|entry| entry.mod_revision);
+                }
+                world.sleep(POLL_INTERVAL).await;
+            }
+        };
+        let found = world.within(CALL_MAX, read).await;
+        if found.is_none_or(|found| found < written) {
+            let detail = format!("reads {found:?} after a write at {written:?}");
+            let subject = node.to_string();
+            return world.note(Excuse::Nothing.complaint("every_node_recovers", &subject, detail));
+        }
     }
 }
 
@@ -157,17 +218,19 @@ fn compare_views(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
         }
         let mut children = system.cluster()?.children();
         children.retain(|child| child.child_type == ACCOUNTS);
-        let children = children
-            .into_iter()
-            .map(|child| (child.name, child.location));
-        let children = Vec::from_iter(children);
-        let is_stranded = children.iter().any(|(_, location)| {
-            let is_on_removed = matches!(location, ChildLocation::Node(it) if !nodes.contains(it));
-            is_on_removed || *location == ChildLocation::Pending
-        });
+        let children = children.into_iter();
+        let children = BTreeMap::from_iter(children.map(|child| (child.name, child.location)));
         let first = first.get_or_insert_with(|| children.clone());
-        if is_stranded || *first != children {
-            return Err(format!("{node} sees {children:?}, and the first node {first:?}").into());
+        for name in children.keys().chain(first.keys()) {
+            let (location, expected) = (children.get(name), first.get(name));
+            let is_stranded = match location {
+                Some(ChildLocation::Node(host)) => !nodes.contains(host),
+                other => other == Some(&ChildLocation::Pending),
+            };
+            if is_stranded || location != expected {
+                let views = format!("{location:?} on {node}, and {expected:?} on the first node");
+                return Err(format!("the location of {ACCOUNTS}/{name} is {views}").into());
+            }
         }
     }
     Ok(())

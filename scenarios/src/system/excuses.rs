@@ -1,16 +1,21 @@
 //! A checker that accepts an error only if a fault could have caused it.
 //!
 //! The workload notes when a *subject*, such as a call, begins. If something then goes wrong, it
-//! notes a complaint, which is excused if the system was disturbed at any time in between.
+//! notes a complaint, which is excused if the system was disturbed at any time in between. An
+//! incident needs an excuse in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
+use steadfast::event::{Event, FailureEvent, ProcessEvent};
+use steadfast::failure::FailureId;
+use steadfast::process::ProcessId;
+use steadfast::runtime::NodeId;
 use steadfast_sim::SimRuntime;
-use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::fault::ExtendedFault;
-use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
+use steadfast_sim::check::{Checker, Findings, Subject};
+use steadfast_sim::fault::{ExtendedFault, Fault};
+use steadfast_sim::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// The time after a fault within which the system must have recovered. It covers the expiry of a
 /// session and the detection of a lost member.
@@ -18,6 +23,21 @@ pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 
 /// The note with which the operator marks a step that disturbs the system like a graceful stop.
 pub(super) const OPERATOR_ACTS: &str = "the operator changes the cluster";
+
+/// Words in the incidents that misbehaving programs cause, or in the paths of their owners.
+const PROVOKED: [&str; 5] = [
+    "told to",
+    "started, failed: killed",
+    "rogue",
+    "own-",
+    "caller",
+];
+
+/// The note of a call whose timeouts are too short. It excuses the incidents of the next second.
+pub(super) const HURRIES: &str = "the next call has a short timeout";
+
+/// Stands for the loss of the quorum among the numbers of episodes.
+const NO_QUORUM: u32 = u32::MAX;
 
 const BEGINS: &str = "begins: ";
 const SEPARATOR: &str = " | ";
@@ -28,7 +48,7 @@ pub(super) enum Excuse {
     Nothing,
     /// Any fault, including a graceful stop.
     Disturbance,
-    /// Any fault except a graceful stop.
+    /// Any fault except graceful stops that leave a quorum.
     Accident,
 }
 
@@ -92,6 +112,14 @@ pub(super) struct Excuses {
     orderly: Faults,
     accidents: Faults,
     began: BTreeMap<String, u64>,
+    /// The words by which a complaint can name a process, or the instances of a cluster child.
+    subjects: BTreeMap<String, Subject>,
+    /// The owners of misbehaving programs, and the failures that they have received.
+    owners: BTreeSet<ProcessId>,
+    provoked: BTreeSet<FailureId>,
+    is_up: BTreeMap<NodeId, bool>,
+    hurried_until: u64,
+    is_stopping: bool,
 }
 
 impl Excuses {
@@ -103,6 +131,12 @@ impl Excuses {
             orderly: Faults::default(),
             accidents: Faults::default(),
             began: BTreeMap::new(),
+            subjects: BTreeMap::new(),
+            owners: BTreeSet::new(),
+            provoked: BTreeSet::new(),
+            is_up: BTreeMap::new(),
+            hurried_until: 0,
+            is_stopping: false,
         }
     }
 
@@ -115,6 +149,10 @@ impl Excuses {
                     Some(_) | None => Excuse::Accident,
                 };
                 self.fired.insert(*episode, class);
+                // A pause counts as effective only when it ends.
+                if *fault == Fault::Pause {
+                    self.accidents.active.insert(*episode);
+                }
             }
             FaultEvent::Effective { episode } => match self.fired.get(episode) {
                 Some(Excuse::Disturbance) => drop(self.orderly.active.insert(*episode)),
@@ -130,23 +168,89 @@ impl Excuses {
         }
     }
 
-    fn judge(&self, excuse: Excuse, complaint: &str, findings: &mut Findings) {
+    fn observe_node(&mut self, record: &Record, event: &NodeEvent) {
+        let Some(node) = record.node else { return };
+        let lacked_quorum = self.lacks_quorum();
+        if let NodeEvent::Started { incarnation } = event {
+            self.is_up.insert(node, true);
+            // A fault can keep a node down that another has stopped, and so have no effect itself.
+            if incarnation.0 > 1 {
+                self.orderly.disturb(record.time);
+            }
+        } else if let NodeEvent::Stopping { .. } = event {
+            self.is_up.insert(node, false);
+        }
+        // Stops that leave no quorum are as bad as a crash.
+        if self.lacks_quorum() {
+            self.accidents.active.insert(NO_QUORUM);
+        } else if lacked_quorum {
+            self.accidents.heal(NO_QUORUM, record.time);
+        }
+    }
+
+    fn lacks_quorum(&self) -> bool {
+        let up = self.is_up.values().filter(|is_up| **is_up).count();
+        up * 2 <= self.is_up.len()
+    }
+
+    fn is_disturbed_since(&self, time: u64) -> bool {
+        self.orderly.occurred_since(time) || self.accidents.occurred_since(time)
+    }
+
+    fn observe_library(&mut self, record: &Record, event: &Event, findings: &mut Findings) {
+        let is_provoked = |text: &str| PROVOKED.iter().any(|words| text.contains(words));
+        if let Event::Process(ProcessEvent::Spawned { process, path, .. }) = event {
+            self.subjects
+                .insert(process.to_string(), Subject::Process(*process));
+            if let Some(child) = path.strip_prefix("system/cluster/children/") {
+                self.subjects
+                    .insert(child.to_owned(), Subject::Name(path.clone()));
+            }
+            if is_provoked(path) {
+                self.owners.insert(*process);
+            }
+        } else if let Event::Failure(FailureEvent::Delivered {
+            failure,
+            process: Some(holder),
+            ..
+        }) = event
+            && self.owners.contains(holder)
+        {
+            self.provoked.insert(*failure);
+        } else if let Event::Failure(FailureEvent::Incident { failure, what, .. }) = event
+            && !is_provoked(what)
+            && !failure.is_some_and(|failure| self.provoked.contains(&failure))
+            && !self.is_stopping
+            && record.time >= self.hurried_until
+            && !self.is_disturbed_since(record.time)
+        {
+            let detail = format!("{what}; no fault explains this");
+            findings.violated("every_incident_has_an_excuse", detail);
+        }
+    }
+
+    fn judge(&mut self, now: u64, excuse: Excuse, complaint: &str, findings: &mut Findings) {
         let mut parts = complaint.splitn(3, SEPARATOR);
         let [invariant, subject, detail] = [(); 3].map(|()| parts.next().unwrap_or_default());
         let began = self.began.get(subject).copied().unwrap_or(u64::MAX);
         let (is_excused, remark) = match excuse {
             Excuse::Nothing => (false, ""),
-            Excuse::Disturbance => (
-                self.orderly.occurred_since(began) || self.accidents.occurred_since(began),
-                "; no fault explains this",
-            ),
+            Excuse::Disturbance => (self.is_disturbed_since(began), "; no fault explains this"),
             Excuse::Accident => (
                 self.accidents.occurred_since(began),
                 "; no fault other than a graceful stop explains this",
             ),
         };
-        if !is_excused && !self.unpromised.contains(&invariant) {
-            findings.violated(invariant, format!("{subject}: {detail}{remark}"));
+        if self.unpromised.contains(&invariant) {
+            // A known loss of state also loses messages.
+            if excuse == Excuse::Accident && !is_excused {
+                self.accidents.disturb(now);
+            }
+        } else if !is_excused {
+            let words = complaint.split([' ', ',', ':']);
+            let subjects = words.filter_map(|word| self.subjects.get(word).cloned());
+            let subjects = BTreeSet::from_iter(subjects);
+            findings.violated_by(invariant, format!("{subject}: {detail}{remark}"), subjects);
         }
     }
 
@@ -155,10 +259,12 @@ impl Excuses {
             self.began.insert(subject.to_owned(), now);
         } else if note == OPERATOR_ACTS {
             self.orderly.disturb(now);
+        } else if note == HURRIES {
+            self.hurried_until = now + Duration::from_secs(1).as_nanos() as u64;
         }
         for excuse in Excuse::ALL {
             if let Some(complaint) = note.strip_prefix(excuse.prefix()) {
-                self.judge(excuse, complaint, findings);
+                self.judge(now, excuse, complaint, findings);
             }
         }
     }
@@ -176,27 +282,23 @@ impl Checker for Excuses {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match &record.event {
             TraceEvent::Fault(event) => self.observe_fault(record.time, event),
-            // A fault can keep a node down that another has stopped, and so have no effect itself.
-            TraceEvent::Node(NodeEvent::Started { incarnation }) if incarnation.0 > 1 => {
-                self.orderly.disturb(record.time);
-            }
+            TraceEvent::Node(event) => self.observe_node(record, event),
             TraceEvent::Run(RunEvent::Note { text }) => {
                 self.observe_note(record.time, text, findings);
             }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_) => {}
+            TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => {
+                self.is_stopping = true;
+            }
+            TraceEvent::Core(event) => self.observe_library(record, event, findings),
+            TraceEvent::Run(_) | TraceEvent::Task(_) | TraceEvent::Net(_) | TraceEvent::Disk(_) => {
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use steadfast::runtime::NodeId;
-    use steadfast_sim::fault::{Episode, Fault, Target};
+    use steadfast_sim::fault::{Episode, Target};
     use steadfast_sim::isolation::{Ending, on_fresh_thread};
     use steadfast_sim::trace::Capture;
     use steadfast_sim::{Outcome, ScenarioBuilder, run_plan};
@@ -209,6 +311,7 @@ mod tests {
             .plan(move |plan| {
                 let during = Duration::from_secs(1)..Duration::from_secs(2);
                 plan.episodes = vec![Episode::during(fault, Target::Node(NodeId(1)), during)];
+                plan.topology.nodes = 3;
                 plan.limits.safety = RECOVERY * 2;
             })
             .drive(move |world| async move {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use steadfast::Context;
 use steadfast::coordination::FencingToken;
+use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 use steadfast_sim::SimRuntime;
@@ -20,8 +21,8 @@ pub(super) struct Ledger {
     pub(super) increments: (i64, i64),
     /// The number of calls that have started, and that are running.
     pub(super) calls: (u64, u64),
-    /// The number of the last message that was handled, by the call that sent it.
-    pub(super) handled: BTreeMap<u64, u64>,
+    /// The numbers of the messages that were handled, by the call that sent them.
+    pub(super) handled: BTreeMap<u64, Vec<u64>>,
     /// The healthy cluster children, by name.
     pub(super) accounts: BTreeMap<String, Account>,
     /// The node that the operator has removed.
@@ -33,6 +34,8 @@ pub(super) struct Ledger {
 pub(super) struct Account {
     /// The token of its latest instance.
     pub(super) token: Option<FencingToken>,
+    /// The process of that instance.
+    pub(super) process: Option<ProcessId>,
     /// The balance with which that instance started.
     pub(super) opening: u64,
     /// The balance that it has reached.

@@ -13,6 +13,7 @@
 //! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
 //! | `ledger.rs` | what the nodes have been promised so far |
 //! | `excuses.rs` | the checker that matches errors with faults |
+//! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
 //!
 //! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
 //! reason why there is none. It looks for the form `Type::method(`.
@@ -24,16 +25,25 @@ mod ledger;
 mod operations;
 mod programs;
 mod setup;
+mod sources;
+mod views;
 
 use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
 use self::excuses::Excuses;
+use self::sources::Sources;
+use self::views::Views;
 use crate::common::panics;
 
 /// Invariants that the cluster supervisor does not promise yet; see `docs/cluster.md`.
-const UNPROMISED: &[&str] = &[];
+const UNPROMISED: &[&str] = &[
+    "a_removed_node_hands_over_its_children",
+    "a_revived_child_keeps_its_state",
+    "children_can_call_each_other_while_they_move",
+    "concurrent_messages_stay_in_order",
+];
 
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -52,5 +62,7 @@ fn build(unpromised: &'static [&'static str]) -> Arc<dyn Scenario> {
     .drive_must_end(true)
     .simulated_only("its nodes share one record of acknowledged operations")
     .checker(move || Excuses::new(unpromised))
+    .checker(Sources::default)
+    .checker(Views::default)
     .build()
 }

@@ -8,12 +8,13 @@ use steadfast::Context;
 use steadfast::cluster::{Child, ClusterAddress, Message, Task};
 use steadfast::process::{FullPolicy, Mailbox, Next, ProcessId, ProcessSpec, Reply};
 use steadfast::registry::Registry;
-use steadfast::runtime::{BoxFuture, Identity as _, NodeId};
+use steadfast::runtime::{BoxFuture, Identity as _, NodeId, timeout};
 use steadfast_sim::TestError;
 
 use super::caller::AMPLE;
 use super::excuses::{self, Excuse, violate};
 use super::ledger::{ledger, simulator};
+use super::sources::RETURNS;
 use crate::common::Rng;
 use crate::common::panics::PanicOnDrop;
 
@@ -21,11 +22,16 @@ use crate::common::panics::PanicOnDrop;
 pub(super) const ACCOUNTS: &str = "accounts";
 /// The type of the cluster children that misbehave.
 pub(super) const ROGUES: &str = "rogues";
+/// The accounts that are told to fail.
+pub(super) const FLAKY: [&str; 2] = ["flaky-1", "flaky-2"];
 pub(super) const SINGLETON: &str = "only";
 pub(super) const NAMES: &str = "names";
 pub(super) const GROUPS: &str = "groups";
 /// The group of all services.
 pub(super) const SERVICES: &str = "services";
+
+/// The interval at which an idle account wakes up.
+const TICK: Duration = Duration::from_secs(1);
 
 /// The way in which a process ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +53,8 @@ pub(super) struct Shape {
     delay_ms: u64,
     /// The seed of the shape of its child, if it has one.
     child: Option<u64>,
+    /// Whether it kills the process of another shape that has spawned it.
+    kills_parent: bool,
 }
 
 impl Shape {
@@ -64,6 +72,7 @@ impl Shape {
             ending,
             delay_ms: rng.one_of(&[0, 0, 1, 10, 100]),
             child: rng.chance(0.3).then(|| rng.between(0, u32::MAX.into())),
+            kills_parent: rng.chance(0.2),
         }
     }
 
@@ -81,15 +90,25 @@ impl Task for Shape {
     type Output = ();
 }
 
+/// Behaves as the shape says, as the body of a process that must exit with any error.
+pub(super) async fn run_shape(context: Context, shape: Shape) -> Result<(), TestError> {
+    let (runtime, process) = (simulator(&context).clone(), context.id());
+    let result = behave(context, shape).await;
+    result.inspect_err(|error| runtime.note(format!("{process}{RETURNS}{error}")))
+}
+
 /// Behaves as the shape says.
-pub(super) fn run_shape(
-    context: Context,
-    shape: Shape,
-) -> BoxFuture<'static, Result<(), TestError>> {
+pub(super) fn behave(context: Context, shape: Shape) -> BoxFuture<'static, Result<(), TestError>> {
     Box::pin(async move {
         if let Some(seed) = shape.child {
             let child = Shape::draw(&mut Rng::new(seed, "child"));
-            let body = move |context| run_shape(context, child);
+            let parent = context.id();
+            let body = async move |context: Context| {
+                if child.kills_parent {
+                    context.node().kill(parent);
+                }
+                run_shape(context, child).await
+            };
             context.spawn_child(ProcessSpec::new("helper"), body)?;
         }
         let _guard = PanicOnDrop::armed_if(shape.ending == Ending::PanicsWhenDropped);
@@ -98,11 +117,16 @@ pub(super) fn run_shape(
         if shape.ending == Ending::FailsWhenStopped {
             Context::exit_requested(&context).await;
         }
-        context.sleep(Duration::from_millis(shape.delay_ms)).await;
+        if shape.delay_ms > 0 {
+            context.sleep(Duration::from_millis(shape.delay_ms)).await;
+        }
+        let process = context.id();
         match shape.ending {
             Ending::Returns => Ok(()),
-            Ending::Fails | Ending::FailsWhenStopped => Err("the process was told to fail".into()),
-            Ending::Panics => panic!("the process was told to panic"),
+            Ending::Fails | Ending::FailsWhenStopped => {
+                Err(format!("{process} was told to fail").into())
+            }
+            Ending::Panics => panic!("{process} was told to panic"),
             Ending::Hangs | Ending::IgnoresStop | Ending::PanicsWhenDropped => pending().await,
         }
     })
@@ -147,6 +171,10 @@ pub(super) enum Request {
     Remind,
     Reminder,
     Misbehave(Shape),
+    /// Keeps the receiver busy.
+    Work(Duration),
+    /// Makes an account fail.
+    Fail,
 }
 
 impl Message for Request {
@@ -163,15 +191,25 @@ impl Message for Ping {
 
 fn check_order(context: &Context, stamp: Stamp) {
     let ledger = ledger(context);
-    let last = ledger.lock().handled.insert(stamp.call, stamp.number);
-    if last >= Some(stamp.number) {
-        let invariant = if stamp.is_concurrent && last != Some(stamp.number) {
+    let (last, is_repeated) = {
+        let mut ledger = ledger.lock();
+        let handled = ledger.handled.entry(stamp.call).or_default();
+        let before = (handled.last().copied(), handled.contains(&stamp.number));
+        handled.push(stamp.number);
+        before
+    };
+    if is_repeated || last > Some(stamp.number) {
+        let invariant = if stamp.is_concurrent && !is_repeated {
             "concurrent_messages_stay_in_order"
         } else {
             "messages_arrive_once_and_in_order"
         };
         let subject = format!("call {}", stamp.call);
-        let detail = format!("message {} arrives after {last:?}", stamp.number);
+        let detail = format!(
+            "{} receives message {} after {last:?}",
+            context.id(),
+            stamp.number
+        );
         violate(simulator(context), invariant, &subject, detail);
     }
 }
@@ -183,9 +221,19 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
     let mut notes = Vec::new();
     {
         let mut ledger = ledger.lock();
+        let removed = ledger.removed;
         let account = ledger.accounts.entry(child.name.to_string()).or_default();
+        let last = account.process.replace(context.id());
+        let loss = if last.is_some_and(|last| Some(last.node) == removed) {
+            "a_removed_node_hands_over_its_children"
+        } else {
+            "state_is_lost_only_by_accident"
+        };
+        let last = last.map_or_else(|| "no process".to_owned(), |last| last.to_string());
         let mut complain = |excuse: Excuse, invariant, before: u64| {
-            let detail = format!("starts with {state} after {before}, with {}", child.token);
+            let (process, token) = (context.id(), child.token);
+            let detail =
+                format!("{process} starts with {state} and {token}, after {before} in {last}");
             notes.push(excuse.complaint(invariant, &subject, detail));
         };
         if let Some(token) = account.token.filter(|token| *token >= child.token) {
@@ -206,11 +254,7 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
                 account.opening,
             );
         } else if state < account.balance {
-            complain(
-                Excuse::Accident,
-                "state_is_lost_only_by_accident",
-                account.balance,
-            );
+            complain(Excuse::Accident, loss, account.balance);
         }
         account.token = Some(child.token);
         account.opening = state;
@@ -220,7 +264,43 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
     notes.into_iter().for_each(|note| runtime.note(note));
 }
 
-/// A cluster child that never fails.
+/// Checks that no later instance of an account has started.
+fn check_tenure(context: &Context, name: &str) {
+    let ledger = ledger(context);
+    let latest = ledger.lock().accounts.get(name).and_then(|it| it.process);
+    if let Some(latest) = latest
+        && latest != context.id()
+    {
+        let subject = format!("account {name}");
+        let detail = format!("{} runs after {latest} has started", context.id());
+        let invariant = "a_child_never_acts_after_its_lease";
+        violate(simulator(context), invariant, &subject, detail);
+    }
+}
+
+/// Complains if an account is killed while it waits for another, or for itself.
+struct Calling<'a>(&'a Context, Option<&'a str>);
+
+impl Calling<'_> {
+    async fn during<T>(mut self, call: impl Future<Output = T>) -> T {
+        let result = call.await;
+        self.1 = None;
+        result
+    }
+}
+
+impl Drop for Calling<'_> {
+    fn drop(&mut self) {
+        if let Some(name) = self.1 {
+            let invariant = "children_can_call_each_other_while_they_move";
+            let subject = format!("account {name}");
+            let detail = format!("{} is killed during a call", self.0.id());
+            simulator(self.0).note(Excuse::Accident.complaint(invariant, &subject, detail));
+        }
+    }
+}
+
+/// A cluster child that fails only on request.
 pub(super) async fn account(
     context: Context,
     mut child: Child<Request, u64>,
@@ -228,7 +308,17 @@ pub(super) async fn account(
     open_account(&context, &child);
     let (cluster, ledger) = (context.system()?.cluster()?.clone(), ledger(&context));
     let name = child.name.to_string();
-    while let Some(request) = Mailbox::receive(&mut child.mailbox).await {
+    loop {
+        let next = timeout(
+            context.runtime(),
+            TICK,
+            Mailbox::receive(&mut child.mailbox),
+        )
+        .await;
+        check_tenure(&context, &name);
+        let Some(request) = next.unwrap_or(Some(Request::Reminder)) else {
+            break;
+        };
         match request {
             Request::Deposit(reply) => {
                 child.state += 1;
@@ -243,13 +333,22 @@ pub(super) async fn account(
             Request::Stamped(stamp, _) => check_order(&context, stamp),
             Request::Forward(other, reply) => {
                 let other = cluster.address(ACCOUNTS, other);
-                let balance = other.call(AMPLE, Request::Deposit).await;
+                let call = other.call(AMPLE, Request::Deposit);
+                let balance = Calling(&context, Some(&name)).during(call).await;
                 reply.answer(balance.map_err(|error| error.to_string()));
             }
             Request::Remind => {
                 // Its own mailbox may be full, so it must not wait for long.
                 let own: ClusterAddress<Request> = cluster.address(ACCOUNTS, &*name);
-                drop(own.send(AMPLE / 100, Request::Reminder).await);
+                let send = own.send(AMPLE / 100, Request::Reminder);
+                drop(Calling(&context, Some(&name)).during(send).await);
+            }
+            Request::Work(time) => context.sleep(time).await,
+            Request::Fail => {
+                let mut ledger = ledger.lock();
+                let account = ledger.accounts.entry(name).or_default();
+                account.balance = account.opening;
+                return Err("the account was told to fail".into());
             }
             Request::Reminder | Request::Misbehave(_) => {}
         }
@@ -300,7 +399,12 @@ pub(super) async fn echo(context: Context) -> Result<(), TestError> {
         match request {
             Request::Deposit(reply) => reply.answer(0),
             Request::Stamped(stamp, _) => check_order(&context, stamp),
-            Request::Forward(..) | Request::Remind | Request::Reminder | Request::Misbehave(_) => {}
+            Request::Work(time) => context.sleep(time).await,
+            Request::Forward(..)
+            | Request::Remind
+            | Request::Reminder
+            | Request::Misbehave(_)
+            | Request::Fail => {}
         }
     }
     Ok(())

@@ -9,7 +9,9 @@ use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{BackendConfig, RegistryConfig};
 use steadfast::runtime::{Clock as _, Identity as _};
 use steadfast::{System, SystemBuilder, SystemConfig};
-use steadfast_sim::fault::{Episode, ExtendedFault, ExtendedFaultKind, FaultKind, Swarm, Target};
+use steadfast_sim::fault::{
+    Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target, Trigger,
+};
 use steadfast_sim::{Plan, SimRuntime, TestError};
 
 use super::excuses::{self, Excuse, violate};
@@ -100,10 +102,22 @@ pub(super) fn plan(plan: &mut Plan) {
     plan.limits.stop = Duration::from_secs(30);
     generate_latency(plan);
     let (count, nodes) = (rng.one_of(&[30, 100, 200]), plan.topology.nodes);
-    let actions = operations::names();
+    let actions = actions(&mut rng);
     plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
     plan.episodes = swarm(plan, &mut rng).draw(plan.seed, &plan.topology);
+    gather_operations(plan, &mut rng);
     fault_profiles::limit_drift(&mut plan.episodes);
+    if Settings::of(plan).engine != Engine::Memory && rng.chance(0.3) {
+        plan.episodes.push(Episode {
+            fault: Fault::Crash { wipe_disk: false },
+            target: Target::All,
+            start: Start::On {
+                event: Trigger::Note(driver::POWER_FAILS.into()),
+                count: 1,
+            },
+            duration: Some(Duration::from_millis(100)),
+        });
+    }
     plan.limits.safety = driver::length_max(plan);
     if rng.chance(0.5) {
         let (fault, time) = (
@@ -113,6 +127,40 @@ pub(super) fn plan(plan: &mut Plan) {
         let points = Episode::during(fault.into(), Target::All, time);
         plan.episodes.push(points);
     }
+}
+
+/// Returns all operations, those of one component, or a few that then run all the time.
+fn actions(rng: &mut Rng) -> Vec<&'static str> {
+    let mut names = operations::names();
+    let example = rng.one_of(&names);
+    let component = |name: &'static str| name.split('.').next();
+    match rng.between(0, 3) {
+        0 => {}
+        1 => names.retain(|name| component(name) == component(example)),
+        2 => names.retain(|name| name.starts_with("cluster.")),
+        _ => names = vec![example, rng.one_of(&names), rng.one_of(&names)],
+    }
+    names
+}
+
+/// Moves some operations close to the start or the end of a fault.
+fn gather_operations(plan: &mut Plan, rng: &mut Rng) {
+    let mut edges = Vec::new();
+    for episode in &plan.episodes {
+        if let Start::At(at) = episode.start {
+            edges.extend([at, at + episode.duration.unwrap_or_default()]);
+        }
+    }
+    edges.retain(|edge| *edge < BUSY_UNTIL);
+    let share = rng.one_of(&[0.0, 0.3, 0.7]);
+    for operation in &mut plan.operations {
+        if !edges.is_empty() && rng.chance(share) {
+            let distance = Duration::from_millis(rng.one_of(&[3, 30, 300]));
+            let edge = rng.one_of(&edges);
+            operation.at = rng.time(edge.saturating_sub(distance), edge + distance / 3);
+        }
+    }
+    plan.operations.sort_by_key(|operation| operation.at);
 }
 
 fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
@@ -128,7 +176,7 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
         .on_events(1.0, EVENTS)
         .chains(0.5)
         .sequences(0.3);
-    let swarm = match rng.between(0, 5) {
+    let swarm = match rng.between(0, 6) {
         // This store does not survive its node.
         _ if Settings::of(plan).engine == Engine::Memory => Swarm::of(&stalls)
             .intensity(1.0)
@@ -136,12 +184,15 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
         0 => Swarm::of(&[]),
         1 => Swarm::of(&[]).extended(2.0, &[Stop]),
         2 => Swarm::of(&[]).extended(3.0, &[StoreErrors, StoreErrors, Stop, Kill]),
+        3 => Swarm::of(&[FaultKind::Pause, FaultKind::Cut]).intensity(3.0),
         _ => accidents.extended(1.5, &[Stop, Kill, StoreErrors]),
     };
     let longest = Duration::from_secs(rng.one_of(&[1, 3, 6]));
+    // Long faults outlast sessions and links.
+    let shortest = longest / rng.one_of(&[50, 50, 2]);
     swarm
         .between(Duration::ZERO, BUSY_UNTIL)
-        .lengths(longest / 50, longest)
+        .lengths(shortest, longest)
 }
 
 pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {

@@ -12,8 +12,8 @@ use super::Outcome;
 use crate::system::caller::Caller;
 use crate::system::excuses::Excuse;
 use crate::system::programs::{
-    ACCOUNTS, Ending, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape, Stamp,
-    echo_name,
+    ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
+    Stamp, echo_name,
 };
 
 /// The number of accounts that are never stopped.
@@ -21,6 +21,9 @@ const KEPT: u64 = 4;
 
 /// The timeout of a request that a misbehaving receiver may never answer.
 const SHORT: Duration = Duration::from_millis(300);
+
+/// The time for which a receiver is kept busy, so that its mailbox fills up.
+const WORK: Duration = Duration::from_millis(10);
 
 type Address = ClusterAddress<Request>;
 
@@ -30,14 +33,16 @@ async fn healthy(caller: &Caller, child_type: &str, name: &str) -> Result<Addres
     let mut children = cluster.children().into_iter();
     let child = children.find(|child| child.child_type == child_type && child.name == name);
     let location = child.map(|child| child.location);
-    if let Some(ChildLocation::GivenUp(reason)) = &location {
-        let detail = format!("{name} was given up: {reason}");
+    if let Some(ChildLocation::GivenUp(reason)) = &location
+        && !FLAKY.contains(&name)
+    {
+        let detail = format!("{child_type}/{name} was given up: {reason}");
         caller.complain(Excuse::Nothing, "a_healthy_child_is_not_given_up", detail);
     }
     if matches!(location, None | Some(ChildLocation::GivenUp(_))) {
         let (child_type, name) = (child_type.to_owned(), name.to_owned());
-        let was_known = caller.ledger.lock().accounts.contains_key(&name);
-        if was_known {
+        // This node may not yet have seen that a flaky account was given up.
+        if location.is_some() || FLAKY.contains(&&*name) {
             let mut ledger = caller.ledger.lock();
             ledger
                 .accounts
@@ -91,6 +96,56 @@ pub(super) async fn call_all(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
+/// Calls every receiver, including those that have failed. Must not overlap with [`flaky`].
+pub(super) async fn call_every_object(caller: &mut Caller) -> Outcome {
+    for name in FLAKY {
+        let address = healthy(caller, ACCOUNTS, name).await?;
+        address.call(caller.limit, Request::Deposit).await?;
+    }
+    call_all(caller).await
+}
+
+/// Makes an account fail while messages wait for it. Only the last round checks its recovery.
+pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
+    let name = caller.rng.one_of(&FLAKY);
+    let address = healthy(caller, ACCOUNTS, name).await?;
+    let messages = (0..caller.rng.one_of(&[1, 3, 10])).map(|_| {
+        if caller.rng.chance(0.3) {
+            Request::Fail
+        } else {
+            Request::Work(WORK)
+        }
+    });
+    let messages: Vec<_> = messages.collect();
+    join_all(
+        messages
+            .into_iter()
+            .map(|message| address.send(SHORT, message)),
+    )
+    .await;
+    Ok(())
+}
+
+/// Monitors the latest instance of an account for a while. The standard checkers verify an exit.
+pub(super) async fn monitor(caller: &mut Caller) -> Outcome {
+    let name = caller.rng.between(0, KEPT - 1).to_string();
+    let account = caller
+        .ledger
+        .lock()
+        .accounts
+        .get(&name)
+        .and_then(|it| it.process);
+    let process = account.unwrap_or_else(|| caller.context.id());
+    if caller.nodes.contains(&process.node)
+        && let Ok(Down::Unreachable) = caller
+            .within(caller.system.cluster()?.monitor(process))
+            .await
+    {
+        return Err(format!("{process} is unreachable").into());
+    }
+    Ok(())
+}
+
 /// Makes an account message itself and call another. Calls go to higher numbers, so form no cycle.
 pub(super) async fn forward(caller: &mut Caller) -> Outcome {
     let first = caller.rng.between(0, KEPT - 2);
@@ -107,7 +162,9 @@ pub(super) async fn forward(caller: &mut Caller) -> Outcome {
 
 /// Sends numbered messages to one receiver, and continues after errors.
 pub(super) async fn stream(caller: &mut Caller) -> Outcome {
-    let address = any_receiver(caller).await?;
+    let number = caller.rng.between(0, last_receiver(caller));
+    let address = receiver(caller, number).await?;
+    let mut has_cast = false;
     let (call, limit, is_concurrent) = (caller.id, caller.limit, caller.rng.chance(0.3));
     let len = caller.rng.one_of(&[0, 0, 100, 20_000]);
     let mut messages = (0..).map(|number| {
@@ -118,6 +175,9 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         };
         Request::Stamped(stamp, vec![0; len])
     });
+    if caller.rng.chance(0.5) {
+        address.send(limit, Request::Work(WORK)).await?;
+    }
     let mut results = Vec::new();
     while results.len() < 12 {
         if is_concurrent {
@@ -127,10 +187,29 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
             results.push(if caller.rng.chance(0.5) {
                 ClusterAddress::send(&address, limit, message).await
             } else {
+                has_cast = true;
                 ClusterAddress::cast(&address, limit, message).await
             });
         }
         caller.linger().await;
+    }
+    // The receiver handles this call after the messages.
+    address.call(limit, Request::Deposit).await?;
+    let handled = caller.ledger.lock().handled.get(&call).cloned();
+    for (index, result) in (0..).zip(&results) {
+        let is_handled = handled.iter().flatten().any(|number| *number == index);
+        if result.is_ok() && !is_handled {
+            // A service drops its messages when it stops, and a move can reject a cast.
+            let excuse = if number > KEPT || has_cast {
+                Excuse::Disturbance
+            } else {
+                Excuse::Accident
+            };
+            let detail = format!("message {index} is missing from {handled:?}");
+            caller.complain(excuse, "an_accepted_message_is_handled", detail);
+        }
+        let is_denied = is_handled && matches!(result, Err(RemoteError::NotDelivered(_)));
+        caller.ensure(!is_denied, "a_rejected_message_never_arrives", index);
     }
     Ok(results.into_iter().collect::<Result<(), _>>()?)
 }

@@ -15,8 +15,8 @@ use super::caller::Caller;
 type Outcome = Result<(), TestError>;
 type Operation = fn(&mut Caller) -> BoxFuture<'_, Outcome>;
 
-/// The operation that calls every service and every healthy child.
-pub(super) const EVERY_OBJECT: &str = "cluster.call_all";
+/// The operation that calls every service and every account, after all others have ended.
+pub(super) const EVERY_OBJECT: &str = "cluster.call_every_object";
 
 macro_rules! operations {
     ($($module:ident: $($name:ident),+;)+) => {
@@ -28,17 +28,20 @@ macro_rules! operations {
 }
 
 const OPERATIONS: &[(&str, Operation)] = operations! {
-    store: put, read, transact, lease, keep_alive, watch, compact, transfer_leadership, back_up,
+    store: put, read, transact, lease, lease_lasts, keep_alive, watch, mirror, compact, transfer_leadership, back_up,
         probe;
     coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
         election, counter, consensus, barrier, double_barrier;
     registry: register, register_many, watch, lock, scope, via;
     supervision: tree, dynamic_children, tasks;
-    cluster: call, call_all, forward, stream, short_lived_child, rogue, task, dispatch;
+    cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
+        dispatch, call_every_object;
 };
 
+/// Returns the operations that may run at the same time.
 pub(super) fn names() -> Vec<&'static str> {
-    OPERATIONS.iter().map(|(name, _)| *name).collect()
+    let names = OPERATIONS.iter().map(|(name, _)| *name);
+    names.filter(|name| *name != EVERY_OBJECT).collect()
 }
 
 pub(super) fn find(name: &str) -> Option<Operation> {

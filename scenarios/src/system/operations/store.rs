@@ -1,10 +1,14 @@
 //! Operations on the store, and its administration.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use futures_util::future::join;
 use steadfast::System;
+use steadfast::runtime::Clock as _;
 use steadfast::store::{
-    CompactError, Compare, KeepAlive, KeyRange, LeaseHandle, LeaseId, Operation, RaftStore, Read,
-    Store, Transaction, Watch, WatchError,
+    Change, CompactError, Compare, Entry, KeepAlive, KeyRange, LeaseError, LeaseHandle, LeaseId,
+    Operation, RaftStore, Read, ReadError, Store, Transaction, Watch, WatchError,
 };
 
 use super::{Outcome, unless};
@@ -74,6 +78,28 @@ pub(super) async fn lease(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
+/// Renews a lease at random times. No fault may end it before its TTL has passed.
+pub(super) async fn lease_lasts(caller: &mut Caller) -> Outcome {
+    let (store, clock) = (caller.store()?, caller.context.runtime().clone());
+    let ttl = caller.system.config().session_ttl;
+    let mut renewed = clock.now();
+    let lease = store.grant(ttl).await?.lease;
+    for _ in 0..3 {
+        clock
+            .sleep(caller.rng.time(Duration::ZERO, ttl * 7 / 10))
+            .await;
+        let sent = clock.now();
+        let result = store.keep_alive(lease).await;
+        // The margin covers clock drift.
+        let age = clock.now().since(renewed);
+        let is_early = matches!(result, Err(LeaseError::NotFound { .. })) && age < ttl * 8 / 10;
+        caller.ensure(!is_early, "a_lease_lasts_for_its_ttl", (lease, age));
+        result?;
+        renewed = sent;
+    }
+    Ok(())
+}
+
 pub(super) async fn keep_alive(caller: &mut Caller) -> Outcome {
     let (ttl, clock) = (caller.system.config().session_ttl, caller.context.runtime());
     let kept = KeepAlive::grant(&caller.store()?, clock.clone(), ttl).await?;
@@ -104,6 +130,42 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
             caller.ensure(pair.0 == pair.1, "a_watch_delivers_each_change", pair);
         }
     }
+    Ok(())
+}
+
+/// Follows the changes of all callers for a while, and compares the result with a read.
+pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
+    let revisions = |entries: Vec<Entry>| -> BTreeMap<_, _> {
+        let entries = entries.into_iter();
+        entries.map(|it| (it.key, it.mod_revision)).collect()
+    };
+    let store = caller.store()?;
+    let first = store.read(Read::new(KeyRange::all())).await?;
+    let watch = store.watch_from(KeyRange::all(), first.revision.next());
+    let mut watch = unless!(watch.await, WatchError::Compacted { .. });
+    let pause = Duration::from_millis(caller.rng.one_of(&[0, 100, 1_000]));
+    caller.context.sleep(pause).await;
+    let end = store.put("mirror", "").await?;
+    let mut copy = revisions(first.entries);
+    let mut revision = first.revision;
+    while revision < end {
+        let changes = caller.within(watch.next()).await?;
+        let changes = unless!(changes, WatchError::Compacted { .. });
+        revision = changes.revision;
+        for change in changes.changes.iter() {
+            match change {
+                Change::Put { entry, .. } => copy.insert(entry.key.clone(), entry.mod_revision),
+                Change::Deleted { key, .. } => copy.remove(key),
+            };
+        }
+    }
+    let last = store.read(Read::new(KeyRange::all()).at(end)).await;
+    let last = unless!(last, ReadError::Compacted { .. });
+    let stored = revisions(last.entries);
+    let mut keys = copy.keys().chain(stored.keys());
+    let differing = keys.find(|key| copy.get(*key) != stored.get(*key));
+    let is_equal = first.more || last.more || differing.is_none();
+    caller.ensure(is_equal, "a_watch_delivers_each_change", (end, differing));
     Ok(())
 }
 

@@ -16,7 +16,9 @@ use steadfast::supervision::{
 use super::{Outcome, unless};
 use crate::common::Rng;
 use crate::system::caller::Caller;
-use crate::system::programs::{Shape, run_shape};
+use crate::system::ledger::simulator;
+use crate::system::programs::{Shape, behave, run_shape};
+use crate::system::sources::IS_A_TASK;
 
 const SHORT: Duration = Duration::from_millis(20);
 const CHILDREN: [&str; 3] = ["a", "b", "c"];
@@ -117,33 +119,34 @@ pub(super) async fn dynamic_children(caller: &mut Caller) -> Outcome {
 }
 
 async fn task_body(context: Context, shape: Shape) -> bool {
-    run_shape(context, shape).await.is_ok()
+    simulator(&context).note(format!("{}{IS_A_TASK}", context.id()));
+    behave(context, shape).await.is_ok()
 }
 
 pub(super) async fn tasks(caller: &mut Caller) -> Outcome {
     let options = TaskSupervisorOptions::default().shutdown(shutdown_policy(&mut caller.rng));
     let (spec, tasks) = TaskSupervisor::child_spec(caller.own_name(), options);
     adopt(caller, spec).await?;
-    let (context, rng) = (&caller.context, &mut caller.rng);
+    let context = &caller.context;
+    let rng = &mut Rng::new(caller.rng.between(0, u32::MAX.into()), "tasks");
     let mut kept = Vec::new();
-    for _ in 0..rng.between(1, 4) {
+    for _ in 0..rng.between(1, 6) {
         let shape = Shape::draw(rng);
         let body = move |context| task_body(context, shape);
         let mut task = tasks.spawn_async_nolink(context, "task", body)?;
-        match rng.between(0, 5) {
-            0 => drop(Task::wait(task, SHORT).await),
-            1 => drop(Task::poll_for(&mut task, SHORT).await),
-            2 => drop(Task::shutdown(task, shutdown_policy(rng)).await),
-            3 => drop(Task::kill(task).await),
+        match rng.between(0, 9) {
+            0 => caller.read(Task::wait(task, SHORT).await),
+            1 => caller.read(Task::poll_for(&mut task, SHORT).await),
+            2 => caller.read(Task::shutdown(task, shutdown_policy(rng)).await),
+            3 => caller.read(Task::kill(task).await),
             _ => kept.push(task),
         }
     }
-    wait_many(kept, WaitMany::new(SHORT)).await;
+    caller.read(wait_many(kept, WaitMany::new(SHORT)).await);
     let shapes = [(); 3].map(|()| Shape::draw(rng));
     let mut stream = tasks.stream_nolink(context, shapes, StreamOptions::new(2), task_body)?;
-    drop(
-        steadfast::runtime::timeout(context.runtime(), SHORT, TaskStream::next(&mut stream)).await,
-    );
+    let next = TaskStream::next(&mut stream);
+    caller.read(steadfast::runtime::timeout(context.runtime(), SHORT, next).await);
     drop(stream);
     caller.within(TaskSupervisorRef::stop(&tasks)).await
 }

@@ -1,0 +1,96 @@
+//! A checker that compares the nodes' views of the cluster's children, revision by revision.
+//!
+//! A node reads its view from the store when it starts and after a compaction, and otherwise
+//! follows a watch. So each view is compared both with other watches and with the store itself.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use steadfast::Label;
+use steadfast::membership::Member;
+use steadfast::runtime::audit::{ClusterEvidence, Evidence};
+use steadfast_sim::check::{Checker, Findings, Subject};
+use steadfast_sim::trace::Record;
+
+/// The contents that one node had for a range of revisions.
+struct Span {
+    node: Member,
+    revisions: RangeInclusive<u64>,
+    contents: Vec<(Label, u64)>,
+}
+
+#[derive(Default)]
+pub(super) struct Views {
+    /// All spans of the run, which has a few hundred.
+    spans: Vec<Span>,
+    /// The index of each node's latest span.
+    latest: BTreeMap<Member, usize>,
+    violation: Option<(String, [Member; 2])>,
+}
+
+impl Views {
+    fn compare(&mut self, index: usize) {
+        let span = &self.spans[index];
+        for other in &self.spans {
+            let first = *span.revisions.start().max(other.revisions.start());
+            let last = *span.revisions.end().min(other.revisions.end());
+            if first <= last && span.contents != other.contents {
+                let only_in = |one: &Span, other: &Span| {
+                    let entries = one.contents.iter();
+                    let entries = entries.filter(|entry| !other.contents.contains(entry));
+                    let entries = entries.map(|(name, revision)| format!("{name} r{revision}"));
+                    format!("only {} has {:?}", one.node, Vec::from_iter(entries))
+                };
+                let detail = format!(
+                    "at r{first}, {} and {}",
+                    only_in(span, other),
+                    only_in(other, span)
+                );
+                self.violation
+                    .get_or_insert((detail, [span.node, other.node]));
+                return;
+            }
+        }
+    }
+}
+
+impl Checker for Views {
+    fn name(&self) -> &'static str {
+        "whole_system"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, _: &Record, findings: &mut Findings) {
+        if let Some((detail, nodes)) = self.violation.take() {
+            let subjects = nodes.map(|member| Subject::Node(member.node));
+            findings.violated_by("views_agree_at_each_revision", detail, subjects);
+        }
+    }
+
+    fn audit(&mut self, _time: u64, evidence: &Evidence) {
+        let Evidence::Cluster(ClusterEvidence::View {
+            from,
+            revision,
+            is_loaded,
+            contents,
+        }) = evidence
+        else {
+            return;
+        };
+        let previous = self.latest.insert(*from, self.spans.len());
+        if !is_loaded && let Some(previous) = previous {
+            let revisions = &mut self.spans[previous].revisions;
+            *revisions = *revisions.start()..=revision.saturating_sub(1);
+            self.compare(previous);
+        }
+        self.spans.push(Span {
+            node: *from,
+            revisions: *revision..=*revision,
+            contents: contents.clone(),
+        });
+        self.compare(self.spans.len() - 1);
+    }
+}
