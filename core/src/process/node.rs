@@ -271,7 +271,7 @@ impl<R: Runtime> Node<R> {
         }
     }
 
-    /// Returns the number of earlier calls: a node has one messaging hub per system start.
+    /// Returns a unique number for a new messaging hub. Each start of a system creates one.
     pub(crate) fn next_hub_number(&self) -> u64 {
         self.0.hub_count.fetch_add(1, Ordering::Relaxed)
     }

@@ -42,7 +42,7 @@ pub(super) struct Account {
     pub(super) balance: u64,
     /// The balances that instances have returned to be handed over.
     pub(super) returned: BTreeSet<u64>,
-    /// Whether a caller has found it given up, and starts it anew.
+    /// Whether `start_child` may have restarted it after it was given up.
     pub(super) was_given_up: bool,
 }
 

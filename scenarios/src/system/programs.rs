@@ -22,7 +22,7 @@ use crate::common::panics::PanicOnDrop;
 pub(super) const ACCOUNTS: &str = "accounts";
 /// The type of the cluster children that misbehave.
 pub(super) const ROGUES: &str = "rogues";
-/// The accounts that are told to fail.
+/// The accounts that fail on request.
 pub(super) const FLAKY: [&str; 2] = ["flaky-1", "flaky-2"];
 pub(super) const SINGLETON: &str = "only";
 pub(super) const NAMES: &str = "names";
@@ -359,7 +359,7 @@ pub(super) async fn account(
     Ok(child.state)
 }
 
-/// A cluster child that misbehaves when told to, and when its mailbox is closed. Its state is the
+/// A cluster child that misbehaves on request, and when its mailbox is closed. Its state is the
 /// shape for the latter.
 pub(super) async fn rogue(
     context: Context,

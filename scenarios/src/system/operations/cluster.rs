@@ -19,7 +19,7 @@ use crate::system::programs::{
 /// The number of accounts that are never stopped.
 const KEPT: u64 = 4;
 
-/// The timeout of a request that a misbehaving receiver may never answer.
+/// The timeout of a request to which a misbehaving receiver may never reply.
 const SHORT: Duration = Duration::from_millis(300);
 
 /// The time for which a receiver is kept busy, so that its mailbox fills up.

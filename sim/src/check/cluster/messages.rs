@@ -34,7 +34,7 @@ pub struct RemoteMessages {
     casts: BTreeMap<Member, Casts>,
     /// The nodes that have emitted evidence, which a wrapped runtime does not.
     audited: BTreeSet<NodeId>,
-    /// Whether a request went to another node, so that deliveries can be missing.
+    /// Whether a request went to a node without evidence, whose deliveries are unknown.
     is_incomplete: bool,
     violation: Option<(&'static str, String, Subject)>,
 }

@@ -1,4 +1,5 @@
-//! Checks that a task does not outlive its caller on another node, and that monitors are truthful.
+//! Checks that a task does not outlive its caller on another node, and that monitors report only
+//! real exits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -62,8 +62,8 @@ pub enum ExtendedFault {
     /// page cache, and its connections are closed. It starts again when the episode ends.
     Kill,
     /// The node's requests to a memory or Raft [`Store`](steadfast::store::Store) fail at
-    /// random. They are rejected as unavailable, or applied with an unknown outcome. Watches
-    /// fail as unavailable or compacted.
+    /// random. They are rejected as unavailable, or fail with an unknown outcome, whether
+    /// applied or not. Watches fail as unavailable or compacted.
     StoreErrors,
     /// A random subset of the node's [fault points](steadfast::runtime::Observer::fault_point)
     /// fires. Those of the library shrink its batches, so that rare paths run often.

@@ -46,7 +46,7 @@ const BACKLOG_MAX: u64 = 64;
 #[derive(Default)]
 pub(crate) struct Changes {
     /// Held while a membership entry or an election is submitted to openraft. A leader that has
-    /// checked its state is therefore not elected anew before its entry is appended.
+    /// checked its state is therefore not reelected before its entry is appended.
     pub(crate) submitting: Semaphore,
     /// The joint entry of a change that is known to be complete, although this node will not
     /// receive its last entry.
