@@ -1,6 +1,5 @@
 //! The inputs of an instance: its mailbox, its timers and its signals.
 
-use std::error::Error;
 use std::pin::pin;
 use std::task::{self, Poll};
 
@@ -26,7 +25,7 @@ pub(super) struct Responder<A: Actor>(Option<Reply<Response<A>>>);
 impl<A: Actor> Responder<A> {
     /// Sends the result of a handler to the caller, and returns the reason if it is a failure.
     pub(super) fn respond(self, result: ActorResult<A::Reply>) -> Result<(), ExitReason> {
-        match (result.map_err(exit_reason), self.0) {
+        match (result.map_err(ExitReason::from), self.0) {
             (Ok(value), Some(reply)) => reply.answer(Ok(value)),
             (Ok(_), None) => {}
             (Err(reason), reply) => {
@@ -44,10 +43,6 @@ impl<A: Actor> Responder<A> {
         }
         Ok(())
     }
-}
-
-fn exit_reason(error: Box<dyn Error + Send + Sync>) -> ExitReason {
-    error.into()
 }
 
 pub(super) struct Runner<A: Actor> {

@@ -12,13 +12,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::checkpoint::{Checkpoint, Database};
-use crate::cluster::{host_key, truncated};
+use crate::cluster::{batch_len_max, host_key, truncated};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Address, Context, DurableMailbox, ExitReason, FullPolicy};
 use crate::runtime::{Clock as _, Timestamp, panic_text, timeout};
-use crate::store::{self, Compare, LeaseId, Operation, Revision, Store};
-use crate::store::{TransactError, Transaction, Unknown, Value};
+use crate::store::{
+    self, Compare, LeaseId, Operation, Revision, Store, TransactError, Transaction, Unknown, Value,
+};
 use crate::supervision::ChildSpec;
 use crate::types::{ErrorCause, FencingToken};
 
@@ -108,8 +109,7 @@ impl Saver {
         let mut requests = mailbox.lend(&context)?;
         let mut unsure = Unsure::new();
         while let Some(first) = requests.receive().await {
-            // The host's key and the reserve take a comparison each.
-            let len_max = first.0.store.limits().transaction_len_max.saturating_sub(2);
+            let len_max = batch_len_max(&first.0.store);
             let len_max = context.runtime().threshold("actor.saves", len_max);
             let mut batch = Vec::new();
             let mut bytes = 0;
@@ -132,39 +132,15 @@ impl Saver {
     }
 
     async fn write(&self, context: &Context, batch: Vec<Request>, unsure: &mut Unsure) {
+        if batch.is_empty() {
+            return;
+        }
         let (mut saves, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let outcomes = match (&self.database, saves.first()) {
-            (_, None) => return,
-            (None, Some(_)) => {
-                for save in saves
-                    .iter_mut()
-                    .filter(|save| unsure.contains_key(&save.key))
-                {
-                    // If the key were deleted, a late creation of it would succeed.
-                    save.value.get_or_insert_with(|| Vec::new().into());
-                }
-                let mut outcomes = self.write_to_store(&saves).await;
-                if let [Outcome::Full(_), _, ..] = outcomes[..] {
-                    // Those that need no space must succeed.
-                    outcomes.clear();
-                    for save in saves.chunks(1) {
-                        outcomes.append(&mut self.write_to_store(save).await);
-                    }
-                }
-                let now = context.runtime().now();
-                if let Some(Outcome::Failed(_)) = outcomes.first() {
-                    unsure.retain(|_, failed_at| now.since(*failed_at) < LATE_MAX);
-                }
-                for (save, outcome) in saves.iter().zip(&outcomes) {
-                    if save.replaces == Revision::NONE && matches!(outcome, Outcome::Failed(_)) {
-                        unsure.insert(save.key.clone(), now);
-                    }
-                }
-                outcomes
-            }
-            (Some(database), Some(_)) => {
+        let outcomes = match &self.database {
+            Some(database) => {
                 vec![write_to_database(context, &**database, &saves).await; saves.len()]
             }
+            None => self.write_to_store(context, &mut saves, unsure).await,
         };
         for (instance, outcome) in instances.into_iter().zip(outcomes) {
             // The instance may have been killed.
@@ -172,7 +148,40 @@ impl Saver {
         }
     }
 
-    async fn write_to_store(&self, saves: &[Save]) -> Vec<Outcome> {
+    async fn write_to_store(
+        &self,
+        context: &Context,
+        saves: &mut [Save],
+        unsure: &mut Unsure,
+    ) -> Vec<Outcome> {
+        for save in saves.iter_mut() {
+            if unsure.contains_key(&save.key) {
+                // If the key were deleted, a late creation of it would succeed.
+                save.value.get_or_insert_with(|| Vec::new().into());
+            }
+        }
+        let mut outcomes = self.transact(saves).await;
+        if let [Outcome::Full(_), _, ..] = outcomes[..] {
+            // Those that need no space must succeed.
+            outcomes.clear();
+            for save in saves.chunks(1) {
+                outcomes.append(&mut self.transact(save).await);
+            }
+        }
+        let now = context.runtime().now();
+        if let Some(Outcome::Failed(_)) = outcomes.first() {
+            unsure.retain(|_, failed_at| now.since(*failed_at) < LATE_MAX);
+        }
+        for (save, outcome) in saves.iter().zip(&outcomes) {
+            if save.replaces == Revision::NONE && matches!(outcome, Outcome::Failed(_)) {
+                unsure.insert(save.key.clone(), now);
+            }
+        }
+        outcomes
+    }
+
+    /// Writes the states in one transaction.
+    async fn transact(&self, saves: &[Save]) -> Vec<Outcome> {
         let Some(first) = saves.first() else {
             return Vec::new();
         };

@@ -46,8 +46,8 @@ struct Name {
 
 /// The result of a successful request.
 enum Response {
-    None,
     Local(ProcessId),
+    /// It is empty if the request has no reply.
     Encoded(Vec<u8>),
 }
 
@@ -163,7 +163,7 @@ impl<M: Message> ClusterAddress<M> {
         let sent = self.deliver(&deadline, None, Mode::Call, Some(message(reply)));
         match sent.await? {
             Response::Encoded(body) => decode(&body),
-            Response::None | Response::Local(_) => match deadline.run(local_reply).await {
+            Response::Local(_) => match deadline.run(local_reply).await {
                 Some(reply) => reply.ok_or(RemoteError::Failed(ReceiverError::NoReply)),
                 None => Err(RemoteError::Unknown(Interruption::TimedOut(limit))),
             },
@@ -230,7 +230,6 @@ impl<M: Message> ClusterAddress<M> {
         let deadline = self.deadline(limit);
         match self.deliver(&deadline, None, Mode::Locate, None).await? {
             Response::Local(process) => Ok(process),
-            Response::None => Err(RemoteError::Failed(ReceiverError::NoReply)),
             Response::Encoded(body) => decode(&body),
         }
     }
@@ -270,12 +269,9 @@ impl<M: Message> ClusterAddress<M> {
             letter.encode().map_err(RemoteError::NotDelivered)?;
         }
         match Outbox::deliver(hub, queue, letter, deadline).await? {
-            Delivered::Queued => Ok(Response::None),
+            Delivered::Queued => Ok(Response::Encoded(Vec::new())),
             Delivered::Local(receiver) => Ok(Response::Local(receiver)),
-            Delivered::Remote(pending) => match deadline.run(pending).await {
-                Some(outcome) => outcome.map(Response::Encoded),
-                None => Err(RemoteError::Unknown(Interruption::TimedOut(deadline.limit))),
-            },
+            Delivered::Remote(pending) => pending.until(deadline).await.map(Response::Encoded),
         }
     }
 

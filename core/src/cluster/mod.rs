@@ -76,5 +76,7 @@ pub use message::Message;
 pub(crate) use message::{decode, truncated};
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
-pub(crate) use supervisor::{Activity, Body, Departure, Ending, StartArgs, encode_state, host_key};
+pub(crate) use supervisor::{
+    Activity, Body, Departure, Ending, StartArgs, batch_len_max, encode_state, host_key,
+};
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild};

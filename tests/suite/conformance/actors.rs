@@ -20,10 +20,8 @@ use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{Test, TestError, World};
 
-use super::cluster_moves::{
-    CRASH, LIMIT, TENTH, has_incident, on_note, shared, short, systems, this_node,
-};
-use super::harness::{SECOND, SharedLog, assert_matches};
+use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems, this_node};
+use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
 
 /// Replies with its balance, and logs its hooks.
 #[derive(Default, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Test, TestError, World, test};
 
-use super::harness::SECOND;
+use super::harness::{SECOND, has_incident};
 
 const LIMIT: Duration = Duration::from_secs(5);
 /// The time of the partition in tests that have one.
@@ -138,10 +138,6 @@ fn rejection<T: std::fmt::Debug>(result: Result<T, RemoteError>) -> Rejection {
     cause
 }
 
-fn has_incident(status: &steadfast::status::Status, text: &str) -> bool {
-    status.incidents.iter().any(|it| it.what.contains(text))
-}
-
 fn add(len: usize) -> Request {
     Request::Add(" ".repeat(len))
 }
@@ -172,8 +168,8 @@ fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
             panic!("an oversized reply was not rejected");
         };
         assert_eq!(to.call(LIMIT, Request::Count).await?, 1);
-        let status = world.system(NodeId(1)).await.status().await;
-        assert!(has_incident(&status, "1 cast messages to n2 failed"));
+        let sender = world.system(NodeId(1)).await;
+        assert!(has_incident(&sender, "1 cast messages to n2 failed").await);
         Ok(())
     });
 }
@@ -294,10 +290,7 @@ fn graceful_shutdown_moves_state_without_failing_calls_and_reports_a_stuck_child
         assert_eq!(moves.process(LIMIT).await?.node, NodeId(2));
         assert_eq!(stuck.call(LIMIT, Request::Count).await?, 7);
         assert!(cluster.children().iter().all(|child| child.restarts == 0));
-        assert!(has_incident(
-            &third.status().await,
-            "stuck did not hand over"
-        ));
+        assert!(has_incident(&third, "stuck did not hand over").await);
         Ok(())
     });
 }
@@ -422,7 +415,7 @@ fn cast_just_before_a_graceful_stop_is_not_reported_as_failed() {
         let third = world.system(NodeId(3)).await;
         let to = third.cluster()?.address("names", "waits-2");
         assert_eq!(to.call(LIMIT, Request::Count).await?, 2);
-        assert!(!has_incident(&sender.status().await, "cast messages"));
+        assert!(!has_incident(&sender, "cast messages").await);
         Ok(())
     });
 }

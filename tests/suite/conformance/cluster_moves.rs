@@ -16,7 +16,7 @@ use steadfast::{Context, System, SystemBuilder, SystemConfig};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target, Trigger};
 use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
-use super::harness::{SECOND, SharedLog, assert_matches};
+use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(10);
 pub(super) const TENTH: Duration = Duration::from_millis(100);
@@ -118,11 +118,6 @@ pub(super) async fn systems(world: &World) -> Vec<System> {
     }
     world.sleep(SECOND).await;
     systems
-}
-
-pub(super) async fn has_incident(system: &System, text: &str) -> bool {
-    let incidents = system.status().await.incidents;
-    incidents.iter().any(|it| it.what.contains(text))
 }
 
 async fn add(cluster: &Cluster, number: usize, amount: usize) -> Result<usize, RemoteError> {

@@ -172,8 +172,7 @@ impl Hub {
         let Some(pending) = queued.map_err(RemoteError::NotDelivered)?.pending else {
             return Ok(Vec::new());
         };
-        let timed_out = RemoteError::Unknown(Interruption::TimedOut(deadline.limit));
-        deadline.run(pending).await.unwrap_or(Err(timed_out))
+        pending.until(deadline).await
     }
 
     /// Returns `true` if a link to the node is established, and otherwise starts one.
@@ -336,6 +335,14 @@ pub(crate) struct PendingRequest {
     is_settled: bool,
     is_task: bool,
     is_message: bool,
+}
+
+impl PendingRequest {
+    /// Waits for the outcome, which is unknown if the deadline passes first.
+    pub(crate) async fn until(self, deadline: &Deadline<'_>) -> Outcome {
+        let timed_out = RemoteError::Unknown(Interruption::TimedOut(deadline.limit));
+        deadline.run(self).await.unwrap_or(Err(timed_out))
+    }
 }
 
 impl Future for PendingRequest {

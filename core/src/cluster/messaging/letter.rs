@@ -163,12 +163,12 @@ impl Letter {
         }
     }
 
-    /// Encodes the message, unless that has been done, and returns the encoded length.
-    pub(crate) fn encode(&mut self) -> Result<usize, Rejection> {
+    /// Encodes the message, unless that has been done.
+    pub(crate) fn encode(&mut self) -> Result<(), Rejection> {
         if self.body.is_none() {
             self.body = Some(self.payload.encode(usize::from(self.mode == Mode::Call))?);
         }
-        Ok(self.body().len())
+        Ok(())
     }
 
     /// Returns the encoded message, which is empty before [`encode`](Self::encode).

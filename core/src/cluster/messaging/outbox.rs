@@ -297,28 +297,25 @@ impl Queue {
             return true;
         };
         let mut entry = sent.entry;
-        match (error, sent.request.pending) {
-            (Some(RemoteError::NotDelivered(cause)), _)
-                if Holder::may_recover(Some(sent.target.0), &cause) =>
-            {
-                let hub = turn.hub;
-                hub.attest(|from| ClusterEvidence::NotDelivered { from, id });
-                let is_cast = entry.caller.is_none();
-                hub.runtime()
-                    .sometimes("steadfast.cluster.cast_is_sent_again", is_cast);
-                self.rejected(cause);
-                let position = self.unsent.partition_point(|it| it.number < entry.number);
-                self.unsent.insert(position, entry);
-                return false;
-            }
-            (error, pending) => {
-                self.accepted();
-                match (error, pending) {
-                    (_, Some(pending)) => entry.succeed(Delivered::Remote(pending)),
-                    (Some(error), None) => self.fail(turn, entry, error),
-                    (None, None) => {}
-                }
-            }
+        if let Some(RemoteError::NotDelivered(cause)) = &error
+            && Holder::may_recover(Some(sent.target.0), cause)
+        {
+            let hub = turn.hub;
+            hub.attest(|from| ClusterEvidence::NotDelivered { from, id });
+            let is_cast = entry.caller.is_none();
+            hub.runtime()
+                .sometimes("steadfast.cluster.cast_is_sent_again", is_cast);
+            self.rejected(cause.clone());
+            let is_earlier = |other: &Entry| other.number < entry.number;
+            let position = self.unsent.partition_point(is_earlier);
+            self.unsent.insert(position, entry);
+            return false;
+        }
+        self.accepted();
+        if let Some(pending) = sent.request.pending {
+            entry.succeed(Delivered::Remote(pending));
+        } else if let Some(error) = error {
+            self.fail(turn, entry, error);
         }
         true
     }
@@ -403,14 +400,16 @@ struct State {
 
 impl State {
     /// Changes a queue, if it exists, and then schedules or removes it.
-    fn change<T>(
+    fn change(
         &mut self,
         hub: &Arc<Hub>,
         now: Timestamp,
         id: QueueId,
-        change: impl FnOnce(&mut Queue, &mut Turn<'_>) -> T,
-    ) -> Option<T> {
-        let queue = self.queues.get_mut(&id)?;
+        change: impl FnOnce(&mut Queue, &mut Turn<'_>),
+    ) {
+        let Some(queue) = self.queues.get_mut(&id) else {
+            return;
+        };
         let mut turn = Turn {
             hub,
             now,
@@ -418,7 +417,7 @@ impl State {
             stopping: &self.stopping,
             lost: &mut self.lost,
         };
-        let output = change(queue, &mut turn);
+        change(queue, &mut turn);
         let due_at = if !queue.unsent.is_empty() {
             Some(now + queue.backoff)
         } else if queue.is_empty() && (queue.instance.is_some() || queue.locating.is_some()) {
@@ -440,7 +439,6 @@ impl State {
         if timer.is_none() && queue.is_empty() {
             self.queues.remove(&id);
         }
-        Some(output)
     }
 
     fn report_losses(&mut self, effects: &mut Effects) {
@@ -667,7 +665,8 @@ impl Drop for Submitted<'_> {
                     Some(process) => entry.succeed(Delivered::Local(process)),
                     None => queue.fail(turn, entry, RemoteError::NotDelivered(queue.cause.clone())),
                 }
-            } else if let Some(position) = queue.in_flight.iter().position(|it| is_own(&it.entry))
+            } else if let Some(position) =
+                queue.in_flight.iter().position(|sent| is_own(&sent.entry))
                 && let Some(sent) = queue.in_flight.remove(position)
             {
                 let timed_out = RemoteError::Unknown(Interruption::TimedOut(self.limit));

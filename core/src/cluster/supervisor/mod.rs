@@ -41,3 +41,4 @@ pub(super) use requests::{Requests, initial_state};
 pub(crate) use suspension::Departure;
 pub(super) use tenure::{HostSettings, run_host};
 pub use view::{ChildLocation, ClusterChild};
+pub(crate) use writes::batch_len_max;

@@ -43,9 +43,9 @@ pub(super) enum Written {
     Failed,
 }
 
-/// Returns the number of records that fit into a transaction, besides the comparisons of a host's
-/// key and of the reserve.
-pub(super) fn batch_len_max(store: &Store) -> usize {
+/// Returns the number of conditional writes that fit into a transaction, besides the comparisons of
+/// a host's key and of the reserve.
+pub(crate) fn batch_len_max(store: &Store) -> usize {
     store.limits().transaction_len_max.saturating_sub(2).max(1)
 }
 

@@ -37,9 +37,9 @@ impl<M> Address<M> {
     /// If the future is dropped while waiting for capacity, the message is dropped and not
     /// delivered.
     pub async fn send(&self, message: M) -> Result<(), DeliveryError<M>> {
-        match self.0.admit(message) {
-            Admission::Done(result) => result,
-            Admission::Waiting(ticket) => Waiting::new(&self.0, ticket).await,
+        match self.start_send(message)? {
+            Some(waiting) => waiting.await,
+            None => Ok(()),
         }
     }
 
@@ -58,11 +58,9 @@ impl<M> Address<M> {
         limit: Duration,
         message: M,
     ) -> Result<(), DeliveryError<M>> {
-        let ticket = match self.0.admit(message) {
-            Admission::Done(result) => return result,
-            Admission::Waiting(ticket) => ticket,
+        let Some(mut waiting) = self.start_send(message)? else {
+            return Ok(());
         };
-        let mut waiting = Waiting::new(&self.0, ticket);
         match timeout(clock, limit, &mut waiting).await {
             Ok(result) => result,
             Err(_) => match waiting.withdraw() {

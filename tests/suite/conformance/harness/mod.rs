@@ -26,6 +26,12 @@ pub(crate) use runners::{
 };
 pub(crate) use shared_log::SharedLog;
 
+/// Returns `true` if the system has reported an incident that contains the text.
+pub(crate) async fn has_incident(system: &steadfast::System, text: &str) -> bool {
+    let mut incidents = system.status().await.incidents.into_iter();
+    incidents.any(|incident| incident.what.contains(text))
+}
+
 /// Asserts that a value matches a pattern, and prints the value if it does not.
 macro_rules! assert_matches {
     ($value:expr, $pattern:pat $(if $guard:expr)? $(,)?) => {
