@@ -15,9 +15,9 @@ use crate::store::{LeaseId, Revision, Store, Value};
 use crate::types::FencingToken;
 
 const VERSION: u8 = 1;
-/// The time after which a load fails, and after which a checkpoint is no longer retried.
+/// The timeout of a load, and the time for which a checkpoint is retried.
 const LIMIT: Duration = Duration::from_secs(10);
-/// The time after which the last save of an instance is no longer retried.
+/// The time for which the last save of an instance is retried.
 const FINAL_LIMIT: Duration = Duration::from_secs(3_600);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 

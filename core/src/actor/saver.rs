@@ -56,7 +56,7 @@ pub(super) enum Outcome {
 }
 
 /// The keys whose creation has failed and may still take effect, with the time of the attempt.
-type Unsure = BTreeMap<Label, Timestamp>;
+type IndeterminateKeys = BTreeMap<Label, Timestamp>;
 
 type Request = (Save, ReplySender<Outcome>);
 
@@ -107,7 +107,7 @@ impl Saver {
         mailbox: Arc<DurableMailbox<Request>>,
     ) -> Result<(), ExitReason> {
         let mut requests = mailbox.lend(&context)?;
-        let mut unsure = Unsure::new();
+        let mut indeterminate = IndeterminateKeys::new();
         while let Some(first) = requests.receive().await {
             let len_max = batch_len_max(&first.0.store);
             let len_max = context.runtime().threshold("actor.saves", len_max);
@@ -125,13 +125,18 @@ impl Saver {
             batch.retain(|(_, instance)| instance.is_awaited());
             let (last, others) = batch.into_iter().partition(|(save, _)| save.is_final);
             for batch in [last, others] {
-                self.write(&context, batch, &mut unsure).await;
+                self.write(&context, batch, &mut indeterminate).await;
             }
         }
         Ok(())
     }
 
-    async fn write(&self, context: &Context, batch: Vec<Request>, unsure: &mut Unsure) {
+    async fn write(
+        &self,
+        context: &Context,
+        batch: Vec<Request>,
+        indeterminate: &mut IndeterminateKeys,
+    ) {
         if batch.is_empty() {
             return;
         }
@@ -140,7 +145,10 @@ impl Saver {
             Some(database) => {
                 vec![write_to_database(context, &**database, &saves).await; saves.len()]
             }
-            None => self.write_to_store(context, &mut saves, unsure).await,
+            None => {
+                self.write_to_store(context, &mut saves, indeterminate)
+                    .await
+            }
         };
         for (instance, outcome) in instances.into_iter().zip(outcomes) {
             // The instance may have been killed.
@@ -152,10 +160,10 @@ impl Saver {
         &self,
         context: &Context,
         saves: &mut [Save],
-        unsure: &mut Unsure,
+        indeterminate: &mut IndeterminateKeys,
     ) -> Vec<Outcome> {
         for save in saves.iter_mut() {
-            if unsure.contains_key(&save.key) {
+            if indeterminate.contains_key(&save.key) {
                 // If the key were deleted, a late creation of it would succeed.
                 save.value.get_or_insert_with(|| Vec::new().into());
             }
@@ -170,11 +178,11 @@ impl Saver {
         }
         let now = context.runtime().now();
         if let Some(Outcome::Failed(_)) = outcomes.first() {
-            unsure.retain(|_, failed_at| now.since(*failed_at) < LATE_MAX);
+            indeterminate.retain(|_, failed_at| now.since(*failed_at) < LATE_MAX);
         }
         for (save, outcome) in saves.iter().zip(&outcomes) {
             if save.replaces == Revision::NONE && matches!(outcome, Outcome::Failed(_)) {
-                unsure.insert(save.key.clone(), now);
+                indeterminate.insert(save.key.clone(), now);
             }
         }
         outcomes

@@ -401,11 +401,11 @@ impl Cluster {
     }
 
     /// Returns the numbers of children that are pending and that are given up.
-    pub(crate) fn count_down(&self) -> (usize, usize) {
+    pub(crate) fn count_not_running(&self) -> (usize, usize) {
         self.0
             .directory
             .as_deref()
-            .map(Directory::count_down)
+            .map(Directory::count_not_running)
             .unwrap_or_default()
     }
 

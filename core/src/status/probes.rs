@@ -98,7 +98,7 @@ fn children(sources: &Sources) -> Vec<Label> {
     let (pending, given_up) = sources
         .cluster
         .get()
-        .map(Cluster::count_down)
+        .map(Cluster::count_not_running)
         .unwrap_or_default();
     let mut warnings = Vec::new();
     if given_up > 0 {

@@ -132,7 +132,7 @@ impl Driver {
                 deadline = deadline.min(until);
                 self.flushing = Some((reason, until));
             } else {
-                self.say_goodbye(now, reason);
+                self.begin_shutdown(now, reason);
             }
         }
         deadline = deadline.min(self.respond(now, task.waker()));
@@ -193,7 +193,7 @@ impl Driver {
             .poll(&self.hub, now, &mut self.effects, task)
     }
 
-    fn say_goodbye(&mut self, now: Timestamp, reason: ExitReason) {
+    fn begin_shutdown(&mut self, now: Timestamp, reason: ExitReason) {
         self.stopping = Some((reason, now + LINGER));
         self.hub.lock().is_open = false;
         for (node, incoming) in std::mem::take(&mut self.incoming) {

@@ -27,7 +27,7 @@ const MONITOR_QUEUED_MAX: usize = 16 << 20;
 /// A request, before it has an ID.
 #[derive(Clone, Copy)]
 pub(crate) enum Request<'a> {
-    /// A message, with the queue of the outbox that must be told when it is settled.
+    /// A message, with the queue of the outbox that is notified when it is settled.
     Message(Envelope<'a>, Option<QueueId>),
     Task(&'a str, u32),
     Monitor(ProcessId),

@@ -48,7 +48,7 @@ pub(crate) trait Destination: Send + Sync {
     fn resolve(&self, task: &Waker) -> Result<Holder, Rejection>;
 }
 
-/// The end of a letter's way.
+/// The result of a successful delivery.
 pub(crate) enum Delivered {
     /// The cast is queued.
     Queued,

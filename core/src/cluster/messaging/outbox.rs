@@ -358,9 +358,9 @@ impl Queue {
             let Some(entry) = self.unsent.pop_front() else {
                 break;
             };
-            let is_hurried = turn.urgency(&entry) == Some(Urgency::Fail);
+            let is_aborting = turn.urgency(&entry) == Some(Urgency::Fail);
             let is_expired = match entry.caller {
-                Some(_) => has_waited && is_hurried,
+                Some(_) => has_waited && is_aborting,
                 None => turn.now >= entry.expires_at,
             };
             if is_expired && entry.letter.waits_at.is_none() {

@@ -115,7 +115,7 @@ impl Directory {
     }
 
     /// Returns the numbers of children that are pending and that are given up.
-    pub(crate) fn count_down(&self) -> (usize, usize) {
+    pub(crate) fn count_not_running(&self) -> (usize, usize) {
         let view = self.view.lock();
         let mut pending = 0;
         let mut given_up = 0;

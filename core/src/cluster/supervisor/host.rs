@@ -27,7 +27,7 @@ use crate::types::Key;
 
 /// The time after which a host claims a child that is placed elsewhere but not started.
 const PLACEMENT_LIMIT: Duration = Duration::from_secs(3);
-/// The delay of a start beyond which the simulator is told not to expect the child.
+/// The delay of a start beyond which the checkers do not expect the child to run.
 const EXPECTED_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The number of children after which the host yields.
 const CHILDREN_PER_TURN: usize = 512;

@@ -45,8 +45,8 @@ enum Stage {
     /// can still reach it.
     Open,
     Draining,
-    /// Its messages no longer wait for receivers, which may never run again.
-    Hurried,
+    /// Its calls fail instead of waiting for receivers, which may never run again.
+    Aborting,
     Killed,
 }
 
@@ -271,7 +271,7 @@ impl<'a> Instances<'a> {
             && !self.settings.directory.is_stopping();
         let (stage, fifths) = match stop.stage {
             Stage::Open => (Stage::Draining, 3),
-            Stage::Draining | Stage::Hurried if has_progressed || may_wait => (Stage::Draining, 4),
+            Stage::Draining | Stage::Aborting if has_progressed || may_wait => (Stage::Draining, 4),
             Stage::Draining
                 if !is_leaving
                     && stop.waits < WAITS_MAX
@@ -280,8 +280,8 @@ impl<'a> Instances<'a> {
                 stop.waits += 1;
                 (Stage::Draining, 4)
             }
-            Stage::Draining => (Stage::Hurried, 1),
-            Stage::Hurried | Stage::Killed => {
+            Stage::Draining => (Stage::Aborting, 1),
+            Stage::Aborting | Stage::Killed => {
                 stop.stage = Stage::Killed;
                 hub.node.kill(endpoint.process);
                 return None;
@@ -289,7 +289,7 @@ impl<'a> Instances<'a> {
         };
         hub.runtime()
             .sometimes("steadfast.cluster.busy_child_is_closed", progress.0 > 0);
-        if stage == Stage::Hurried {
+        if stage == Stage::Aborting {
             hub.outbox
                 .set_urgency(endpoint.process, Some(Urgency::Fail));
         }

@@ -10,7 +10,7 @@ use crate::runtime::NodeId;
 use crate::store::{LeaseId, Revision};
 use crate::types::Key;
 
-/// The number of lost nodes from which a child is placed anew for each start.
+/// The number of lost nodes from which each start of a child selects a node independently.
 const SCATTERED_FROM: usize = 2;
 
 /// A node's most recent lease, and the types that it accepts under it.
