@@ -162,9 +162,12 @@ impl<A: ClusterActor> Instance<A> {
         let mut idle_checks = 0;
         let mut awaited_until = runtime.now() + FIRST_WAIT_MIN;
         loop {
-            let next = poll_fn(|task| match self.runner.poll_next(task) {
-                Poll::Pending => timer.poll(&runtime, check_at, task).map(|()| None),
-                Poll::Ready(next) => Poll::Ready(Some(next)),
+            let next = poll_fn(|task| {
+                self.decline_lossy_move();
+                match self.runner.poll_next(task) {
+                    Poll::Pending => timer.poll(&runtime, check_at, task).map(|()| None),
+                    Poll::Ready(next) => Poll::Ready(Some(next)),
+                }
             });
             let Some(next) = next.await else {
                 idle_checks = 3.min(idle_checks + 1);
@@ -194,6 +197,28 @@ impl<A: ClusterActor> Instance<A> {
         Box::pin(self.finish()).await
     }
 
+    /// Cancels an optional handover if the state cannot be stored.
+    fn decline_lossy_move(&self) {
+        if self.activity.may_decline.load(Ordering::Relaxed)
+            && self.runner.mailbox.is_empty()
+            && encode(&self.actor).is_err()
+        {
+            self.own.hand_over_when_idle(false);
+        }
+    }
+
+    /// Stores or deletes the state. Meanwhile, the host does not mistake the actor for a hung one.
+    async fn save(&mut self, state: Option<Value>, urgency: Urgency) -> ActorResult {
+        let runtime = self.runner.context.runtime();
+        self.activity.is_saving.store(true, Ordering::Relaxed);
+        let saved = self
+            .stored
+            .save(&self.shared.saver, runtime, state, urgency)
+            .await;
+        self.activity.is_saving.store(false, Ordering::Relaxed);
+        saved
+    }
+
     async fn save_as_requested(&mut self) -> ActorResult {
         let state = match std::mem::replace(&mut self.runner.context.save, Save::Nothing) {
             Save::Nothing => return Ok(()),
@@ -201,12 +226,7 @@ impl<A: ClusterActor> Instance<A> {
             Save::Delete => None,
         };
         let is_deleted = state.is_none();
-        let runtime = self.runner.context.runtime();
-        Box::pin(
-            self.stored
-                .save(&self.shared.saver, runtime, state, Urgency::Checkpoint),
-        )
-        .await?;
+        Box::pin(self.save(state, Urgency::Checkpoint)).await?;
         self.activity.is_saved.store(true, Ordering::Relaxed);
         if is_deleted {
             self.actor = self.shared.prepared(A::default());
@@ -218,14 +238,7 @@ impl<A: ClusterActor> Instance<A> {
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
         let state = encode(&self.actor)?;
         if !self.stored.matches(&state) {
-            let runtime = self.runner.context.runtime();
-            self.activity.is_saving.store(true, Ordering::Relaxed);
-            let saved = self
-                .stored
-                .save(&self.shared.saver, runtime, Some(state), urgency)
-                .await;
-            self.activity.is_saving.store(false, Ordering::Relaxed);
-            saved?;
+            self.save(Some(state), urgency).await?;
         }
         self.activity.is_saved.store(true, Ordering::Relaxed);
         Ok(())

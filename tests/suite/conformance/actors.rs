@@ -12,7 +12,7 @@ use steadfast::actor::{
     Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore,
     ClusterActor, MailboxLimit, child_spec,
 };
-use steadfast::cluster::{Interruption, ReceiverError, Rejection};
+use steadfast::cluster::{ChildLocation, Interruption, ReceiverError, Rejection};
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart};
@@ -392,6 +392,28 @@ fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
     });
 }
 
+#[test]
+fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
+    let settings = || ActorType::new().checkpoints(Connection);
+    cluster("slow_checkpoint", 20, settings).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let database = world.shared_state::<Database>();
+        let account = all[0].actor::<Account>("a")?;
+        account.call(Request::Add(1)).await?;
+        database.is_down.store(true, Relaxed);
+        account.send(Request::Deposit(2)).await?;
+        let recover = async {
+            world.sleep(SECOND * 8).await;
+            database.is_down.store(false, Relaxed);
+        };
+        let restart = cluster.restart_child(Account::NAME, "a", LIMIT);
+        tokio::join!(biased; restart, recover).0?;
+        assert_eq!(account.call(READ).await?, 3);
+        Ok(())
+    });
+}
+
 /// An earlier release of [`Account`], which cannot decode a balance of 100.
 #[derive(Default, Serialize, Deserialize)]
 struct OldAccount(bool);
@@ -480,4 +502,45 @@ fn actor_without_checkpoints_fails_the_linearizability_check() {
     };
     let report = catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
     assert!(report.contains("clients: linearizable"), "{report}");
+}
+
+/// Appends the given number of bytes to its state, and replies with the length.
+#[derive(Default, Serialize, Deserialize)]
+struct Buffer(Vec<u8>);
+
+impl Actor for Buffer {
+    type Message = usize;
+    type Reply = usize;
+
+    async fn handle(&mut self, len: usize, _: &mut ActorContext<Self>) -> ActorResult<usize> {
+        self.0.resize(self.0.len() + len, 0);
+        Ok(self.0.len())
+    }
+}
+
+impl ClusterActor for Buffer {
+    const NAME: &str = "buffers";
+}
+
+#[test]
+fn rebalancing_leaves_an_actor_whose_state_is_too_large_to_store() {
+    let test = short("large_state", 30).system(SystemBuilder::actors::<Buffer>);
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let buffer = |number: usize| all[0].actor::<Buffer>(number.to_string());
+        let len = |number: usize| if number < 12 { 200_000 } else { 1 };
+        cluster.drain(NodeId(3), LIMIT).await?;
+        for number in 0..24 {
+            buffer(number)?.call(len(number)).await?;
+        }
+        cluster.undrain(NodeId(3), LIMIT).await?;
+        world.sleep(SECOND * 15).await;
+        let mut locations = cluster.children().into_iter().map(|child| child.location);
+        assert!(locations.any(|location| location == ChildLocation::Node(NodeId(3))));
+        for number in 0..24 {
+            assert_eq!(buffer(number)?.call(0).await?, len(number));
+        }
+        Ok(())
+    });
 }

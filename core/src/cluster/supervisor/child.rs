@@ -70,8 +70,10 @@ pub(crate) struct Activity {
     pub(crate) is_starting: AtomicBool,
     /// Whether its state is known to be stored.
     pub(crate) is_saved: AtomicBool,
-    /// Whether it only waits for its last save.
+    /// Whether it only waits for a save.
     pub(crate) is_saving: AtomicBool,
+    /// Whether it may decline the host's request for a handover, by cancelling it in its mailbox.
+    pub(crate) may_decline: AtomicBool,
 }
 
 /// The result of a body that has not failed.

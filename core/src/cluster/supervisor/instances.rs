@@ -218,6 +218,8 @@ impl<'a> Instances<'a> {
             stop.is_optional &= is_optional;
             return None;
         }
+        let may_decline = &instance.activity.may_decline;
+        may_decline.store(is_optional, Ordering::Relaxed);
         endpoint.inlet.hand_over_when_idle(true);
         let outbox = &self.settings.hub().outbox;
         outbox.set_urgency(endpoint.process, Some(Urgency::Continue));
@@ -255,6 +257,8 @@ impl<'a> Instances<'a> {
         let hub = self.settings.hub();
         if stop.stage == Stage::Open && stop.is_optional {
             inlet.hand_over_when_idle(false);
+            let may_decline = &instance.activity.may_decline;
+            may_decline.store(false, Ordering::Relaxed);
             if !inlet.status().is_handed_over {
                 hub.outbox.set_urgency(endpoint.process, None);
                 instance.stop = None;

@@ -463,7 +463,8 @@ impl<M> Queue<M> {
             } else if state.accepting {
                 state.handover = Handover::None;
             }
-            Vec::from_iter(state.receiver.take())
+            // The receiver itself may cancel, each time before it waits.
+            Vec::from_iter(state.receiver.take_if(|_| is_requested))
         });
     }
 
