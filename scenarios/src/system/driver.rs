@@ -28,6 +28,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The note at which some plans crash all nodes.
 pub(super) const POWER_FAILS: &str = "the power may fail";
 
+/// The subject that begins when the operator stops the node that it has removed.
+pub(super) const REMOVED_NODE_STOPS: &str = "the stop of the removed node";
+
 /// The time within which the operator must be able to remove a node after the last fault.
 const REMOVAL_MAX: Duration = Duration::from_secs(30);
 
@@ -120,6 +123,7 @@ async fn remove(world: &World, node: NodeId) {
             let removal = System::remove_node(&system, node.0);
             if let Some(Ok(())) = world.within(PROPAGATION * 2, removal).await {
                 world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
+                world.note(excuses::beginning(REMOVED_NODE_STOPS));
                 if let Some(system) = self::system(world, node) {
                     world.within(RECOVERY, System::stop(&system)).await;
                 } else if let Some(node) = world.node(node) {

@@ -16,7 +16,7 @@ use steadfast_sim::fault::{
 use steadfast_sim::{Plan, SimRuntime, TestError};
 
 use super::actors::{Database, Wallet};
-use super::excuses::{self, Excuse, violate};
+use super::excuses::{self, Excuse};
 use super::ledger::Ledger;
 use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
 use super::{driver, operations};
@@ -113,7 +113,8 @@ pub(super) fn plan(plan: &mut Plan) {
     // Without a quorum, each component waits for the store before it stops.
     plan.limits.stop = Duration::from_secs(30);
     generate_latency(plan);
-    let (count, nodes) = (rng.one_of(&[30, 100, 200]), plan.topology.nodes);
+    let count = rng.one_of(&[30, 100, 200]).min(capacity(plan));
+    let nodes = plan.topology.nodes;
     let actions = actions(&mut rng);
     plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
     plan.episodes = swarm(plan, &mut rng).draw(plan.seed, &plan.topology);
@@ -139,6 +140,16 @@ pub(super) fn plan(plan: &mut Plan) {
         let points = Episode::during(fault.into(), Target::All, time);
         plan.episodes.push(points);
     }
+}
+
+/// Returns the number of calls that the system can serve while they are made, even if all of them
+/// use the same objects. With more, a queue that is making progress could exceed a timeout.
+fn capacity(plan: &Plan) -> u64 {
+    let delay = plan.topology.delay_max;
+    // An actor that is passivated within a round trip is activated again for each batch of messages.
+    let is_thrashing = Settings::of(plan).idle_limit < delay * 2;
+    let call = delay * if is_thrashing { 30 } else { 12 };
+    BUSY_UNTIL.div_duration_f64(call) as u64
 }
 
 /// Returns all operations, those of one component, or a few that then run all the time.
@@ -247,12 +258,15 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     };
     Handles::publish(node.runtime(), system.clone());
     if let Err(error) = System::ended(&system).await {
-        violate(
-            node.runtime(),
-            "the_system_keeps_running",
-            "the system",
-            error,
-        );
+        // The stop of a removed node kills what a fault delays beyond `stop_limit`.
+        let is_removed =
+            runtime.shared_state::<Mutex<Ledger>>().lock().removed == Some(runtime.node());
+        let (excuse, subject) = if is_removed {
+            (Excuse::Accident, driver::REMOVED_NODE_STOPS)
+        } else {
+            (Excuse::Nothing, "the system")
+        };
+        runtime.note(excuse.complaint("the_system_keeps_running", subject, error));
     }
     Ok(())
 }
