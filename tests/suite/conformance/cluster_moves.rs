@@ -665,3 +665,27 @@ fn moved_child_stays_on_its_node_until_it_is_restarted() {
             assert_balances(cluster, 1, 100).await
         });
 }
+
+#[test]
+fn leader_whose_removal_would_end_the_quorum_stays_the_leader() {
+    short("refused_removal", 20)
+        .system(SystemBuilder::store)
+        .run(async |world| {
+            let all = systems(&world).await;
+            let leader = |system: &System| system.raft().unwrap().status().unwrap().leader.unwrap();
+            let before = leader(&all[0]);
+            let (follower, other) = (
+                &all[before.0 as usize % 3],
+                &all[(before.0 as usize + 1) % 3],
+            );
+            other.stop().await;
+            let error = follower
+                .remove_node(before.0)
+                .await
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains("without a quorum"), "{error}");
+            assert_eq!(leader(follower), before);
+            Ok(())
+        });
+}

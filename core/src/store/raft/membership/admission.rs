@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::append::commit;
-use super::change::change;
+use super::change::{change, lacks_quorum};
 use super::error::ChangeMembersError;
 use super::rules::Edit;
 use crate::runtime::{Clock, NodeId};
@@ -138,6 +138,10 @@ pub(crate) async fn remove(replica: &Replica, node: u32) -> Result<Result<(), St
         if node == replica.id()
             && let Some(next) = most_advanced(replica, &voters)
         {
+            // A removal that the next leader would refuse is not worth an election.
+            if let Some(reason) = lacks_quorum(replica, &voters, runtime.now() + limit).await {
+                return Ok(Err(reason));
+            }
             match transfer(replica, NodeId(next), runtime.now() + limit, limit).await {
                 Ok(()) => return Err(RpcError::NotLeader(Some(next))),
                 // The change includes another attempt, to any of the new voters.

@@ -38,14 +38,7 @@ pub(crate) async fn change(
     if !replica.is_leader() {
         return Err(not_leader(replica));
     }
-    if !voters.is_empty()
-        && let Some(absent) = absent_majority(replica, &voters, deadline).await
-    {
-        let (voters, absent) = (node_list(&voters), node_list(&absent));
-        let reason = format!(
-            "{absent} of the new voters {voters} do not respond, and without a quorum the store \
-             could not write: start them first"
-        );
+    if let Some(reason) = lacks_quorum(replica, &voters, deadline).await {
         return Err(ChangeMembersError::Refused { reason });
     }
     let remaining = deadline.since(runtime.now());
@@ -187,6 +180,23 @@ async fn await_replication(replica: &Replica, nodes: &BTreeSet<u32>, limit: Dura
         }
     };
     timeout(replica.runtime(), limit, replicated).await.is_ok()
+}
+
+/// Returns the reason to refuse new voters of which no majority responds.
+pub(super) async fn lacks_quorum(
+    replica: &Replica,
+    voters: &BTreeSet<u32>,
+    deadline: Timestamp,
+) -> Option<String> {
+    if voters.is_empty() {
+        return None;
+    }
+    let absent = node_list(&absent_majority(replica, voters, deadline).await?);
+    Some(format!(
+        "{absent} of the new voters {} do not respond, and without a quorum the store could not \
+         write: start them first",
+        node_list(voters)
+    ))
 }
 
 /// Returns the unresponsive new voters if the rest are not a majority. Returns `None` if no
