@@ -7,7 +7,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use super::{StoreSettings, System, SystemConfig, SystemError};
-use crate::process::Context;
+use crate::cluster::{Child, ChildType, Message};
+use crate::process::{Context, ExitReason, Reply};
+use crate::store::interceptor::Interceptor;
+use crate::store::{
+    Engine, LocalOptions, LocalStore, Pending, Unavailable, Watch, WatchError, WatchFrom,
+};
 use crate::types::{Keys, NodeId};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -337,4 +342,80 @@ fn store_keeps_the_raft_settings_of_the_configuration() {
     };
     let builder = System::from_config(config).store().nodes([1, 2]);
     assert_eq!(builder.config.store, store);
+}
+
+/// An engine that rejects the first watch.
+#[derive(Debug)]
+struct FirstWatchFails(Arc<dyn Engine>, AtomicU32);
+
+impl Interceptor for FirstWatchFails {
+    fn inner(&self) -> &dyn Engine {
+        &*self.0
+    }
+
+    fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
+        if self.1.fetch_add(1, Ordering::Relaxed) > 0 {
+            return self.0.watch(from, limit);
+        }
+        let reason = "permission denied".to_owned();
+        Box::pin(async { Err(Unavailable::Failed { reason }.into()) })
+    }
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Ping(Reply<()>);
+
+impl Message for Ping {
+    const NAME: &str = "ping";
+}
+
+async fn pong(_: Context, mut child: Child<Ping, ()>) -> Result<(), ExitReason> {
+    while let Some(Ping(reply)) = child.mailbox.receive().await {
+        reply.answer(());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn singleton_starts_after_a_rejected_watch_although_no_record_changes() {
+    let builder = System::builder().store_from(|node| {
+        let store = LocalStore::start(node, "store", LocalOptions::default()).unwrap();
+        store.wrapped(|inner| Arc::new(FirstWatchFails(inner, AtomicU32::new(0))))
+    });
+    let builder = builder.child_type(ChildType::singleton("pong", pong));
+    let system = builder.start().await.unwrap();
+    let address = system.cluster().unwrap().singleton("pong");
+    address.call(LIMIT, Ping).await.unwrap();
+    assert!(system.stop().await);
+}
+
+#[cfg(feature = "http")]
+#[tokio::test(flavor = "multi_thread")]
+async fn filter_of_the_status_finds_a_child_beyond_the_listed_ones() {
+    use std::io::{Read as _, Write as _};
+
+    let builder = System::builder().child_type(ChildType::new("pongs", pong));
+    let system = builder.http("0").start().await.unwrap();
+    let numbers = (0..crate::status::Status::NAMES_MAX).map(|number| number.to_string());
+    for name in numbers.chain(["Zoë & co".to_owned()]) {
+        let cluster = system.cluster().unwrap();
+        cluster
+            .start_child("pongs", &*name, LIMIT, ())
+            .await
+            .unwrap();
+        cluster
+            .address("pongs", name)
+            .call(LIMIT, Ping)
+            .await
+            .unwrap();
+    }
+    for (query, is_listed) in [("", false), ("?filter=zO%C3%AB+%26", true)] {
+        let mut stream = std::net::TcpStream::connect(system.http_address().unwrap()).unwrap();
+        write!(stream, "GET /status{query} HTTP/1.0\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let listed = r#"{"name":"Zoë & co","node":1"#;
+        assert_eq!(response.contains(listed), is_listed, "{query}");
+    }
+    assert!(system.stop().await);
 }

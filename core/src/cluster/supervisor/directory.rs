@@ -19,7 +19,7 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
-use crate::runtime::{AnyRuntime, Identity as _, NodeId, Observer as _};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _};
 use crate::store::{Change, KeyRange, Read, ReadError, Revision, Store, Unavailable, WatchError};
 use crate::sync::{Mutex, Notify, first, join};
 use crate::types::{Key, Member};
@@ -244,6 +244,17 @@ impl Directory {
         Ok(revision)
     }
 
+    /// Clears [`View::is_cut_off`] once a new watch has lasted, because there may be no change that
+    /// shows its recovery. Never returns.
+    async fn detect_recovery<T>(&self) -> T {
+        if self.view.lock().is_cut_off {
+            self.runtime().sleep(RETRY_DELAY).await;
+            self.view.lock().is_cut_off = false;
+            self.changed.notify_all();
+        }
+        std::future::pending().await
+    }
+
     /// Applies the store's changes from `next` on, after loading the view if that is `None`.
     async fn watch(&self, next: &mut Option<Revision>) -> Result<Infallible, DirectoryError> {
         let from = match *next {
@@ -253,7 +264,7 @@ impl Directory {
         let all = KeyRange::prefix(record::ROOT);
         let mut watch = self.store().watch_from(all, from).await?;
         loop {
-            let changes = watch.next().await?;
+            let changes = first(watch.next(), self.detect_recovery()).await?;
             *next = Some(Revision(changes.revision.0 + 1));
             self.update(false, |view| {
                 view.revision = Some(changes.revision);
