@@ -101,6 +101,7 @@
 //! | feature | enables |
 //! |---|---|
 //! | `tokio` (default) | The production runtime, [`runtime::tokio`](runtime). |
+//! | `control` (default) | The socket for `steadfastctl`; see [`SystemBuilder::control`]. Implies `tokio`. |
 //! | `raft` | `store::RaftStore`, a store replicated across several nodes. |
 //! | `tls` | TLS for connections between nodes. Implies `tokio`. |
 //! | `http` | A status page, probes and Prometheus metrics; see [`SystemBuilder::http`]. Implies `tokio`. |
@@ -111,6 +112,9 @@
 pub mod actor;
 pub mod boot;
 pub mod cluster;
+#[cfg(all(unix, feature = "control"))]
+#[doc(hidden)]
+pub mod control;
 pub mod coordination;
 pub mod event;
 pub mod failure;

@@ -228,7 +228,8 @@ impl Source {
             if is_test(attributes) {
                 continue;
             }
-            let public = matches!(vis, Visibility::Public(_));
+            // The protocol of `steadfastctl` is not part of the API.
+            let public = matches!(vis, Visibility::Public(_)) && name != "control";
             match item {
                 Item::Use(item) => uses(&item.tree, &mut Vec::new(), public, &mut names),
                 Item::Mod(item) => {

@@ -197,6 +197,7 @@ const CORE_LAYERS: &[&str] = &[
     "cluster",
     "actor",
     "status",
+    "control",
     "system",
     "prelude",
 ];
@@ -440,12 +441,13 @@ const BANS: &[Ban] = &[
         pattern: "tokio",
         folders: &["core/src"],
         except: &[
+            "core/src/control",
             "core/src/runtime/tokio",
             "core/src/runtime/mod.rs",
             "core/src/status/http",
             "core/src/system",
         ],
-        reason: "only the tokio adapter and the server for operators touch the operating system",
+        reason: "only the tokio adapter and the servers for operators touch the operating system",
     },
     Ban {
         pattern: "unsafe ",
@@ -488,7 +490,13 @@ const BANS: &[Ban] = &[
     },
     Ban {
         pattern: "let _ = ",
-        folders: &["core/src", "sim/src", "scenarios/src", "scenarios/cli/src"],
+        folders: &[
+            "core/src",
+            "core/ctl/src",
+            "sim/src",
+            "scenarios/src",
+            "scenarios/cli/src",
+        ],
         except: &[],
         reason: "handle the result, or discard it explicitly with `drop`",
     },

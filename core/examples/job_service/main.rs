@@ -1,32 +1,25 @@
 //! A three-node job service. An elected leader assigns jobs, each node runs its own jobs,
-//! and a lock serializes their writes to a shared file.
+//! a lock serializes their writes to a shared file, and cluster actors count them.
 //!
 //! `core/examples/job_service/start.sh` starts all three nodes. If one is killed, its name
-//! is unregistered, its leadership passes to another node, and the others keep running.
+//! is unregistered, its leadership and actors pass to other nodes, and those keep running.
 //!
-//! | arguments | action |
-//! |---|---|
-//! | `CONFIG NODE` | starts the node and joins the cluster |
-//! | `CONFIG NODE bootstrap` | bootstraps a cluster in this node's empty data directory |
-//! | `CONFIG NODE restore BACKUP` | bootstraps a cluster from a backup |
-//!
-//! A running node accepts the commands `backup FILE` and `remove NODE` on standard input,
-//! and logs to standard error.
+//! The arguments are a configuration file and a node ID. The service logs to standard error. It has
+//! no code for administration, which `steadfastctl` provides.
 
 #![allow(clippy::print_stdout, reason = "examples print what happens")]
 
 use std::error::Error;
-use std::fs::{self, OpenOptions};
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use steadfast::coordination::Election;
 use steadfast::store::{KeyRange, Operation, Read};
 use steadfast::{Context, System, SystemConfig, TlsFiles};
-use tokio::sync::{Mutex, mpsc};
+use tokio::fs::{self, OpenOptions};
+use tokio::io::AsyncWriteExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -36,8 +29,9 @@ type Failure = Box<dyn Error + Send + Sync>;
 #[derive(Deserialize)]
 struct Config {
     journal: PathBuf,
+    /// Node N keeps its data in the subdirectory `N`, and serves `steadfastctl` at `N.sock`.
     data: PathBuf,
-    /// The directory to which `steadfast certificates` wrote the node certificates.
+    /// The directory to which `steadfastctl certificates` wrote the node certificates.
     certificates: Option<PathBuf>,
     /// The base port of the status pages. Node N listens on this port plus N.
     status_port: Option<u32>,
@@ -45,6 +39,25 @@ struct Config {
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
+
+/// Counts the finished jobs of one worker.
+#[derive(Default, Serialize, Deserialize)]
+struct Tally(u64);
+
+impl Actor for Tally {
+    type Message = u64;
+    type Reply = u64;
+
+    async fn handle(&mut self, jobs: u64, context: &mut ActorContext<Self>) -> ActorResult<u64> {
+        self.0 += jobs;
+        context.checkpoint();
+        Ok(self.0)
+    }
+}
+
+impl ClusterActor for Tally {
+    const NAME: &str = "tally";
+}
 
 /// Assigns jobs while this node is the leader.
 async fn schedule(context: Context) -> Result<(), Failure> {
@@ -81,62 +94,21 @@ async fn work(context: Context, journal: PathBuf) -> Result<(), Failure> {
         for job in store.read(Read::new(jobs.clone())).await?.entries {
             let line = String::from_utf8_lossy(job.key.as_bytes()).into_owned();
             let guard = system.lock("journal", MINUTE).await?;
-            append(&journal, &line)?;
+            append(&journal, &line).await?;
             guard.release().await?;
             store.delete(KeyRange::key(job.key)).await?;
-            println!("done: {line}");
+            let total = system.actor::<Tally>(name.as_str())?.call(1).await?;
+            println!("done: {line}, {total} in total");
         }
         changes.next().await?;
     }
 }
 
-fn append(journal: &Path, line: &str) -> Result<(), std::io::Error> {
-    let mut file = OpenOptions::new().create(true).append(true).open(journal)?;
-    writeln!(file, "{line}")
-}
-
-/// Lines read from standard input.
-type Lines = Arc<Mutex<mpsc::Receiver<String>>>;
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "reading a terminal blocks a thread"
-)]
-fn read_terminal() -> Lines {
-    let (sender, lines) = mpsc::channel(1);
-    std::thread::spawn(move || {
-        for line in std::io::stdin().lines().map_while(Result::ok) {
-            if sender.blocking_send(line).is_err() {
-                return;
-            }
-        }
-    });
-    Arc::new(Mutex::new(lines))
-}
-
-/// Executes operator commands.
-async fn administer(context: Context, lines: Lines) -> Result<(), Failure> {
-    let system = context.system()?;
-    while let Some(line) = lines.lock().await.recv().await {
-        let words: Vec<_> = line.split_whitespace().collect();
-        let done = match words.as_slice() {
-            ["backup", file] => system.backup(file).await,
-            ["remove", node] => match node.parse() {
-                Ok(node) => system.remove_node(node).await,
-                Err(_) => continue,
-            },
-            _ => {
-                println!("write `backup FILE` or `remove NODE`");
-                continue;
-            }
-        };
-        match done {
-            Ok(()) => println!("{line}: done"),
-            Err(error) => println!("{line}: {error:?}"),
-        }
-    }
-    // Standard input is closed.
-    std::future::pending().await
+async fn append(journal: &Path, line: &str) -> Result<(), std::io::Error> {
+    let mut options = OpenOptions::new();
+    let mut file = options.create(true).append(true).open(journal).await?;
+    file.write_all(format!("{line}\n").as_bytes()).await?;
+    file.flush().await
 }
 
 /// Initializes logging.
@@ -154,9 +126,8 @@ fn log() {
 async fn main() -> Result<(), Failure> {
     log();
     let arguments: Vec<_> = std::env::args().skip(1).collect();
-    let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-    let [file, number, command @ ..] = arguments.as_slice() else {
-        return Err("usage: job_service CONFIG NODE [bootstrap | restore BACKUP]".into());
+    let [file, number] = arguments.as_slice() else {
+        return Err("usage: job_service CONFIG NODE".into());
     };
     let Config {
         journal,
@@ -164,9 +135,12 @@ async fn main() -> Result<(), Failure> {
         certificates,
         status_port,
         node,
-    } = toml::from_str(&fs::read_to_string(file)?)?;
+    } = toml::from_str(&fs::read_to_string(file).await?)?;
     let id: u32 = number.parse()?;
-    let mut system = System::from_config(node).id(id).data(data.join(number));
+    let mut system = System::from_config(node)
+        .id(id)
+        .data(data.join(number))
+        .control(data.join(format!("{number}.sock")));
     if let Some(directory) = certificates {
         let file = |name: &str| directory.join(name);
         let (certificate, key) = (format!("n{number}.pem"), format!("n{number}.key"));
@@ -176,23 +150,10 @@ async fn main() -> Result<(), Failure> {
     if let Some(port) = status_port {
         system = system.http((port + id).to_string());
     }
-    let bootstrapped = match command {
-        [] => None,
-        ["bootstrap"] => Some(system.clone().bootstrap().await?),
-        ["restore", backup] => Some(system.clone().restore(backup).await?),
-        _ => return Err(format!("unknown command: {}", command.join(" ")).into()),
-    };
-    if let Some(cluster) = bootstrapped {
-        println!("node {number} bootstrapped cluster {cluster}");
-        return Ok(());
-    }
-    let lines = read_terminal();
     system
+        .actors::<Tally>()
         .worker("scheduler", schedule)
         .worker("worker", move |context| work(context, journal.clone()))
-        .worker("operator", move |context| {
-            administer(context, lines.clone())
-        })
         .run()
         .await?;
     println!("node {number} stopped");

@@ -3,10 +3,10 @@
 # shuts them down gracefully.
 set -e
 cd "$(dirname "$0")/../../.."
-cargo build --features raft --example job_service -p steadfast
+cargo build -p steadfast -p steadfast-ctl --example job_service --bin steadfastctl
 program=target/debug/examples/job_service
 config=core/examples/job_service/config.toml
-[ -e target/job_service ] || "$program" "$config" 1 bootstrap
+[ -e target/job_service ] || target/debug/steadfastctl bootstrap --cluster jobs --node 1 --data target/job_service/1
 trap 'kill $(jobs -p) 2>/dev/null; wait' INT TERM
 for node in 1 2 3; do
     "$program" "$config" "$node" &

@@ -54,6 +54,8 @@ pub use election::{
     Observer as LeaderObserver,
 };
 pub use lock::{LockError, LockGuard, MultiLock, Mutex, ReadWriteLock, Semaphore, WriteGuard};
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use overview::Selection;
 pub(crate) use overview::{EntryView, Overview, QueueView, SessionView};
 pub use permits::{LockKind, PermitRequest};
 pub use queue::ReleaseError;

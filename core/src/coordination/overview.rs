@@ -2,14 +2,18 @@
 
 use super::coordinator::Coordinator;
 use super::excerpt::excerpt;
+use super::keyspace::Keyspace;
 use super::queue::{Queue, QueueEntry};
 use crate::label::Label;
 use crate::runtime::NodeId;
-use crate::store::{Consistency, Entry, KeyRange, LeaseId, Read, ReadError, Reading, Store};
+use crate::store::{Consistency, Entry, KeyRange, LeaseId, Order, Read, ReadError, Reading, Store};
 use crate::types::FencingToken;
 
-/// The maximum number of sessions, and of entries per recipe, that are read.
+/// The maximum number of sessions, and of entries per recipe, that are read by default.
 const READ_MAX: usize = 1_000;
+
+/// The recipes that have queues.
+const RECIPES: [&str; 4] = ["mutex", "rwlock", "semaphore", "election"];
 
 /// A session and its owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,34 +66,71 @@ fn session(entry: &Entry) -> Option<SessionView> {
     })
 }
 
+/// The part of an [`Overview`] to read.
+#[derive(Clone, Copy)]
+pub(crate) struct Selection<'a> {
+    /// The name of the locks and elections, or `None` for all.
+    pub(crate) name: Option<&'a Label>,
+    /// The maximum number of sessions, and of entries per recipe.
+    pub(crate) len_max: usize,
+    pub(crate) consistency: Consistency,
+}
+
 impl Overview {
     /// Reads from this node's store, which may be stale. Needs no quorum.
     pub(crate) async fn read(coordinator: &Coordinator) -> Result<Self, ReadError> {
-        let (store, root) = (coordinator.store(), &coordinator.client().root);
+        let selection = Selection {
+            name: None,
+            len_max: READ_MAX,
+            consistency: Consistency::Local,
+        };
+        Self::select(coordinator.store(), &coordinator.client().root, selection).await
+    }
+
+    /// Reads the sessions and the selected queues under `root`.
+    pub(crate) async fn select(
+        store: &Store,
+        root: &str,
+        selection: Selection<'_>,
+    ) -> Result<Self, ReadError> {
+        let read = |range| {
+            let read = Read::new(range).limit(selection.len_max);
+            read.consistency(selection.consistency)
+        };
         let mut overview = Self::default();
-        let sessions = read(store, format!("{root}/session/")).await?;
+        let sessions = KeyRange::prefix(format!("{root}/session/"));
+        let sessions = store.read(read(sessions)).await?;
         overview.more |= sessions.more;
         overview.sessions = sessions.entries.iter().filter_map(session).collect();
-        for recipe in ["mutex", "rwlock", "semaphore", "election"] {
+        for recipe in RECIPES {
             let prefix = format!("{root}/{recipe}/");
-            let reading = read(store, prefix.clone()).await?;
+            let read = match selection.name {
+                // In queue order, so that truncation cannot hide the holders.
+                Some(name) => {
+                    read(Keyspace::new(root, recipe, name).range()).order(Order::CreateRevision)
+                }
+                None => read(KeyRange::prefix(prefix.as_str())),
+            };
+            let reading = store.read(read).await?;
             overview.more |= reading.more;
             overview.queues.extend(queues(recipe, &prefix, reading));
         }
         Ok(overview)
     }
-}
 
-async fn read(store: &Store, prefix: String) -> Result<Reading, ReadError> {
-    let read = Read::new(KeyRange::prefix(prefix)).limit(READ_MAX);
-    store.read(read.consistency(Consistency::Local)).await
+    /// Returns the recipe and the name of the queue that a key is an entry of.
+    #[cfg(all(unix, feature = "control"))]
+    pub(crate) fn queue_of<'a>(root: &str, key: &'a [u8]) -> Option<(&'static str, &'a str)> {
+        let queue = |recipe| Some((recipe, name(&format!("{root}/{recipe}/"), key)?));
+        RECIPES.into_iter().find_map(queue)
+    }
 }
 
 /// Groups entries by the name in their keys; see `keyspace.rs`.
 fn queues(recipe: &'static str, prefix: &str, reading: Reading) -> Vec<QueueView> {
     let mut queues: Vec<(Label, Vec<Entry>)> = Vec::new();
     for entry in reading.entries {
-        let Some(name) = name(prefix, &entry) else {
+        let Some(name) = name(prefix, &entry.key) else {
             continue;
         };
         match queues.last_mut() {
@@ -109,8 +150,8 @@ fn queues(recipe: &'static str, prefix: &str, reading: Reading) -> Vec<QueueView
     queues.into_iter().map(view).collect()
 }
 
-fn name<'a>(prefix: &str, entry: &'a Entry) -> Option<&'a str> {
-    let key = std::str::from_utf8(&entry.key).ok()?;
+fn name<'a>(prefix: &str, key: &'a [u8]) -> Option<&'a str> {
+    let key = std::str::from_utf8(key).ok()?;
     let (len, rest) = key.strip_prefix(prefix)?.split_once(':')?;
     rest.get(..len.parse().ok()?)
 }

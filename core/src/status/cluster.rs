@@ -71,7 +71,9 @@ pub struct LinkStatus {
     pub pending: usize,
 }
 
-pub(super) fn status(cluster: &Cluster) -> MessagingStatus {
+/// Returns the status. It counts all children, and lists those whose name, type or node contains
+/// `filter`, ignoring case.
+pub(super) fn status(cluster: &Cluster, filter: &str) -> MessagingStatus {
     let (counts, links) = cluster.traffic();
     let links = links.into_iter().map(|link| LinkStatus {
         node: link.node,
@@ -80,7 +82,7 @@ pub(super) fn status(cluster: &Cluster) -> MessagingStatus {
         pending: link.pending,
     });
     MessagingStatus {
-        child_types: child_types(cluster),
+        child_types: child_types(cluster, &filter.to_lowercase()),
         links: links.collect(),
         sent: counts.sent,
         received: counts.received,
@@ -89,7 +91,7 @@ pub(super) fn status(cluster: &Cluster) -> MessagingStatus {
     }
 }
 
-fn child_types(cluster: &Cluster) -> Vec<ChildTypeStatus> {
+fn child_types(cluster: &Cluster, filter: &str) -> Vec<ChildTypeStatus> {
     let mut children = cluster.children();
     children.sort_by_key(|child| match child.location {
         ChildLocation::GivenUp(_) => 0,
@@ -114,7 +116,12 @@ fn child_types(cluster: &Cluster) -> Vec<ChildTypeStatus> {
             ChildLocation::GivenUp(reason) => (&mut status.given_up, None, Some(reason)),
         };
         *count += 1;
-        if status.children.len() < Status::NAMES_MAX {
+        let contains = |text: &str| filter.is_empty() || text.to_lowercase().contains(filter);
+        if status.children.len() < Status::NAMES_MAX
+            && (contains(&child.name)
+                || contains(&status.name)
+                || node.is_some_and(|node| contains(&node.to_string())))
+        {
             status.children.push(ClusterChildStatus {
                 name: child.name,
                 node,

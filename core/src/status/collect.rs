@@ -26,8 +26,8 @@ const LIMIT: Duration = Duration::from_secs(1);
 const LISTED_MAX: usize = 10_000;
 
 /// Returns the full status. Takes at most a few seconds.
-pub(super) async fn status(sources: &Sources) -> Status {
-    let mut status = summary(sources).await;
+pub(super) async fn status(sources: &Sources, filter: &str) -> Status {
+    let mut status = summary(sources, filter).await;
     status.trees = trees(sources, &mut status.missing).await;
     if let Some(registry) = sources.registry.get() {
         for scope in &mut status.names {
@@ -38,13 +38,14 @@ pub(super) async fn status(sources: &Sources) -> Status {
 }
 
 /// Returns the status without supervision trees and names, which can be large.
-pub(super) async fn summary(sources: &Sources) -> Status {
+pub(super) async fn summary(sources: &Sources, filter: &str) -> Status {
     let (node, runtime) = (&sources.node, sources.node.runtime());
     let mut missing = Vec::new();
     let store = StoreHealth::check(sources).await;
     let (ready, alive) = (ready_with(sources, &store), alive(sources).await);
     let queues = queues(sources, &mut missing).await;
     let store = store.status;
+    let cluster = sources.cluster.get();
     let (now, time) = (runtime.now(), whole_millis(runtime.unix_time()));
     Status {
         node: runtime.node(),
@@ -64,7 +65,7 @@ pub(super) async fn summary(sources: &Sources) -> Status {
         elections: queues.elections,
         sessions: queues.sessions,
         network: (sources.settings.network)(node),
-        messaging: sources.cluster.get().map(super::cluster::status),
+        messaging: cluster.map(|cluster| super::cluster::status(cluster, filter)),
         incidents: incidents(sources, now, time),
         missing,
     }
@@ -104,7 +105,7 @@ async fn queues(sources: &Sources, missing: &mut Vec<Label>) -> Queues {
             Err(_) => missing.push("locks and sessions: the store request timed out".into()),
         }
     }
-    let queues = Queues::of(overview);
+    let queues = Queues::of(overview, Status::QUEUES_MAX);
     if queues.more {
         missing.push("some locks, elections or sessions: the list was truncated".into());
     }

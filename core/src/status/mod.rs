@@ -27,6 +27,8 @@ mod tests;
 mod tree;
 
 pub use cluster::{ChildTypeStatus, ClusterChildStatus, LinkStatus, MessagingStatus};
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use queues::Queues;
 pub use report::{
     ElectionStatus, IncidentStatus, LockStatus, MemberState, MemberStatus, NameStatus,
     NetworkStatus, ProbeResult, QueuePlace, ScopeStatus, SessionStatus, Status, StoreStatus,

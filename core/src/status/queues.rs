@@ -2,21 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use super::report::{ElectionStatus, LockStatus, QueuePlace, SessionStatus, Status};
+use super::report::{ElectionStatus, LockStatus, QueuePlace, SessionStatus};
 use crate::coordination::{EntryView, Overview, QueueView, SessionView};
 use crate::store::LeaseId;
 
 /// The status lists that are read from the store.
-pub(super) struct Queues {
-    pub(super) locks: Vec<LockStatus>,
-    pub(super) elections: Vec<ElectionStatus>,
+pub(crate) struct Queues {
+    pub(crate) locks: Vec<LockStatus>,
+    pub(crate) elections: Vec<ElectionStatus>,
     pub(super) sessions: Vec<SessionStatus>,
     /// Whether any list was truncated.
-    pub(super) more: bool,
+    pub(crate) more: bool,
 }
 
 impl Queues {
-    pub(super) fn of(overview: Overview) -> Self {
+    /// Returns the lists, each truncated to `len_max`.
+    pub(crate) fn of(overview: Overview, len_max: usize) -> Self {
         let Overview {
             sessions,
             queues,
@@ -69,14 +70,14 @@ impl Queues {
         // List contended locks first, since they matter most to operators.
         locks.sort_by_key(|lock| std::cmp::Reverse(lock.waiting.len()));
         let longest = locks.len().max(elections.len()).max(sessions.len());
-        locks.truncate(Status::QUEUES_MAX);
-        elections.truncate(Status::QUEUES_MAX);
-        let sessions = sessions.into_iter().take(Status::QUEUES_MAX);
+        locks.truncate(len_max);
+        elections.truncate(len_max);
+        let sessions = sessions.into_iter().take(len_max);
         Self {
             locks,
             elections,
             sessions: sessions.map(session).collect(),
-            more: more || longest > Status::QUEUES_MAX,
+            more: more || longest > len_max,
         }
     }
 }

@@ -41,18 +41,18 @@ pub(crate) struct Link {
 
 /// The components of a node, each set once it has started.
 pub(crate) struct Sources {
-    pub(super) node: Node,
-    pub(super) settings: NodeSettings,
+    pub(crate) node: Node,
+    pub(crate) settings: NodeSettings,
     pub(super) started_at: Timestamp,
     pub(super) liveness: LivenessProbe,
     /// The supervisor of the system components.
     pub(super) system: SupervisorRef,
-    pub(super) coordinator: OnceLock<Coordinator>,
+    pub(crate) coordinator: OnceLock<Coordinator>,
     #[cfg(feature = "raft")]
-    pub(super) raft: OnceLock<RaftStore>,
+    pub(crate) raft: OnceLock<RaftStore>,
     pub(super) registry: OnceLock<Registry>,
-    pub(super) cluster: OnceLock<Cluster>,
-    pub(super) application: OnceLock<SupervisorRef>,
+    pub(crate) cluster: OnceLock<Cluster>,
+    pub(crate) application: OnceLock<SupervisorRef>,
 }
 
 impl Sources {
@@ -75,13 +75,18 @@ impl Sources {
 
     /// Collects the full status.
     pub(crate) fn status(&self) -> BoxFuture<'_, Status> {
-        Box::pin(collect::status(self))
+        self.filtered("")
+    }
+
+    /// Collects the full status, and lists only the cluster children that match `filter`.
+    pub(super) fn filtered<'a>(&'a self, filter: &'a str) -> BoxFuture<'a, Status> {
+        Box::pin(collect::status(self, filter))
     }
 
     /// Collects the status without supervision trees and names.
-    #[cfg(feature = "http")]
-    pub(super) fn summary(&self) -> BoxFuture<'_, Status> {
-        Box::pin(collect::summary(self))
+    #[cfg(any(feature = "http", all(unix, feature = "control")))]
+    pub(crate) fn summary(&self) -> BoxFuture<'_, Status> {
+        Box::pin(collect::summary(self, ""))
     }
 
     /// Runs the readiness probe.

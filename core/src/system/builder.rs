@@ -174,6 +174,14 @@ impl SystemBuilder {
         self
     }
 
+    /// Serves `steadfastctl` on a Unix socket at `path`, which only this program's user and root
+    /// can open. Missing directories are created, and the socket of a crashed node is replaced.
+    /// Requires the default feature `control`. Simulated nodes ignore this setting.
+    pub fn control(mut self, path: impl Into<PathBuf>) -> Self {
+        self.config.control = Some(path.into());
+        self
+    }
+
     /// Adds a worker to the application's supervision tree. `body` is called on every start
     /// and restart.
     pub fn worker<B, F>(self, id: impl Into<Label>, body: B) -> Self

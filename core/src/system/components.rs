@@ -73,8 +73,9 @@ impl Components {
             #[cfg(feature = "http")]
             http: None,
         };
-        // Start the HTTP server first, so that it can report what startup is waiting for.
+        // Start the servers for operators first, so that they report what startup is waiting for.
         components.start_http(node, config).await?;
+        components.start_control(node, config).await?;
         let store = match (store, &config.store) {
             (Some(store), _) => Some(store),
             (None, Some(settings)) => {
@@ -144,6 +145,29 @@ impl Components {
                 problem: "needs the feature `http` of the package `steadfast`".into(),
             }),
         }
+    }
+
+    #[cfg(all(unix, feature = "control"))]
+    async fn start_control(&self, node: &Node, config: &SystemConfig) -> Result<(), SystemError> {
+        match &config.control {
+            Some(path) if status::has_sockets(node) => {
+                let child = crate::control::child_spec(self.sources.clone(), path.clone());
+                self.start_child("control socket", child).await
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    #[cfg(not(all(unix, feature = "control")))]
+    #[expect(clippy::unused_async, reason = "it awaits if the feature is enabled")]
+    async fn start_control(&self, node: &Node, config: &SystemConfig) -> Result<(), SystemError> {
+        if config.control.is_none() || !status::has_sockets(node) {
+            return Ok(());
+        }
+        Err(SystemError::Config {
+            field: "control",
+            problem: "needs Unix and the feature `control` of the package `steadfast`".into(),
+        })
     }
 
     async fn start_child(&self, part: &'static str, child: ChildSpec) -> Result<(), SystemError> {

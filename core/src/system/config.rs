@@ -72,6 +72,10 @@ pub struct SystemConfig {
     /// The address of the HTTP status server: `host:port`, or a port on the loopback
     /// interface. Disabled by default. Requires the `http` feature.
     pub http: Option<String>,
+    /// The path of the Unix socket through which `steadfastctl` operates this node. Disabled by
+    /// default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub control: Option<PathBuf>,
     /// The session TTL, after which the locks and leaderships of a failed node are
     /// released. Defaults to 10 seconds.
     #[serde(rename = "session_ttl_ms", with = "crate::milliseconds")]
@@ -103,6 +107,7 @@ impl Default for SystemConfig {
             snapshot_entries: None,
             snapshot_bytes: None,
             http: None,
+            control: None,
             session_ttl: Duration::from_secs(10),
             start_limit: Duration::from_secs(60),
             stop_limit: Duration::from_secs(10),

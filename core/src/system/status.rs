@@ -94,6 +94,11 @@ pub(super) fn has_sockets(node: &Node) -> bool {
     node.runtime().downcast_ref::<TokioRuntime>().is_some()
 }
 
+#[cfg(not(feature = "tokio"))]
+pub(super) const fn has_sockets(_node: &Node) -> bool {
+    false
+}
+
 #[cfg(feature = "tokio")]
 fn network(node: &Node) -> Option<NetworkStatus> {
     let runtime = node.runtime().downcast_ref::<TokioRuntime>()?;

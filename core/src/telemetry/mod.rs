@@ -114,6 +114,11 @@
 //! | `system.stopped` | info; warn if a part was killed | `orderly took_ms` |
 //! | `http.started` | info | `url` |
 //! | `http.exposed` | warn | `address what` |
+//! | `control.started` | info | `path` |
+//! | `control.denied` | warn | `uid pid` |
+//! | `control.requested` | info | `uid pid operation` |
+//! | `control.completed` | info | `uid pid operation outcome` |
+//! | `control.failed` | warn | `uid pid operation error` |
 //! | `failure.delivered` | debug | `failure process what` |
 //! | `failure.settled` | debug | `failure how` |
 //! | `failure.dropped` | error | `failure what` |

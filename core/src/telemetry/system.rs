@@ -57,3 +57,45 @@ pub(crate) fn http_started(runtime: &AnyRuntime, address: SocketAddr) {
             what = "any client that can reach this address can read the node's status");
     }
 }
+
+/// The audit log of the control socket.
+#[cfg(all(unix, feature = "control"))]
+pub(crate) mod control {
+    use super::{AnyRuntime, Path, Source, emit};
+
+    /// The operating-system process of a client.
+    #[derive(Clone, Copy)]
+    pub(crate) struct Caller {
+        pub(crate) uid: u32,
+        pub(crate) pid: Option<i64>,
+    }
+
+    pub(crate) fn started(runtime: &AnyRuntime, path: &Path) {
+        let source = Source::of(runtime);
+        emit!(source info "control.started" path = %path.display());
+    }
+
+    pub(crate) fn denied(runtime: &AnyRuntime, Caller { uid, pid }: Caller) {
+        let source = Source::of(runtime);
+        emit!(source warn "control.denied" uid, pid);
+    }
+
+    pub(crate) fn requested(runtime: &AnyRuntime, Caller { uid, pid }: Caller, operation: &str) {
+        let source = Source::of(runtime);
+        emit!(source info "control.requested" uid, pid, operation);
+    }
+
+    /// Logs the description of an operation's outcome or error.
+    pub(crate) fn completed(
+        runtime: &AnyRuntime,
+        Caller { uid, pid }: Caller,
+        operation: &str,
+        result: Result<&str, &str>,
+    ) {
+        let source = Source::of(runtime);
+        match result {
+            Ok(outcome) => emit!(source info "control.completed" uid, pid, operation, outcome),
+            Err(error) => emit!(source warn "control.failed" uid, pid, operation, error),
+        }
+    }
+}

@@ -6,6 +6,8 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod contract;
+#[cfg(all(unix, feature = "control"))]
+mod control;
 mod coordination;
 #[path = "../../examples/etcd_lock.rs"]
 #[expect(dead_code, reason = "the test does not call its `main`")]

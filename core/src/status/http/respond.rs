@@ -81,10 +81,7 @@ impl Responder {
             "/" => self.page(),
             "/ready" => probe(&self.sources.ready().await, "ready"),
             "/alive" => probe(&self.sources.alive().await, "alive"),
-            "/status" => match serde_json::to_vec(&self.sources.status().await) {
-                Ok(json) => response(StatusCode::OK, "application/json", json),
-                Err(error) => failed(&error),
-            },
+            "/status" => self.status(request.uri().query().unwrap_or_default()).await,
             "/metrics" => {
                 let status = self.sources.summary().await;
                 let reporter = self.sources.node.reporter();
@@ -97,6 +94,15 @@ impl Responder {
                 }
             }
             _ => response(StatusCode::NOT_FOUND, TEXT, PATHS),
+        }
+    }
+
+    async fn status(&self, query: &str) -> HttpResponse {
+        let filter = form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "filter");
+        let (_, filter) = filter.unwrap_or_default();
+        match serde_json::to_vec(&self.sources.filtered(&filter).await) {
+            Ok(json) => response(StatusCode::OK, "application/json", json),
+            Err(error) => failed(&error),
         }
     }
 

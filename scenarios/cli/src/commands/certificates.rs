@@ -1,196 +1,22 @@
-//! `steadfast certificates`: generates a development CA and a certificate for each node.
+//! `steadfast certificates`, which is the same command as in `steadfastctl`.
 
-use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use clap::Args;
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, date_time_ymd,
-};
+pub(crate) use steadfast_ctl::certificates::CertificatesArguments;
+use steadfast_ctl::certificates::{CertificateError, describe, generate};
 
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::Output;
 
-#[derive(Debug, Args)]
-pub(crate) struct CertificatesArguments {
-    /// Cluster name, as configured on the nodes.
-    #[arg(long, value_name = "NAME", default_value = "steadfast", value_parser = parse_cluster)]
-    cluster: String,
-    /// Node numbers, such as 1,2,3.
-    #[arg(long, value_name = "NUMBERS", required = true, value_delimiter = ',')]
-    nodes: Vec<u32>,
-    /// Output directory. If it already contains a certificate authority (CA), that CA signs
-    /// the new certificates.
-    #[arg(long, value_name = "DIRECTORY", default_value = "certificates")]
-    out: PathBuf,
-    /// Validity period of the certificates, in days.
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
-    days: u16,
-}
-
-/// Parses a cluster name, which must be valid as part of a host name.
-fn parse_cluster(text: &str) -> Result<String, String> {
-    let known = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-    let is_label = |label: &str| !label.is_empty() && label.bytes().all(known);
-    if text.split('.').all(is_label) {
-        return Ok(text.to_owned());
-    }
-    Err("the cluster name may contain only letters, digits, `-` and `.`".to_owned())
-}
-
-/// Common name of the CA. Certificates that are added later use it as their issuer, too.
-const CA_NAME: &str = "Steadfast development authority";
-
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// Validity period of the CA, which should outlive the certificates that it signs.
-const CA_DAYS: u32 = 10 * 365;
-
-/// Returns the paths of the certificate and the private key of `name`.
-fn files(directory: &Path, name: &str) -> [PathBuf; 2] {
-    ["pem", "key"].map(|extension| directory.join(format!("{name}.{extension}")))
-}
-
 pub(super) fn certificates(
     arguments: &CertificatesArguments,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    check_cluster(&arguments.cluster)?;
-    let directory = &arguments.out;
-    let numbers: BTreeSet<u32> = arguments.nodes.iter().copied().collect();
-    let names: Vec<_> = numbers.iter().map(|number| format!("n{number}")).collect();
-    let paths = names.iter().flat_map(|name| files(directory, name));
-    if let Some(existing) = paths.into_iter().find(|file| file.exists()) {
-        return Err(CommandError::usage(
-            format!("{} already exists", existing.display()),
-            "remove it or choose another directory; existing files are never overwritten",
-        ));
+    let written = generate(arguments).map_err(|error| match error {
+        CertificateError::Usage { message, hint } => CommandError::usage(message, hint),
+        CertificateError::Signing(context, error) => CommandError::internal(&context, &error),
+    })?;
+    for line in describe(&written) {
+        output.line(line);
     }
-    fs::create_dir_all(directory).map_err(|error| CommandError::unwritable(directory, &error))?;
-    let authority = load_or_create_ca(directory)?;
-    for name in &names {
-        let host = format!("{name}.{}", arguments.cluster);
-        let signed = sign(&authority, &host, arguments.days);
-        let [certificate, key] = signed.map_err(|error| CommandError::internal(&host, &error))?;
-        let [certificate_file, key_file] = files(directory, name);
-        write(&key_file, &key, true)?;
-        write(&certificate_file, &certificate, false)?;
-        output.line(format_args!("{}: {host}", certificate_file.display()));
-    }
-    let authority = &files(directory, "authority")[0];
-    let node_files = files(directory, &names[0]);
-    output.line(format_args!(
-        "\nDevelopment configuration for {}:\n\n[tls]\nauthority = {:?}\ncertificate = {:?}\nkey \
-         = {:?}",
-        names[0], authority, node_files[0], node_files[1]
-    ));
     Ok(ExitCode::Passed)
-}
-
-/// Rejects a cluster name that makes the nodes' DNS names invalid. No node could use the
-/// certificates.
-fn check_cluster(cluster: &str) -> Result<(), CommandError> {
-    let is_valid = |part: &str| part.len() <= 63 && !part.starts_with('-') && !part.ends_with('-');
-    let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-    if cluster.split('.').all(is_valid) && !cluster.rsplit('.').next().is_some_and(is_number) {
-        return Ok(());
-    }
-    Err(CommandError::usage(
-        format!("`n1.{cluster}` is not a valid DNS name"),
-        "choose a cluster name whose parts have at most 63 characters and do not begin or end \
-         with `-`, and whose last part is not a number",
-    ))
-}
-
-/// Loads the CA from `directory`, or creates it if there is none.
-fn load_or_create_ca(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError> {
-    let failed = |error: Error| CommandError::internal("cannot create the CA", &error);
-    let [certificate_file, key_file] = files(directory, "authority");
-    let mut parameters = CertificateParams::default();
-    parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    parameters.distinguished_name = rcgen::DistinguishedName::new();
-    parameters
-        .distinguished_name
-        .push(DnType::CommonName, CA_NAME);
-    let key = if certificate_file.exists() {
-        let unusable = |error: &dyn std::error::Error| {
-            CommandError::usage(
-                format!("{} cannot be used: {error}", key_file.display()),
-                "to create a new CA, choose an empty directory",
-            )
-        };
-        let text = fs::read_to_string(&key_file).map_err(|error| unusable(&error))?;
-        KeyPair::from_pem(&text).map_err(|error| unusable(&error))?
-    } else {
-        let key = KeyPair::generate().map_err(failed)?;
-        set_validity(&mut parameters, CA_DAYS);
-        let certificate = parameters.self_signed(&key).map_err(failed)?;
-        write(&key_file, &key.serialize_pem(), true)?;
-        write(&certificate_file, &certificate.pem(), false)?;
-        key
-    };
-    Ok(Issuer::new(parameters, key))
-}
-
-/// Returns a certificate for both client and server authentication, and its private key.
-fn sign(authority: &Issuer<'_, KeyPair>, host: &str, days: u16) -> Result<[String; 2], Error> {
-    let mut parameters = CertificateParams::new([host.to_owned()])?;
-    parameters.distinguished_name = rcgen::DistinguishedName::new();
-    parameters.distinguished_name.push(DnType::CommonName, host);
-    parameters.use_authority_key_identifier_extension = true;
-    parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    parameters.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ServerAuth,
-        ExtendedKeyUsagePurpose::ClientAuth,
-    ];
-    set_validity(&mut parameters, u32::from(days));
-    let key = KeyPair::generate()?;
-    let certificate = parameters.signed_by(&key, authority)?;
-    Ok([certificate.pem(), key.serialize_pem()])
-}
-
-/// Sets the validity period. It starts one day in the past to tolerate clock skew.
-#[expect(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "certificates are validated against the system clock"
-)]
-fn set_validity(parameters: &mut CertificateParams, days: u32) {
-    let now = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
-    let now = date_time_ymd(1970, 1, 1) + now.unwrap_or_default();
-    parameters.not_before = now - DAY;
-    parameters.not_after = now + DAY * days;
-}
-
-/// Writes a new file. If `secret` is set, only the owner can read it.
-fn write(path: &Path, content: &str, secret: bool) -> Result<(), CommandError> {
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, if secret { 0o600 } else { 0o644 });
-    let written: io::Result<()> = options
-        .open(path)
-        .and_then(|mut file| file.write_all(content.as_bytes()));
-    written.map_err(|error| CommandError::unwritable(path, &error))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cluster_names_that_are_invalid_in_dns_are_rejected() {
-        for valid in ["shop", "2024.shop", "shop-2024"] {
-            assert!(check_cluster(valid).is_ok(), "{valid}");
-        }
-        for invalid in ["2024", "shop.1", "-shop", "shop-.eu", &"a".repeat(64)] {
-            assert!(check_cluster(invalid).is_err(), "{invalid}");
-        }
-    }
 }

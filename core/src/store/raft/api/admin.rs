@@ -90,6 +90,14 @@ impl<R: Runtime> RaftStore<R> {
     ///
     /// Returns [`BackupError`] if the files are missing, incomplete, corrupt or unreadable.
     pub async fn backup_stopped(runtime: &R, options: &RaftOptions) -> Result<Backup, BackupError> {
+        Ok(Self::inspect_stopped(runtime, options).await?.0)
+    }
+
+    /// Like [`backup_stopped`](Self::backup_stopped), and also describes the damage that it tolerates.
+    pub(crate) async fn inspect_stopped(
+        runtime: &R,
+        options: &RaftOptions,
+    ) -> Result<(Backup, Vec<&'static str>), BackupError> {
         backup::of_stopped(&AnyRuntime::new(runtime.clone()), options).await
     }
 

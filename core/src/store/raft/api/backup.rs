@@ -28,7 +28,7 @@ use crate::store::raft::codec::{decode, encode};
 use crate::store::raft::identity::{Affiliation, ClusterId, Identity};
 use crate::store::raft::options::RaftOptions;
 use crate::store::raft::storage::{Files, LoadError, Recovered, SnapshotFiles, recovery};
-use crate::store::{Revision, Unavailable};
+use crate::store::{KeyRange, Revision, Unavailable};
 
 const MAGIC: [u8; 8] = *b"sfbackup";
 const VERSION: u32 = 2;
@@ -95,6 +95,13 @@ impl Backup {
         self.header.revision
     }
 
+    /// Returns the number of keys, including Steadfast's own. It visits all of them.
+    #[must_use]
+    pub fn key_count(&self) -> usize {
+        let all = crate::store::Read::new(KeyRange::all()).limit(1);
+        self.machine.read(&all).map_or(0, |reading| reading.count)
+    }
+
     /// Serializes the backup.
     ///
     /// # Panics
@@ -133,8 +140,14 @@ impl Backup {
         Self::read_from(&mut bytes)
     }
 
-    /// Reads a backup one piece at a time.
-    pub(crate) fn read_from(reader: &mut dyn Read) -> Result<Self, BackupError> {
+    /// Deserializes a backup one piece at a time, which needs less memory than
+    /// [`from_bytes`](Self::from_bytes).
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BackupError`] if reading fails, or the bytes are not a valid backup of a supported
+    /// version.
+    pub fn read_from(reader: &mut dyn Read) -> Result<Self, BackupError> {
         if read_up_to(reader, 8)? != MAGIC {
             return Err(BackupError::Foreign);
         }
@@ -237,11 +250,11 @@ pub(crate) fn of_running(
 }
 
 /// Creates a backup from a stopped node's snapshot and entire log, including uncommitted
-/// entries.
+/// entries. Also returns descriptions of the damage that does not prevent this.
 pub(crate) async fn of_stopped(
     storage: &AnyRuntime,
     options: &RaftOptions,
-) -> Result<Backup, BackupError> {
+) -> Result<(Backup, Vec<&'static str>), BackupError> {
     let files = Files::new(storage.clone(), options.files.clone());
     let identity = Identity::new(storage.clone(), files.name("cluster")?, 0);
     let snapshots = SnapshotFiles::new(files.clone(), PIECE_LEN);
@@ -254,6 +267,21 @@ pub(crate) async fn of_stopped(
         Err(LoadError::Storage(error)) => return Err(error.into()),
         Err(error) => return Err(unusable(&error)),
     };
+    let findings = [
+        (
+            data.log.content.suspect.is_some(),
+            "the log may lack its last acknowledged writes: prefer the directory of another node",
+        ),
+        (data.is_mark_damaged, "store+mark is damaged or missing"),
+        (
+            data.is_affiliation_restored,
+            "store+cluster is damaged or missing",
+        ),
+    ];
+    let damage = findings
+        .into_iter()
+        .filter_map(|(is_found, text)| is_found.then_some(text));
+    let damage = damage.collect();
     let (last, mut machine) = match data.snapshot {
         Some(loaded) => (loaded.meta.last_log_id, loaded.machine),
         None => (None, Machine::new(options.limits.clone())),
@@ -267,10 +295,8 @@ pub(crate) async fn of_stopped(
             batch.apply(entry.log_id, &mut machine);
         }
     }
-    Ok(Backup::new(
-        data.affiliation.and_then(Affiliation::cluster),
-        machine,
-    ))
+    let backup = Backup::new(data.affiliation.and_then(Affiliation::cluster), machine);
+    Ok((backup, damage))
 }
 
 #[cfg(test)]

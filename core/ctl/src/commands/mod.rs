@@ -1,0 +1,118 @@
+//! Runs the commands.
+
+mod backup;
+mod children;
+mod keys;
+mod offline;
+mod queues;
+mod status;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::CommandFactory as _;
+use serde_json::json;
+use steadfast::control::{self, Change, Failure, Response};
+
+use crate::arguments::{Arguments, Command, MemberCommand, Options};
+use crate::client::{Client, unexpected};
+use crate::output::{self, Output};
+
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The state of a command that uses a running node.
+struct Remote<'a> {
+    client: Client<'a>,
+    output: &'a Output,
+    is_confirmed: bool,
+}
+
+pub(crate) fn run(
+    command: Command,
+    options: &Options,
+    output: &Output,
+) -> Result<ExitCode, Failure> {
+    let remote = || {
+        Client::new(options).map(|client| Remote {
+            client,
+            output,
+            is_confirmed: options.yes,
+        })
+    };
+    match command {
+        Command::Status => return status::status(&remote()?),
+        Command::Member(MemberCommand::List) => status::members(&remote()?),
+        Command::Member(MemberCommand::Remove(target)) => {
+            remote()?.change(Change::RemoveMember(target.node))
+        }
+        Command::Member(MemberCommand::Transfer(target)) => {
+            remote()?.change(Change::TransferLeadership(target.node))
+        }
+        Command::Key(command) => keys::run(&remote()?, command),
+        Command::Lock(command) => queues::run(&remote()?, command, false),
+        Command::Election(command) => queues::run(&remote()?, command, true),
+        Command::Child(command) => children::run(&remote()?, command),
+        Command::Drain(target) => {
+            let mut remote = remote()?;
+            remote.client.timeout = options.timeout.unwrap_or(DRAIN_TIMEOUT);
+            remote.apply(Change::Drain(target.node))
+        }
+        Command::Undrain(target) => remote()?.apply(Change::Undrain(target.node)),
+        Command::Tree => status::tree(&remote()?),
+        Command::Incidents => status::incidents(&remote()?),
+        Command::Backup { file } => backup::run(&remote()?, &file),
+        Command::Bootstrap(cluster) => offline::create(output, cluster, None),
+        Command::Restore { backup, cluster } => offline::create(output, cluster, Some(&backup)),
+        Command::Verify { path } => offline::verify(output, &path),
+        Command::Certificates(arguments) => offline::certificates(output, &arguments),
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(
+                shell,
+                &mut Arguments::command(),
+                "steadfastctl",
+                &mut script,
+            );
+            output.raw(&script)
+        }
+    }?;
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Remote<'_> {
+    /// Applies a change once the user has confirmed its effects, if it has any.
+    fn change(&self, change: Change) -> Result<(), Failure> {
+        if self.is_confirmed {
+            return self.apply(change);
+        }
+        let plan = self.client.call(control::Command::Plan(change))?;
+        let Response::Plan { effects, change } = plan else {
+            return Err(unexpected());
+        };
+        if !effects.is_empty() {
+            self.output.confirm(&effects)?;
+        }
+        self.apply(change)
+    }
+
+    fn apply(&self, change: Change) -> Result<(), Failure> {
+        let mut responses = self.client.send(control::Command::Apply(change))?;
+        let mut bar = None;
+        let outcome = loop {
+            let response = responses.next()?;
+            if let Response::Done(outcome) = response {
+                break outcome;
+            }
+            let Response::Progress(remaining) = response else {
+                return Err(unexpected());
+            };
+            let remaining = remaining as u64;
+            let bar = bar
+                .get_or_insert_with(|| output::progress(output::CHILDREN, "draining", remaining));
+            bar.set_position(bar.length().unwrap_or(0).saturating_sub(remaining));
+        };
+        drop(bar);
+        self.output
+            .print(|| json!(outcome), || vec![outcome.message.clone()])
+    }
+}

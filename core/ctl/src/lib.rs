@@ -1,0 +1,9 @@
+//! `steadfastctl` operates a Steadfast cluster. Run `steadfastctl --help`, or see "Operating a
+//! cluster" in the manual.
+//!
+//! This library only shares code with the `steadfast` command, and has no stable interface.
+
+#![forbid(unsafe_code)]
+
+#[doc(hidden)]
+pub mod certificates;

@@ -1,0 +1,7 @@
+//! Runs `steadfastctl` against real nodes.
+
+#![allow(clippy::unwrap_used, reason = "everything here is part of a test")]
+
+mod commands;
+mod harness;
+mod runbook;

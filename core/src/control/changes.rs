@@ -1,0 +1,434 @@
+//! The requests that change the cluster. A plan and its application make the same checks.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::failure::{Failure, FailureKind};
+use super::handler::{Handler, root};
+use super::protocol::{Change, Outcome, Response};
+use super::server::Connection;
+use crate::cluster::{ChildError, ChildLocation};
+use crate::coordination::Overview;
+use crate::label::Label;
+use crate::runtime::Clock as _;
+use crate::status::QueuePlace;
+use crate::store::{
+    Compare, Consistency, Done, Key, KeyRange, LeaseError, LeaseId, Operation, Read, Transaction,
+    Value,
+};
+use crate::sync::first;
+use crate::types::{FencingToken, NodeId};
+
+/// The prefixes of the keys that Steadfast itself writes.
+const RESERVED: [&str; 4] = [
+    "steadfast/",
+    "steadfast-actors/",
+    "steadfast-cluster/",
+    "steadfast-reserve",
+];
+
+/// The number of a session's other locks that a plan names.
+const NAMED_MAX: usize = 10;
+
+/// The interval between the progress reports of a drain.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the keys that a write affects, unless they can include one of Steadfast's.
+fn writable(key: &Key, is_prefix: bool) -> Result<KeyRange, Failure> {
+    let overlaps = |reserved: &&&str| {
+        key.starts_with(reserved.as_bytes()) || (is_prefix && reserved.as_bytes().starts_with(key))
+    };
+    match RESERVED.iter().find(overlaps) {
+        Some(reserved) => Err(FailureKind::Refused.because(format!(
+            "the keys that start with {reserved:?} belong to Steadfast, and changing them can \
+             grant a lock twice or lose a state: use the commands for locks and children"
+        ))),
+        None if is_prefix => Ok(KeyRange::prefix(key)),
+        None => Ok(KeyRange::key(key)),
+    }
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Describes a holder's session and token.
+fn describe(holder: &QueuePlace) -> String {
+    let process = holder.process.as_deref().unwrap_or("a task");
+    match holder.node {
+        Some(node) => format!("{process} on {node} ({})", holder.token),
+        None => format!("{process} ({})", holder.token),
+    }
+}
+
+impl Handler<'_> {
+    pub(super) async fn plan(&self, mut change: Change) -> Result<Response, Failure> {
+        let effects = match &mut change {
+            Change::Put { key, overwrite, .. } => {
+                writable(key, false)?;
+                let existing = self.store()?.get(&*key).await?;
+                *overwrite = existing.is_some();
+                let effect = existing.map(|entry| {
+                    let size = count(entry.value.len(), "byte");
+                    let lease = entry
+                        .lease
+                        .map_or("", |_| ", and detaches it from its lease");
+                    format!("This replaces the value of {key:?} ({size}){lease}.")
+                });
+                effect.into_iter().collect()
+            }
+            Change::Delete { key, is_prefix } => {
+                let read = Read::new(writable(key, *is_prefix)?).limit(1);
+                let reading = self.store()?.read(read).await?;
+                let found = reading.count;
+                let is_leased = reading.entries.iter().any(|entry| entry.lease.is_some());
+                let effect = match (found, *is_prefix) {
+                    (0, _) => return Err(no_key(key, *is_prefix)),
+                    (_, false) => format!("This deletes the key {key:?}."),
+                    (_, true) => {
+                        format!("This deletes all keys that start with {key:?}, currently {found}.")
+                    }
+                };
+                let warning = "A deleted key has a lease, so a running process may rely on it.";
+                let warning = is_leased.then(|| warning.to_owned());
+                [effect].into_iter().chain(warning).collect()
+            }
+            Change::Break {
+                name,
+                is_election,
+                tokens,
+            } => {
+                let holders = self.holders(name, *is_election, tokens).await?;
+                *tokens = holders.iter().map(|holder| holder.token).collect();
+                self.break_effects(&holders).await?
+            }
+            Change::RemoveMember(node) => self.removal_effects(*node)?,
+            Change::RestartChild {
+                child_type, name, ..
+            } => self.restart_effects(child_type, name).await?,
+            Change::TransferLeadership(_) | Change::Drain(_) | Change::Undrain(_) => Vec::new(),
+        };
+        Ok(Response::Plan { effects, change })
+    }
+
+    pub(super) async fn apply(
+        &self,
+        change: Change,
+        connection: &mut Connection,
+    ) -> Result<Response, Failure> {
+        let outcome = match change {
+            Change::Put {
+                key,
+                value,
+                overwrite,
+            } => self.put(key, value, overwrite).await?,
+            Change::Delete { key, is_prefix } => self.delete(&key, is_prefix).await?,
+            Change::Break {
+                name,
+                is_election,
+                tokens,
+            } => {
+                let holders = self.holders(&name, is_election, &tokens).await?;
+                self.end_sessions(&holders).await?
+            }
+            Change::RemoveMember(node) => self.remove_member(node).await?,
+            Change::TransferLeadership(node) => self.transfer_leadership(node).await?,
+            Change::RestartChild {
+                child_type,
+                name,
+                node,
+            } => {
+                let cluster = self.cluster()?;
+                let child = format!("{child_type}/{name}");
+                if let Some(node) = node {
+                    let moving = cluster.move_child(child_type, name, node, self.timeout);
+                    moving.await?;
+                    Outcome::new(format!("moved {child} to {node}"))
+                } else {
+                    let restarting = cluster.restart_child(child_type, name, self.timeout);
+                    restarting.await?;
+                    Outcome::new(format!("restarted {child}"))
+                }
+            }
+            Change::Drain(node) => self.drain(node, connection).await?,
+            Change::Undrain(node) => {
+                self.cluster()?.undrain(node, self.timeout).await?;
+                Outcome::new(format!("{node} accepts children"))
+            }
+        };
+        Ok(Response::Done(outcome))
+    }
+
+    async fn put(&self, key: Key, value: Value, overwrite: bool) -> Result<Outcome, Failure> {
+        writable(&key, false)?;
+        let condition = (!overwrite).then(|| Compare::missing(&key));
+        let put = Transaction::when(condition).then([Operation::put(&key, value)]);
+        let done = self.store()?.transact(put).await?;
+        if !done.succeeded {
+            return Err(FailureKind::Refused.because(format!(
+                "{key:?} was created in the meantime: run the command again to replace it"
+            )));
+        }
+        Ok(Outcome {
+            revision: Some(done.revision),
+            ..Outcome::new(format!("wrote {key:?} at revision {}", done.revision.0))
+        })
+    }
+
+    async fn delete(&self, key: &Key, is_prefix: bool) -> Result<Outcome, Failure> {
+        let delete = Transaction::of([Operation::Delete(writable(key, is_prefix)?)]);
+        let done = self.store()?.transact(delete).await?;
+        let deleted = match done.done.first() {
+            Some(Done::Deleted { count }) if *count > 0 => *count,
+            _ => return Err(no_key(key, is_prefix)),
+        };
+        Ok(Outcome {
+            message: format!("deleted {}", count(deleted, "key")),
+            revision: Some(done.revision),
+            count: Some(deleted),
+        })
+    }
+
+    /// Returns the current holders that have one of `tokens`, or all if that is empty.
+    async fn holders(
+        &self,
+        name: &Label,
+        is_election: bool,
+        tokens: &[FencingToken],
+    ) -> Result<Vec<QueuePlace>, Failure> {
+        let queues = self.read_queues(Some(name), Consistency::Linearizable);
+        let queues = queues.await?;
+        let mut holders: Vec<_> = if is_election {
+            let elections = queues.elections.into_iter();
+            elections.filter_map(|election| election.leader).collect()
+        } else {
+            let locks = queues.locks.into_iter();
+            locks.flat_map(|lock| lock.holders).collect()
+        };
+        let is_held = !holders.is_empty();
+        holders.retain(|holder| tokens.is_empty() || tokens.contains(&holder.token));
+        if !holders.is_empty() {
+            return Ok(holders);
+        }
+        Err(FailureKind::NotFound.because(match (is_held, is_election) {
+            (false, false) => format!("the lock {name:?} is not held"),
+            (false, true) => format!("the election {name:?} has no leader"),
+            (true, _) => format!("{name:?} now has another holder, which was left alone"),
+        }))
+    }
+
+    async fn break_effects(&self, holders: &[QueuePlace]) -> Result<Vec<String>, Failure> {
+        let root = &root();
+        let mut effects = Vec::new();
+        for holder in holders.iter().take(NAMED_MAX) {
+            let keys = match self.store()?.lease(session(holder)?).await {
+                Err(LeaseError::NotFound { .. }) => continue,
+                lease => lease?.keys,
+            };
+            let queues = keys.iter().filter_map(|key| Overview::queue_of(root, key));
+            let mut lost: Vec<_> = queues
+                .map(|(recipe, name)| format!("the {recipe} {name:?}"))
+                .collect();
+            // One key is the session's own.
+            let others = keys.len().saturating_sub(lost.len().min(NAMED_MAX) + 1);
+            lost.truncate(NAMED_MAX);
+            if others > 0 {
+                lost.push(count(others, "other key"));
+            }
+            effects.push(format!(
+                "This ends the session of {}, which loses {}.",
+                describe(holder),
+                lost.join(", ")
+            ));
+        }
+        if holders.len() > NAMED_MAX {
+            let more = count(holders.len() - NAMED_MAX, "more holder");
+            effects.push(format!("It also ends the sessions of {more}."));
+        }
+        effects.push(
+            "A holder may continue to work until it detects the loss. Only a resource that checks \
+             fencing tokens rejects it."
+                .to_owned(),
+        );
+        Ok(effects)
+    }
+
+    /// Revokes the holders' leases. Unlike deleting their queue entries, this makes the holders
+    /// detect the loss.
+    async fn end_sessions(&self, holders: &[QueuePlace]) -> Result<Outcome, Failure> {
+        let sessions = holders.iter().map(session);
+        let sessions = sessions.collect::<Result<BTreeSet<_>, _>>()?;
+        let runtime = self.sources.node.runtime();
+        let deadline = runtime.now() + self.timeout;
+        for (ended, lease) in sessions.iter().enumerate() {
+            let store = self.store()?.within(deadline.since(runtime.now()));
+            match store.revoke(*lease).await {
+                Ok(_) | Err(LeaseError::NotFound { .. }) => {}
+                Err(error) if ended == 0 => return Err(error.into()),
+                Err(error) => {
+                    let ended = count(ended, "session");
+                    let message = format!("ended {ended}, then failed: {error}");
+                    return Err(FailureKind::Unknown.because(message));
+                }
+            }
+        }
+        let message = match holders {
+            [holder] => format!("ended the session of {}", describe(holder)),
+            _ => format!("ended {}", count(sessions.len(), "session")),
+        };
+        Ok(Outcome {
+            count: Some(sessions.len()),
+            ..Outcome::new(message)
+        })
+    }
+
+    async fn restart_effects(
+        &self,
+        child_type: &Label,
+        name: &Label,
+    ) -> Result<Vec<String>, Failure> {
+        let child = self.find_child(child_type, name).await?;
+        let ChildLocation::Node(node) = child.location else {
+            return Ok(Vec::new());
+        };
+        Ok(vec![format!(
+            "This stops {child_type}/{name} on {node}. If it hangs, it is killed, and loses its \
+             queued messages and the changes since its last stored state."
+        )])
+    }
+
+    /// Returns the number of children on a node, according to this node's view.
+    fn children_on(&self, node: NodeId) -> usize {
+        let cluster = self.sources.cluster.get();
+        let children = cluster.map(|cluster| cluster.children().into_iter());
+        let children = children.into_iter().flatten();
+        children
+            .filter(|child| child.location == ChildLocation::Node(node))
+            .count()
+    }
+
+    async fn drain(&self, node: NodeId, connection: &mut Connection) -> Result<Outcome, Failure> {
+        let cluster = self.cluster()?;
+        let members = self.sources.summary().await.members;
+        let is_known = members.iter().any(|member| member.node == node);
+        if !is_known && self.children_on(node) == 0 {
+            return Err(FailureKind::NotFound.because(format!("{node} is not a known node")));
+        }
+        let reporting = async {
+            // The drain continues if the client disconnects.
+            while connection
+                .send(&Response::Progress(self.children_on(node)))
+                .await
+                .is_ok()
+            {
+                self.sources.node.runtime().sleep(PROGRESS_INTERVAL).await;
+            }
+            std::future::pending().await
+        };
+        match first(cluster.drain(node, self.timeout), reporting).await {
+            Ok(()) => Ok(Outcome::new(format!("drained {node}"))),
+            Err(ChildError::TimedOut(timeout)) if cluster.drained().contains(&node) => {
+                Err(FailureKind::Unknown.because(format!(
+                    "{node} still has {} of its children after {timeout:?}, and continues to hand \
+                     them over",
+                    self.children_on(node)
+                )))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+#[cfg(feature = "raft")]
+impl Handler<'_> {
+    /// Returns the effects of removing a member. The leader checks the quorum when it is removed.
+    fn removal_effects(&self, node: NodeId) -> Result<Vec<String>, Failure> {
+        let status = self.raft("member remove")?.status();
+        let mut status = status.ok_or(crate::store::Unavailable::NotRunning)?;
+        let is_voter = status.voters.remove(&node);
+        if !is_voter && !status.learners.contains(&node) {
+            return Err(FailureKind::NotFound.because(format!("{node} is not a member")));
+        }
+        if status.voters.is_empty() && status.learners.is_empty() {
+            let message = format!("{node} is the only voter: add another node first");
+            return Err(FailureKind::Refused.because(message));
+        }
+        let role = if is_voter { "voter" } else { "learner" };
+        let mut effects = vec![format!(
+            "This removes the {role} {node}. It can rejoin only with an empty data directory."
+        )];
+        if is_voter {
+            let voters = status.voters.len();
+            let unless = if status.learners.is_empty() {
+                ""
+            } else {
+                ", unless a running learner is promoted"
+            };
+            effects.push(format!(
+                "The cluster will have {}, and tolerate {}{unless}.",
+                count(voters, "voter"),
+                count(voters.saturating_sub(1) / 2, "failure")
+            ));
+        }
+        if self.children_on(node) > 0 {
+            effects.push(format!(
+                "{node} still has children: consider `drain` first."
+            ));
+        }
+        Ok(effects)
+    }
+
+    async fn remove_member(&self, node: NodeId) -> Result<Outcome, Failure> {
+        self.removal_effects(node)?;
+        let raft = self.raft("member remove")?;
+        raft.remove_node(node, self.timeout).await?;
+        Ok(Outcome::new(format!("removed {node}")))
+    }
+
+    async fn transfer_leadership(&self, node: NodeId) -> Result<Outcome, Failure> {
+        use crate::runtime::Identity as _;
+
+        let raft = self.raft("move-leader")?;
+        let own = self.sources.node.runtime().node();
+        match raft.status().and_then(|status| status.leader) {
+            Some(leader) if leader != own => Err(FailureKind::Refused.because(format!(
+                "{own} is not the leader: run the command on {leader}"
+            ))),
+            _ => {
+                raft.transfer_lead(node, self.timeout).await?;
+                Ok(Outcome::new(format!("{node} is the leader")))
+            }
+        }
+    }
+}
+
+#[cfg(not(feature = "raft"))]
+#[expect(clippy::unused_async, reason = "they await if the feature is enabled")]
+impl Handler<'_> {
+    fn removal_effects(&self, _: NodeId) -> Result<Vec<String>, Failure> {
+        Err(self.without_raft("member remove"))
+    }
+
+    async fn remove_member(&self, _: NodeId) -> Result<Outcome, Failure> {
+        Err(self.without_raft("member remove"))
+    }
+
+    async fn transfer_leadership(&self, _: NodeId) -> Result<Outcome, Failure> {
+        Err(self.without_raft("move-leader"))
+    }
+}
+
+fn no_key(key: &Key, is_prefix: bool) -> Failure {
+    FailureKind::NotFound.because(if is_prefix {
+        format!("no key starts with {key:?}")
+    } else {
+        format!("the key {key:?} does not exist")
+    })
+}
+
+fn session(holder: &QueuePlace) -> Result<LeaseId, Failure> {
+    holder.session.ok_or_else(|| {
+        let holder = describe(holder);
+        FailureKind::Failed.because(format!("the entry of {holder} belongs to no session"))
+    })
+}

@@ -1,0 +1,263 @@
+//! The components that a request uses, and the requests that only read.
+
+use std::time::Duration;
+
+use super::failure::{Failure, FailureKind};
+use super::protocol::{Child, NodeReport, Response};
+use super::server::Connection;
+use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild};
+use crate::coordination::{CoordinatorOptions, Overview, Selection};
+use crate::label::Label;
+use crate::status::{Queues, Sources};
+#[cfg(feature = "raft")]
+use crate::store::RaftStore;
+use crate::store::{Change, Consistency, KeyRange, Read, Revision, Store};
+use crate::sync::yield_now;
+use crate::types::NodeId;
+
+/// The longest timeout of a request.
+const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+/// The maximum number of entries in one response, and their size after which no more are added.
+const PAGE_LEN_MAX: usize = 1_000;
+const PAGE_BYTES: usize = 1 << 20;
+
+/// The maximum number of sessions, and of queue entries of each kind of lock, that are listed.
+const QUEUE_ENTRIES_MAX: usize = 10_000;
+
+/// The maximum number of children that are listed.
+const CHILDREN_MAX: usize = 100_000;
+
+/// The handler of one request.
+pub(super) struct Handler<'a> {
+    pub(super) sources: &'a Sources,
+    pub(super) timeout: Duration,
+    consistency: Consistency,
+}
+
+impl<'a> Handler<'a> {
+    pub(super) fn new(sources: &'a Sources, timeout: Duration, consistency: Consistency) -> Self {
+        Self {
+            sources,
+            timeout: timeout.min(TIMEOUT_MAX),
+            consistency,
+        }
+    }
+
+    /// Returns the error for a component that this node lacks, or has not started yet.
+    fn missing(&self, component: &str, is_configured: bool) -> Failure {
+        if is_configured && self.sources.application.get().is_none() {
+            FailureKind::Unavailable
+                .because("the node is still starting: `status` shows what it is waiting for")
+        } else {
+            FailureKind::Refused.because(format!("this node has no {component}"))
+        }
+    }
+
+    /// Returns the store. A Raft store serves local reads while the node still waits for a quorum.
+    pub(super) fn store(&self) -> Result<Store, Failure> {
+        #[cfg(feature = "raft")]
+        if let Some(raft) = self.sources.raft.get() {
+            return Ok(raft.store().within(self.timeout));
+        }
+        match self.sources.coordinator.get() {
+            Some(coordinator) => Ok(coordinator.store().within(self.timeout)),
+            None => Err(self.missing("store", self.sources.settings.store)),
+        }
+    }
+
+    pub(super) fn cluster(&self) -> Result<&'a Cluster, Failure> {
+        let cluster = self.sources.cluster.get();
+        cluster.ok_or_else(|| self.missing("messaging: use a node that runs children", true))
+    }
+
+    /// Returns the Raft store, or an error that names the equivalent command of `etcdctl`.
+    #[cfg(feature = "raft")]
+    pub(super) fn raft(&self, etcdctl: &str) -> Result<&'a RaftStore, Failure> {
+        let raft = self.sources.raft.get();
+        raft.ok_or_else(|| self.without_raft(etcdctl))
+    }
+
+    pub(super) fn without_raft(&self, etcdctl: &str) -> Failure {
+        match self.store().map(|store| store.kind()) {
+            Ok("etcd") => FailureKind::Refused.because(format!(
+                "this node's store is etcd: use `etcdctl {etcdctl}`"
+            )),
+            Ok(_) => FailureKind::Refused.because("this node's store is not replicated with Raft"),
+            Err(failure) => failure,
+        }
+    }
+
+    pub(super) async fn status(&self) -> Response {
+        let cluster_id = None;
+        #[cfg(feature = "raft")]
+        let cluster_id = cluster_id.or_else(|| {
+            let id = self.sources.raft.get()?.status()?.cluster?;
+            Some(id.to_string())
+        });
+        let drained = self.sources.cluster.get().map(Cluster::drained);
+        Response::Status(Box::new(NodeReport {
+            status: self.sources.status().await,
+            cluster_id,
+            drained: drained.unwrap_or_default(),
+        }))
+    }
+
+    pub(super) async fn read(
+        &self,
+        range: KeyRange,
+        revision: Option<Revision>,
+        limit: usize,
+    ) -> Result<Response, Failure> {
+        let read = Read::new(range)
+            .limit(limit.min(PAGE_LEN_MAX))
+            .consistency(self.consistency);
+        let read = revision.into_iter().fold(read, Read::at);
+        let mut reading = self.store()?.read(read).await?;
+        let mut bytes = 0;
+        let last = reading.entries.iter().position(|entry| {
+            bytes += entry.key.len() + entry.value.len();
+            bytes >= PAGE_BYTES
+        });
+        if let Some(last) = last {
+            reading.more |= last + 1 < reading.entries.len();
+            reading.entries.truncate(last + 1);
+        }
+        Ok(Response::Entries(reading))
+    }
+
+    pub(super) async fn watch(
+        &self,
+        range: KeyRange,
+        revision: Option<Revision>,
+        connection: &mut Connection,
+    ) -> Result<Response, Failure> {
+        let store = self.store()?;
+        let mut watch = match revision {
+            Some(revision) => store.watch_from(range, revision).await?,
+            None => store.watch(range).await?,
+        };
+        connection.send(&Response::Watching).await?;
+        loop {
+            let changes = connection.while_open(watch.next()).await??;
+            for change in changes.changes {
+                let (key, value) = match change {
+                    Change::Put { entry, .. } => (entry.key, Some(entry.value)),
+                    Change::Deleted { key, .. } => (key, None),
+                };
+                let changed = Response::Changed {
+                    revision: changes.revision,
+                    key,
+                    value,
+                };
+                connection.send(&changed).await?;
+                // The store runs on the same thread.
+                yield_now().await;
+            }
+        }
+    }
+
+    /// Returns the locks and elections with a name, or all of them.
+    pub(super) async fn read_queues(
+        &self,
+        name: Option<&Label>,
+        consistency: Consistency,
+    ) -> Result<Queues, Failure> {
+        let selection = Selection {
+            name,
+            len_max: QUEUE_ENTRIES_MAX,
+            consistency,
+        };
+        let overview = Overview::select(&self.store()?, &root(), selection).await?;
+        Ok(Queues::of(overview, usize::MAX))
+    }
+
+    pub(super) async fn queues(&self, name: Option<&Label>) -> Result<Response, Failure> {
+        let queues = self.read_queues(name, self.consistency).await?;
+        Ok(Response::Queues {
+            locks: queues.locks,
+            elections: queues.elections,
+            is_truncated: queues.more,
+        })
+    }
+
+    pub(super) fn children(
+        &self,
+        child_type: Option<&Label>,
+        node: Option<NodeId>,
+        text: &str,
+        limit: usize,
+    ) -> Result<Response, Failure> {
+        let mut children = self.cluster()?.children();
+        children.retain(|child| {
+            child_type.is_none_or(|child_type| child.child_type == *child_type)
+                && node.is_none_or(|node| child.location == ChildLocation::Node(node))
+                && child.name.contains(text)
+        });
+        children.sort_by_key(|child| matches!(child.location, ChildLocation::Node(_)));
+        let total = children.len();
+        let listed = children.into_iter().take(limit.min(CHILDREN_MAX));
+        let children = listed.map(describe).collect();
+        Ok(Response::Children { children, total })
+    }
+
+    pub(super) async fn find_child(
+        &self,
+        child_type: &Label,
+        name: &Label,
+    ) -> Result<ClusterChild, Failure> {
+        match self
+            .cluster()?
+            .find_child(child_type, name, self.timeout)
+            .await
+        {
+            Ok(Some(child)) => Ok(child),
+            Ok(None) => Err(FailureKind::NotFound.because(format!(
+                "{child_type}/{name} is neither a child nor an active actor"
+            ))),
+            Err(error @ ChildError::TimedOut(_)) => Err(FailureKind::Unavailable.of(&error)),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub(super) async fn child(
+        &self,
+        child_type: &Label,
+        name: &Label,
+    ) -> Result<Response, Failure> {
+        let children = vec![describe(self.find_child(child_type, name).await?)];
+        Ok(Response::Children { children, total: 1 })
+    }
+
+    #[cfg(feature = "raft")]
+    pub(super) async fn backup(&self, connection: &mut Connection) -> Result<Response, Failure> {
+        let backup = self.raft("snapshot save")?.backup(self.timeout).await?;
+        super::backup::send(backup, connection).await
+    }
+
+    #[cfg(not(feature = "raft"))]
+    #[expect(clippy::unused_async, reason = "it awaits if the feature is enabled")]
+    pub(super) async fn backup(&self, _: &mut Connection) -> Result<Response, Failure> {
+        Err(self.without_raft("snapshot save"))
+    }
+}
+
+/// Returns the prefix of the keys of a system's coordinator, which may not have started yet.
+pub(super) fn root() -> Label {
+    CoordinatorOptions::default().root
+}
+
+fn describe(child: ClusterChild) -> Child {
+    let (node, given_up) = match child.location {
+        ChildLocation::Node(node) => (Some(node), None),
+        ChildLocation::Pending => (None, None),
+        ChildLocation::GivenUp(reason) => (None, Some(reason)),
+    };
+    Child {
+        child_type: child.child_type,
+        name: child.name,
+        node,
+        restarts: child.restarts,
+        given_up,
+    }
+}

@@ -1,0 +1,32 @@
+//! The control socket, through which `steadfastctl` operates a running node.
+//!
+//! This module is public only for that command. It is not covered by the compatibility guarantee.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `protocol.rs` | the messages and their framing |
+//! | `socket.rs` | the socket file and its permissions |
+//! | `server.rs` | connections and their limits |
+//! | `handler.rs` | the components that requests use, and requests that only read |
+//! | `changes.rs` | requests that change the cluster, with their checks |
+//! | `backup.rs` | backups of running and of stopped nodes |
+//! | `failure.rs` | the classification of errors |
+
+#[cfg(feature = "raft")]
+mod backup;
+mod changes;
+mod failure;
+mod handler;
+mod protocol;
+mod server;
+mod socket;
+#[cfg(test)]
+mod tests;
+
+#[cfg(feature = "raft")]
+pub use backup::inspect;
+pub use failure::{Failure, FailureKind};
+pub use protocol::{
+    Change, Child, Command, NodeReport, Outcome, REQUEST_LEN_MAX, Request, Response, decode, encode,
+};
+pub(crate) use server::child_spec;
