@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use steadfast::runtime::NodeId;
 use steadfast_ctl::certificates::CertificatesArguments;
@@ -266,7 +267,7 @@ pub(crate) struct NewCluster {
     #[arg(long, value_parser = parse_node)]
     pub(crate) node: NodeId,
     /// The cluster name: `cluster` in its configuration.
-    #[arg(long, value_name = "NAME", default_value = "steadfast")]
+    #[arg(long, value_name = "NAME", default_value = "steadfast", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) cluster: String,
 }
 

@@ -6,11 +6,13 @@
 )]
 
 use std::io::{self, BufReader, ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::FileTypeExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
 use socket2::{Domain, SockAddr, Socket, Type};
+use steadfast::control::FailureKind::{Invalid, Refused, Unavailable};
 use steadfast::control::{Command, Failure, FailureKind, Request, Response, decode, encode};
 use steadfast::store::Consistency;
 
@@ -35,7 +37,7 @@ pub(crate) struct Client<'a> {
 impl<'a> Client<'a> {
     pub(crate) fn new(options: &'a Options) -> Result<Self, Failure> {
         let Some(path) = &options.socket else {
-            return Err(FailureKind::Invalid.because(
+            return Err(Invalid.because(
                 "this command needs a running node: pass --socket PATH or set STEADFAST_SOCKET, \
                  with the path of `control` in the node's configuration",
             ));
@@ -65,14 +67,14 @@ impl<'a> Client<'a> {
         let if_lost = if matches!(command, Command::Apply(_)) {
             FailureKind::Unknown
         } else {
-            FailureKind::Unavailable
+            Unavailable
         };
         let request = encode(&Request {
             command,
             timeout: self.timeout,
             consistency: self.consistency,
         });
-        let request = request.map_err(|error| FailureKind::Invalid.of(&error))?;
+        let request = request.map_err(|error| Invalid.of(&error))?;
         let mut stream = self.connect().map_err(|error| self.unreachable(&error))?;
         // A node that rejects a request closes the connection early. Its response has the reason.
         if let Err(error) = stream.write_all(&request)
@@ -97,15 +99,26 @@ impl<'a> Client<'a> {
     }
 
     fn unreachable(self, error: &io::Error) -> Failure {
-        let hint = match error.kind() {
-            ErrorKind::NotFound => "check that the node is running and has this path as `control`",
-            ErrorKind::PermissionDenied => "run the command as the node's user",
-            ErrorKind::WouldBlock => "the node is paused or overloaded; try another one",
-            ErrorKind::InvalidInput => "use a shorter path, such as a relative one",
-            _ => "the node is not running; try another one",
+        let is_socket = self
+            .path
+            .metadata()
+            .is_ok_and(|file| file.file_type().is_socket());
+        let (kind, hint) = match error.kind() {
+            ErrorKind::NotFound => (
+                Unavailable,
+                "check that the node is running and has this path as `control`",
+            ),
+            ErrorKind::PermissionDenied => (Refused, "run the command as the node's user"),
+            ErrorKind::WouldBlock => (
+                Unavailable,
+                "the node is paused or overloaded; try another one",
+            ),
+            ErrorKind::InvalidInput => (Invalid, "use a shorter path, such as a relative one"),
+            _ if !is_socket => (Invalid, "it is not a socket"),
+            _ => (Unavailable, "the node is not running; try another one"),
         };
         let path = self.path.display();
-        FailureKind::Unavailable.because(format!("cannot connect to {path}: {error}: {hint}"))
+        kind.because(format!("cannot connect to {path}: {error}: {hint}"))
     }
 }
 

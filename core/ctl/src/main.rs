@@ -38,6 +38,9 @@ fn main() -> ExitCode {
         Ok(code) => code,
         Err(failure) => {
             output.note(&format!("error: {failure}"));
+            if failure.kind == FailureKind::Unknown {
+                output.note("hint: check with `status` that the store has a quorum, and check the result before you retry");
+            }
             ExitCode::from(exit_code(failure.kind))
         }
     }

@@ -7,12 +7,12 @@ use std::os::unix::ffi::OsStringExt as _;
 use serde_json::{Value, json};
 use steadfast::control::{Failure, FailureKind};
 
-/// Returns `true` for control characters, line separators and bidirectional controls.
+/// Returns `true` for control characters, line separators, invisible spaces and bidirectional controls.
 fn is_unsafe(character: char) -> bool {
     character.is_control()
         || matches!(
             character,
-            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+            '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}' | '\u{feff}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
         )
 }
 

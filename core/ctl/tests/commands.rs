@@ -168,7 +168,7 @@ async fn breaking_a_lock_fences_its_holder_and_spares_a_later_one() {
         second = Some(Mutex::new(&session, "a").lock(TIMEOUT).await.unwrap());
     };
     let late = node.answer("lock break a", change_holder, "y").await;
-    late.expect(3, "another holder");
+    late.expect(3, "its current holder was left alone");
 
     let second = second.unwrap();
     let election = Election::new(&session, "e");
@@ -236,6 +236,7 @@ async fn any_child_is_listed_found_and_restarted() {
     node.run("drain 1")
         .expect(1, "until another node can run it");
     node.run("member list").expect(0, "251 (drained)");
+    node.run("undrain 2").expect(3, "not a known node");
     node.run("undrain n1").expect(0, "accepts children");
     node.run("tree").expect(0, "    messaging");
     assert!(node.system.stop().await);

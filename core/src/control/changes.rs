@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::failure::{Failure, FailureKind};
 use super::handler::{Handler, root};
-use super::protocol::{Change, Outcome, Response};
+use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
 use crate::cluster::{ChildError, ChildLocation};
 use crate::coordination::Overview;
@@ -32,6 +32,10 @@ const NAMED_MAX: usize = 10;
 
 /// The interval between the progress reports of a drain.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+const ETCD_REMOVAL: &str = "its nodes are not members, so drain and stop the node instead; \
+                            `etcdctl member remove` removes one of etcd's own servers";
+const ETCD_TRANSFER: &str = "`etcdctl move-leader` changes the leader of its servers";
 
 /// Returns the keys that a write affects, unless they can include one of Steadfast's.
 fn writable(key: &Key, is_prefix: bool) -> Result<KeyRange, Failure> {
@@ -66,6 +70,7 @@ impl Handler<'_> {
         let effects = match &mut change {
             Change::Put { key, overwrite, .. } => {
                 writable(key, false)?;
+                let shown = quoted(key);
                 let existing = self.store()?.get(&*key).await?;
                 *overwrite = existing.is_some();
                 let effect = existing.map(|entry| {
@@ -73,7 +78,7 @@ impl Handler<'_> {
                     let lease = entry
                         .lease
                         .map_or("", |_| ", and detaches it from its lease");
-                    format!("This replaces the value of {key:?} ({size}){lease}.")
+                    format!("This replaces the value of {shown} ({size}){lease}.")
                 });
                 effect.into_iter().collect()
             }
@@ -81,12 +86,13 @@ impl Handler<'_> {
                 let read = Read::new(writable(key, *is_prefix)?).limit(1);
                 let reading = self.store()?.read(read).await?;
                 let found = reading.count;
+                let shown = quoted(key);
                 let is_leased = reading.entries.iter().any(|entry| entry.lease.is_some());
                 let effect = match (found, *is_prefix) {
                     (0, _) => return Err(no_key(key, *is_prefix)),
-                    (_, false) => format!("This deletes the key {key:?}."),
+                    (_, false) => format!("This deletes the key {shown}."),
                     (_, true) => {
-                        format!("This deletes all keys that start with {key:?}, currently {found}.")
+                        format!("This deletes all keys that start with {shown}, currently {found}.")
                     }
                 };
                 let warning = "A deleted key has a lease, so a running process may rely on it.";
@@ -152,7 +158,13 @@ impl Handler<'_> {
             }
             Change::Drain(node) => self.drain(node, connection).await?,
             Change::Undrain(node) => {
-                self.cluster()?.undrain(node, self.timeout).await?;
+                let cluster = self.cluster()?;
+                let is_known = cluster.drained().contains(&node) || self.is_known(node).await;
+                // This node's view may lack a recent drain.
+                cluster.undrain(node, self.timeout).await?;
+                if !is_known {
+                    return Err(unknown_node(node));
+                }
                 Outcome::new(format!("{node} accepts children"))
             }
         };
@@ -161,17 +173,18 @@ impl Handler<'_> {
 
     async fn put(&self, key: Key, value: Value, overwrite: bool) -> Result<Outcome, Failure> {
         writable(&key, false)?;
+        let shown = quoted(&key);
         let condition = (!overwrite).then(|| Compare::missing(&key));
         let put = Transaction::when(condition).then([Operation::put(&key, value)]);
         let done = self.store()?.transact(put).await?;
         if !done.succeeded {
             return Err(FailureKind::Refused.because(format!(
-                "{key:?} was created in the meantime: run the command again to replace it"
+                "{shown} was created in the meantime: run the command again to replace it"
             )));
         }
         Ok(Outcome {
             revision: Some(done.revision),
-            ..Outcome::new(format!("wrote {key:?} at revision {}", done.revision.0))
+            ..Outcome::new(format!("wrote {shown} at revision {}", done.revision.0))
         })
     }
 
@@ -213,7 +226,9 @@ impl Handler<'_> {
         Err(FailureKind::NotFound.because(match (is_held, is_election) {
             (false, false) => format!("the lock {name:?} is not held"),
             (false, true) => format!("the election {name:?} has no leader"),
-            (true, _) => format!("{name:?} now has another holder, which was left alone"),
+            (true, _) => {
+                format!("{name:?} is not held with that token; its current holder was left alone")
+            }
         }))
     }
 
@@ -307,12 +322,15 @@ impl Handler<'_> {
             .count()
     }
 
+    async fn is_known(&self, node: NodeId) -> bool {
+        let members = self.sources.summary().await.members;
+        members.iter().any(|member| member.node == node) || self.children_on(node) > 0
+    }
+
     async fn drain(&self, node: NodeId, connection: &mut Connection) -> Result<Outcome, Failure> {
         let cluster = self.cluster()?;
-        let members = self.sources.summary().await.members;
-        let is_known = members.iter().any(|member| member.node == node);
-        if !is_known && self.children_on(node) == 0 {
-            return Err(FailureKind::NotFound.because(format!("{node} is not a known node")));
+        if !self.is_known(node).await {
+            return Err(unknown_node(node));
         }
         let reporting = async {
             // The drain continues if the client disconnects.
@@ -343,7 +361,7 @@ impl Handler<'_> {
 impl Handler<'_> {
     /// Returns the effects of removing a member. The leader checks the quorum when it is removed.
     fn removal_effects(&self, node: NodeId) -> Result<Vec<String>, Failure> {
-        let status = self.raft("member remove")?.status();
+        let status = self.raft(ETCD_REMOVAL)?.status();
         let mut status = status.ok_or(crate::store::Unavailable::NotRunning)?;
         let is_voter = status.voters.remove(&node);
         if !is_voter && !status.learners.contains(&node) {
@@ -357,7 +375,9 @@ impl Handler<'_> {
         let mut effects = vec![format!(
             "This removes the {role} {node}. It can rejoin only with an empty data directory."
         )];
-        if is_voter {
+        if status.voters.is_empty() {
+            effects.push("A running learner must take its place as the only voter.".to_owned());
+        } else if is_voter {
             let voters = status.voters.len();
             let unless = if status.learners.is_empty() {
                 ""
@@ -367,7 +387,7 @@ impl Handler<'_> {
             effects.push(format!(
                 "The cluster will have {}, and tolerate {}{unless}.",
                 count(voters, "voter"),
-                count(voters.saturating_sub(1) / 2, "failure")
+                count((voters - 1) / 2, "failure")
             ));
         }
         if self.children_on(node) > 0 {
@@ -380,21 +400,24 @@ impl Handler<'_> {
 
     async fn remove_member(&self, node: NodeId) -> Result<Outcome, Failure> {
         self.removal_effects(node)?;
-        let raft = self.raft("member remove")?;
+        let raft = self.raft(ETCD_REMOVAL)?;
         raft.remove_node(node, self.timeout).await?;
         Ok(Outcome::new(format!("removed {node}")))
     }
 
     async fn transfer_leadership(&self, node: NodeId) -> Result<Outcome, Failure> {
+        use super::failure::no_leader;
         use crate::runtime::Identity as _;
 
-        let raft = self.raft("move-leader")?;
+        let raft = self.raft(ETCD_TRANSFER)?;
         let own = self.sources.node.runtime().node();
-        match raft.status().and_then(|status| status.leader) {
+        let status = raft.status().filter(|status| status.has_quorum);
+        match status.and_then(|status| status.leader) {
+            None => Err(no_leader()),
             Some(leader) if leader != own => Err(FailureKind::Refused.because(format!(
                 "{own} is not the leader: run the command on {leader}"
             ))),
-            _ => {
+            Some(_) => {
                 raft.transfer_lead(node, self.timeout).await?;
                 Ok(Outcome::new(format!("{node} is the leader")))
             }
@@ -406,23 +429,28 @@ impl Handler<'_> {
 #[expect(clippy::unused_async, reason = "they await if the feature is enabled")]
 impl Handler<'_> {
     fn removal_effects(&self, _: NodeId) -> Result<Vec<String>, Failure> {
-        Err(self.without_raft("member remove"))
+        Err(self.without_raft(ETCD_REMOVAL))
     }
 
     async fn remove_member(&self, _: NodeId) -> Result<Outcome, Failure> {
-        Err(self.without_raft("member remove"))
+        Err(self.without_raft(ETCD_REMOVAL))
     }
 
     async fn transfer_leadership(&self, _: NodeId) -> Result<Outcome, Failure> {
-        Err(self.without_raft("move-leader"))
+        Err(self.without_raft(ETCD_TRANSFER))
     }
 }
 
+fn unknown_node(node: NodeId) -> Failure {
+    FailureKind::NotFound.because(format!("{node} is not a known node"))
+}
+
 fn no_key(key: &Key, is_prefix: bool) -> Failure {
+    let shown = quoted(key);
     FailureKind::NotFound.because(if is_prefix {
-        format!("no key starts with {key:?}")
+        format!("no key starts with {shown}")
     } else {
-        format!("the key {key:?} does not exist")
+        format!("the key {shown} does not exist")
     })
 }
 

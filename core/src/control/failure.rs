@@ -53,8 +53,16 @@ impl FailureKind {
     }
 }
 
+pub(super) fn no_leader() -> Failure {
+    FailureKind::Unavailable
+        .because("the store has no leader: check with `status` that it has a quorum")
+}
+
 impl From<Unavailable> for Failure {
     fn from(error: Unavailable) -> Self {
+        if let Unavailable::NotLeader { leader: None, .. } = error {
+            return no_leader();
+        }
         let hint = if matches!(error, Unavailable::TimedOut { .. }) {
             ": check with `status` that the store has a quorum"
         } else {

@@ -28,6 +28,8 @@ const QUEUE_ENTRIES_MAX: usize = 10_000;
 /// The maximum number of children that are listed.
 const CHILDREN_MAX: usize = 100_000;
 
+const ETCD_BACKUP: &str = "use `etcdctl snapshot save`";
+
 /// The handler of one request.
 pub(super) struct Handler<'a> {
     pub(super) sources: &'a Sources,
@@ -71,18 +73,18 @@ impl<'a> Handler<'a> {
         cluster.ok_or_else(|| self.missing("messaging: use a node that runs children", true))
     }
 
-    /// Returns the Raft store, or an error that names the equivalent command of `etcdctl`.
+    /// Returns the Raft store. `with_etcd` is the remedy if the store is etcd.
     #[cfg(feature = "raft")]
-    pub(super) fn raft(&self, etcdctl: &str) -> Result<&'a RaftStore, Failure> {
+    pub(super) fn raft(&self, with_etcd: &str) -> Result<&'a RaftStore, Failure> {
         let raft = self.sources.raft.get();
-        raft.ok_or_else(|| self.without_raft(etcdctl))
+        raft.ok_or_else(|| self.without_raft(with_etcd))
     }
 
-    pub(super) fn without_raft(&self, etcdctl: &str) -> Failure {
+    pub(super) fn without_raft(&self, with_etcd: &str) -> Failure {
         match self.store().map(|store| store.kind()) {
-            Ok("etcd") => FailureKind::Refused.because(format!(
-                "this node's store is etcd: use `etcdctl {etcdctl}`"
-            )),
+            Ok("etcd") => {
+                FailureKind::Refused.because(format!("this node's store is etcd: {with_etcd}"))
+            }
             Ok(_) => FailureKind::Refused.because("this node's store is not replicated with Raft"),
             Err(failure) => failure,
         }
@@ -231,14 +233,14 @@ impl<'a> Handler<'a> {
 
     #[cfg(feature = "raft")]
     pub(super) async fn backup(&self, connection: &mut Connection) -> Result<Response, Failure> {
-        let backup = self.raft("snapshot save")?.backup(self.timeout).await?;
+        let backup = self.raft(ETCD_BACKUP)?.backup(self.timeout).await?;
         super::backup::send(backup, connection).await
     }
 
     #[cfg(not(feature = "raft"))]
     #[expect(clippy::unused_async, reason = "it awaits if the feature is enabled")]
     pub(super) async fn backup(&self, _: &mut Connection) -> Result<Response, Failure> {
-        Err(self.without_raft("snapshot save"))
+        Err(self.without_raft(ETCD_BACKUP))
     }
 }
 

@@ -27,6 +27,7 @@ mod tests;
 pub use backup::inspect;
 pub use failure::{Failure, FailureKind};
 pub use protocol::{
-    Change, Child, Command, NodeReport, Outcome, REQUEST_LEN_MAX, Request, Response, decode, encode,
+    Change, Child, Command, NodeReport, Outcome, REQUEST_LEN_MAX, Request, Response, decode,
+    encode, quoted,
 };
 pub(crate) use server::child_spec;

@@ -128,10 +128,12 @@ pub enum Change {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Put { key, value, .. } => write!(f, "put {key:?} ({} bytes)", value.len()),
+            Self::Put { key, value, .. } => {
+                write!(f, "put {} ({} bytes)", quoted(key), value.len())
+            }
             Self::Delete { key, is_prefix } => {
                 let kind = if *is_prefix { "prefix" } else { "key" };
-                write!(f, "delete the {kind} {key:?}")
+                write!(f, "delete the {kind} {}", quoted(key))
             }
             Self::Break {
                 name, is_election, ..
@@ -153,6 +155,12 @@ impl fmt::Display for Change {
             Self::Undrain(node) => write!(f, "undrain {node}"),
         }
     }
+}
+
+/// Returns a key for a message: in quotes, with control characters and invalid UTF-8 escaped.
+#[must_use]
+pub fn quoted(key: &Key) -> String {
+    str::from_utf8(key).map_or_else(|_invalid| format!("{key:?}"), |text| format!("{text:?}"))
 }
 
 /// A message from the node.

@@ -22,6 +22,13 @@ const SYNC_AFTER: u64 = 8 << 20;
 
 pub(super) fn run(remote: &Remote<'_>, path: &Path) -> Result<(), Failure> {
     let name = path.display();
+    if path == "-" {
+        return Err(
+            FailureKind::Invalid.because("a backup cannot go to standard output: name a file")
+        );
+    }
+    // A symbolic link keeps pointing to the backup.
+    let path = &fs::canonicalize(path).unwrap_or_else(|_missing| path.to_owned());
     if let Ok(existing) = fs::metadata(path) {
         if !existing.is_file() {
             return Err(FailureKind::Invalid.because(format!("{name} is not a regular file")));

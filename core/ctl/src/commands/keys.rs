@@ -5,7 +5,9 @@ use std::io::{self, IsTerminal as _, Read};
 use std::path::Path;
 
 use serde_json::json;
-use steadfast::control::{Change, Command, Failure, FailureKind, REQUEST_LEN_MAX, Response};
+use steadfast::control::{
+    Change, Command, Failure, FailureKind, REQUEST_LEN_MAX, Response, quoted,
+};
 use steadfast::store::{Entry, Key, KeyRange, Reading, Revision, Value};
 
 use super::Remote;
@@ -122,7 +124,9 @@ fn entry_json(entry: &Entry) -> serde_json::Value {
 fn get(remote: &Remote<'_>, key: &Key, is_local: bool) -> Result<(), Failure> {
     let reading = read(remote.client.local(is_local), KeyRange::key(key), None, 1)?;
     let Some(entry) = reading.into_first() else {
-        return Err(FailureKind::NotFound.because(format!("the key {key:?} does not exist")));
+        return Err(
+            FailureKind::NotFound.because(format!("the key {} does not exist", quoted(key)))
+        );
     };
     if !remote.output.is_json() && !io::stdout().is_terminal() {
         return remote.output.raw(&entry.value);

@@ -50,8 +50,11 @@ fn is_data_directory(path: &Path) -> Result<bool, Failure> {
 }
 
 fn open_error(error: &BuildError) -> Failure {
-    if matches!(error, BuildError::DirectoryInUse { .. }) {
-        FailureKind::Refused.of(error)
+    if let BuildError::DirectoryInUse { directory, .. } = error {
+        FailureKind::Refused.because(format!(
+            "{} is in use: stop its node first",
+            directory.display()
+        ))
     } else {
         FailureKind::Failed.of(error)
     }
