@@ -32,14 +32,17 @@ const DRIVER: &str = "scenarios/src/bin/run_seed.rs";
 const LOOP_END: usize = 400;
 
 /// Files that are not mutated, with the reason.
-const SKIPPED: [(&str, &str); 13] = [
+const SKIPPED: [(&str, &str); 16] = [
+    ("core/src/control", "no simulation runs it"),
     ("core/src/event", "data"),
     ("core/src/runtime/contract", "tests"),
     ("core/src/runtime/tokio", "no simulation runs it"),
     ("core/src/store/contract", "tests"),
     ("core/src/store/etcd/client", "no simulation runs it"),
     ("core/src/status", "no scenario uses it"),
-    ("core/src/system", "no scenario uses it"),
+    ("core/src/system/offline.rs", "no simulation runs it"),
+    ("core/src/system/production.rs", "no simulation runs it"),
+    ("core/src/system/tls.rs", "no simulation runs it"),
     ("core/src/telemetry", "log messages"),
     ("core/src/testing", "tests"),
     ("core/src/store/interceptor.rs", "tests"),
