@@ -41,9 +41,9 @@ review:
 bench *args:
     cargo bench -p steadfast-benches {{args}}
 
-# Check the licenses, sources and duplicate versions of dependencies (needs cargo-deny).
+# Check the licenses, sources, advisories and duplicate versions of dependencies (needs cargo-deny).
 deny:
-    cargo deny check licenses bans sources
+    cargo deny check
 
 # Run the checks that a change must pass.
 ready: check test

@@ -33,6 +33,13 @@ jobs:
           path: target/capsules
           if-no-files-found: ignore
 
+  # Checks the licenses, sources and advisories of dependencies.
+  deny:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: EmbarkStudios/cargo-deny-action@v2
+
   # Runs every scenario with seeds that differ each night.
   sweep:
     if: github.event_name == 'schedule'
