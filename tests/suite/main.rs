@@ -5,6 +5,7 @@ mod coordination_traces;
 mod damaged_files;
 mod determinism;
 mod generated_operations;
+mod invariants;
 mod public_items;
 mod registry_traces;
 mod seeds;

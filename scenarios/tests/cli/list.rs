@@ -34,6 +34,14 @@ fn list_shows_scenarios_specimens_and_faults() {
 }
 
 #[test]
+fn list_groups_by_domain_and_prints_standard_checker_names() {
+    let text = Steadfast::new().run("list");
+    text.assert_stdout_contains("SCENARIOS: supervision\n");
+    text.assert_stdout_contains("\nSPECIMENS (known-bad): store ");
+    text.assert_stdout_contains(" error accounting ");
+}
+
+#[test]
 fn names_are_unique() {
     let list = Steadfast::new().json("list --format json");
     let kinds = ["scenarios", "specimens"].map(|kind| list[kind].as_array().unwrap().clone());

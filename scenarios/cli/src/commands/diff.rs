@@ -11,7 +11,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
-use crate::output::Output;
+use crate::output::{Output, describe_outcome};
 use crate::target::{Target, read_trace, recorded_run, run_once};
 
 #[derive(Debug, Args)]
@@ -127,7 +127,7 @@ fn nearest(
             "no similar passing run was found: pass a run to compare with, such as another --seed",
         ));
     };
-    output.line(format!("{}: {}", failed.name, outcome.key()));
+    output.line(format!("{}: {}", failed.name, describe_outcome(outcome)));
     output.line(format!(
         "it passes {} (the most similar of {} runs)",
         found.change, found.runs

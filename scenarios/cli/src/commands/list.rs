@@ -6,6 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 use steadfast_sim::fault::{Corruption, Delay, ExtendedFault, Fault};
+use steadfast_sim::report::describe_key;
+use terminal_size::terminal_size_of;
 
 use crate::catalogue::{Catalogue, Entry};
 use crate::error::CommandError;
@@ -21,8 +23,11 @@ pub(crate) struct ListArguments {
     format: Format,
 }
 
-/// Line width on a terminal. Redirected output has one line per entry.
-const WIDTH: u16 = 80;
+/// Line width on a terminal that does not report its size.
+const WIDTH_DEFAULT: u16 = 80;
+
+/// Minimum line width, which leaves room for a description beside the longest name.
+const WIDTH_MIN: u16 = 60;
 
 #[derive(Serialize)]
 struct Listing {
@@ -38,6 +43,8 @@ struct Item {
     description: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     caught_by: Option<String>,
+    #[serde(skip)]
+    domain: Option<&'static str>,
 }
 
 pub(super) fn list(
@@ -49,11 +56,11 @@ pub(super) fn list(
     match arguments.format {
         Format::Json => output.json(&listing, "the list")?,
         Format::Text => {
-            section(output, "SCENARIOS", &listing.scenarios);
-            output.line("");
-            section(output, "SPECIMENS (known-bad)", &listing.specimens);
-            output.line("");
-            section(output, "FAULTS", &listing.faults);
+            let domains = &catalogue.builtins.domains;
+            sections(output, "SCENARIOS", &listing.scenarios, domains);
+            sections(output, "SPECIMENS (known-bad)", &listing.specimens, domains);
+            let faults: Vec<&Item> = listing.faults.iter().collect();
+            section(output, "FAULTS", &faults);
         }
     }
     Ok(ExitCode::Passed)
@@ -64,6 +71,7 @@ fn listing(catalogue: &Catalogue) -> Listing {
         name: entry.scenario.name(),
         description: entry.scenario.story(),
         caught_by: entry.caught_by.map(|caught_by| caught_by.to_string()),
+        domain: (catalogue.builtins.domain_of)(entry.scenario.name(), entry.caught_by),
     };
     let (specimens, scenarios) = catalogue
         .iter()
@@ -82,13 +90,45 @@ fn listing(catalogue: &Catalogue) -> Listing {
                 name,
                 description,
                 caught_by: None,
+                domain: None,
             })
             .collect(),
     }
 }
 
-fn section(output: &mut Output, heading: &str, items: &[Item]) {
-    // Wrap the descriptions on a terminal.
+/// Writes one section per domain, then one for the items without a domain.
+fn sections(output: &mut Output, heading: &str, items: &[Item], domains: &[&'static str]) {
+    for domain in domains.iter().copied().map(Some).chain([None]) {
+        let members: Vec<&Item> = items.iter().filter(|item| item.domain == domain).collect();
+        if members.is_empty() {
+            continue;
+        }
+        match domain {
+            Some(domain) => section(output, &format!("{heading}: {domain}"), &members),
+            None => section(output, heading, &members),
+        }
+        output.line("");
+    }
+}
+
+/// Returns the standard names of the checkers in the key of an expected failure. Other keys are
+/// returned unchanged.
+fn checker_names(key: &str) -> String {
+    let Some(rest) = key.strip_prefix("violated/") else {
+        return key.to_owned();
+    };
+    let checkers = rest.split('/').next().unwrap_or(rest);
+    let names: Vec<String> = checkers
+        .split('|')
+        .map(|checker| {
+            describe_key(&format!("violated/{checker}")).unwrap_or_else(|| checker.to_owned())
+        })
+        .collect();
+    names.join(" or ")
+}
+
+fn section(output: &mut Output, heading: &str, items: &[&Item]) {
+    // Wrap the descriptions on a terminal. Redirected output has one line per entry.
     let is_narrow = io::stdout().is_terminal();
     let has_caught_by = items.iter().any(|item| item.caught_by.is_some());
     let headings: &[&str] = if has_caught_by && !is_narrow {
@@ -98,7 +138,8 @@ fn section(output: &mut Output, heading: &str, items: &[Item]) {
     };
     let mut table = Table::new(headings, 0..0);
     for item in items {
-        match &item.caught_by {
+        let caught_by = item.caught_by.as_deref().map(checker_names);
+        match caught_by.as_deref() {
             Some(caught_by) if is_narrow => {
                 table.row([
                     item.name,
@@ -110,7 +151,9 @@ fn section(output: &mut Output, heading: &str, items: &[Item]) {
         }
     }
     if is_narrow {
-        table = table.wrapped(WIDTH);
+        let size = terminal_size_of(io::stdout());
+        let width = size.map_or(WIDTH_DEFAULT, |(width, _)| width.0);
+        table = table.wrapped(width.max(WIDTH_MIN));
     }
     output.table(table);
 }

@@ -15,7 +15,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
-use crate::output::Output;
+use crate::output::{Output, describe_outcome};
 use crate::shell::{further_commands, program, shell_quote};
 use crate::target::{Target, recorded_run, run_once};
 
@@ -234,7 +234,7 @@ fn reseed(
         "{} seed {}: {}",
         first.plan.scenario,
         first.plan.seed,
-        report.outcome.key()
+        describe_outcome(&report.outcome)
     ));
     output.line("runs that fail the same way when reseeded at each time:");
     let runs = arguments.runs;

@@ -19,7 +19,7 @@ use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
-use crate::output::Output;
+use crate::output::{Output, describe_outcome};
 use crate::target::{Target, read_trace, run_once};
 
 #[derive(Debug, Args)]
@@ -408,10 +408,8 @@ fn describe_failure(outcome: &Outcome) -> Option<String> {
     match outcome {
         Outcome::Passed => None,
         Outcome::Violated(violation) => Some(format!(
-            "{}: {}: {} (record {})",
-            outcome.word(),
-            violation.checker,
-            violation.invariant,
+            "{} (record {})",
+            describe_outcome(outcome),
             violation.index
         )),
         Outcome::Stalled { .. } | Outcome::Diverged { .. } | Outcome::Panicked { .. } => {

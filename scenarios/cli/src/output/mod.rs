@@ -10,9 +10,23 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 
 use anstream::AutoStream;
 use serde::Serialize;
+use steadfast_sim::Outcome;
+use steadfast_sim::report::describe_key;
 
 use crate::error::CommandError;
 use table::Table;
+
+/// Returns the key of an outcome in readable form: a violation has the standard names of its
+/// checker and invariant.
+pub(crate) fn describe_outcome(outcome: &Outcome) -> String {
+    let key = outcome.key();
+    let Outcome::Violated(violation) = outcome else {
+        return key;
+    };
+    let stored = format!("{}: {}", violation.checker, violation.invariant);
+    let names = describe_key(&key).unwrap_or(stored);
+    format!("{}: {names}", outcome.word())
+}
 
 /// The writer for command results. Uses colour only on a terminal, and only if `NO_COLOR`
 /// is unset. After the reader closes the pipe, output is discarded, so `steadfast … | head`

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::styling::{AnsiColor, Style};
 use serde::Serialize;
-use steadfast_sim::report::FailureReport;
+use steadfast_sim::report::{FailureReport, describe_key};
 use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
 
@@ -329,9 +329,17 @@ impl Summary {
                 &with_separators(failure.count),
                 &seeds.join(" "),
             ]);
-            table.row([&format!("  {}", failure.outcome), "", ""]);
         }
-        output.table(table);
+        // The names and keys go between the rows, so that they do not widen the first column.
+        let mut lines = table.lines().into_iter();
+        output.line(lines.next().unwrap_or_default());
+        for (line, failure) in lines.zip(&self.failures) {
+            output.line(line);
+            if let Some(names) = describe_key(&failure.outcome) {
+                output.line(format!("  {names}"));
+            }
+            output.line(format!("  {}", failure.outcome));
+        }
         let program = program();
         output.line(format!(
             "replay one with: {program} replay SCENARIO --seed SEED"

@@ -1,128 +1,56 @@
-//! Descriptions of invariants whose names are not self-explanatory.
+//! Standard names of the built-in checkers and invariants.
+//!
+//! Traces, capsules and JSON store keys, which never change. Reports print these names instead.
 
-/// Invariant names and their descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 34] = [
-    (
-        "a_term_comes_from_its_state",
-        "an observer never sees a leader before the store records it",
-    ),
-    (
-        "an_answer_is_what_a_scan_finds",
-        "a query returns exactly the matching names",
-    ),
-    (
-        "applied_in_order",
-        "each node applies the entries of its log in order, without gaps",
-    ),
-    (
-        "both_tables_agree",
-        "the names listed for a process are exactly those that it holds",
-    ),
-    (
-        "committed_by_a_quorum",
-        "every applied entry is durable on a majority",
-    ),
-    (
-        "committed_stays",
-        "an applied entry is present in every later log",
-    ),
-    (
-        "elected_by_a_quorum",
-        "a leader has the votes of a majority",
-    ),
-    ("every_change", "a watch delivers every change, in order"),
-    (
-        "every_failure_is_settled",
-        "each error is returned, escalated or reported, and never dropped",
-    ),
-    (
-        "generations_grow",
-        "each use of a barrier has a higher generation than the one before",
-    ),
-    (
-        "holders_fit",
-        "concurrent holders of a lock have compatible modes",
-    ),
-    (
-        "instances_differ",
-        "two consensus instances never share a location in the store",
-    ),
-    (
-        "judged",
-        "the history can be checked within the search limits",
-    ),
-    (
-        "linearizable",
-        "some sequential order of the operations is consistent with every response",
-    ),
-    (
-        "logs_match",
-        "entries with the same index and term are the same on all nodes",
-    ),
-    (
-        "no_row_is_a_zombie",
-        "every name that a node replicates from a peer also exists on that peer",
-    ),
-    (
-        "nothing_is_counted_twice",
-        "a counter never exceeds the sum of all additions that may have taken effect",
-    ),
-    (
-        "observers_agree",
-        "all observers of an election see the same leader for the same state",
-    ),
-    ("one_leads", "an election has at most one leader at a time"),
-    (
-        "one_value_is_decided",
-        "all participants of a consensus instance decide the same value",
-    ),
-    (
-        "readable",
-        "every recorded event is valid for the history's model",
-    ),
-    ("recorded", "the history has at least one operation"),
-    (
-        "restarts_are_counted",
-        "a supervisor counts each restart within its window",
-    ),
-    ("synced_survives", "synced data survives a crash"),
-    (
-        "terms_grow",
-        "each leader has a higher token than its predecessor",
-    ),
-    (
-        "the_core_agrees",
-        "healed nodes have an accurate membership view of each other",
-    ),
-    (
-        "the_core_sees_the_same",
-        "healed nodes converge on the same names",
-    ),
-    (
-        "the_core_serves",
-        "the registry is available on healed nodes",
-    ),
-    (
-        "the_past_is_refused",
-        "the guarded resource rejects stale fencing tokens",
-    ),
-    (
-        "tokens_grow",
-        "each holder of a lock has a higher token than the one before",
-    ),
-    ("untouched", "a child that did not fail keeps running"),
-    (
-        "votes_grow",
-        "a node votes in increasing terms, at most once per term",
-    ),
-    ("votes_survive", "a node's vote survives a crash"),
-    ("writes_go_on", "writes keep completing despite faults"),
-];
+/// The table of names. Its first lines describe the format.
+const TABLE: &str = include_str!("invariants.txt");
 
-/// Returns the description of an invariant, or `None` if its name is self-explanatory.
-pub(super) fn description(invariant: &str) -> Option<&'static str> {
-    let found = DESCRIPTIONS.binary_search_by_key(&invariant, |(name, _)| name);
-    found.ok().map(|index| DESCRIPTIONS[index].1)
+/// The table's key for linearizability checkers, which are named after their history.
+const ANY_CHECKER: &str = "*";
+
+/// The checker whose invariants are defined by workloads, so that the table cannot list all.
+const CLAIMS: &str = "claims";
+
+/// Returns the standard names of a checker and its invariant, or `None` if they are not built
+/// in or equal the stored keys.
+pub(crate) fn description<'a>(checker: &'a str, invariant: &'a str) -> Option<(&'a str, &'a str)> {
+    let names = match invariant_name(checker, invariant) {
+        Some(name) => (checker_name(checker)?, name),
+        None if checker == CLAIMS => (checker_name(checker)?, invariant),
+        None => (checker, invariant_name(ANY_CHECKER, invariant)?),
+    };
+    (names != (checker, invariant)).then_some(names)
+}
+
+/// Returns the standard wording of `violated/CHECKER/INVARIANT` or `violated/CHECKER`, or `None`
+/// if the key has no other wording. Used by `steadfast-cli`; not public API.
+#[doc(hidden)]
+#[must_use]
+pub fn describe_key(key: &str) -> Option<String> {
+    let rest = key.strip_prefix("violated/")?;
+    let Some((checker, invariant)) = rest.split_once('/') else {
+        return checker_name(rest).map(str::to_owned);
+    };
+    let (checker, invariant) = description(checker, invariant)?;
+    Some(format!("{checker}: {invariant}"))
+}
+
+fn checker_name(checker: &str) -> Option<&'static str> {
+    let heading = format!("[{checker}] ");
+    TABLE
+        .lines()
+        .find_map(|line| line.strip_prefix(heading.as_str()))
+}
+
+fn invariant_name(checker: &str, invariant: &str) -> Option<&'static str> {
+    let heading = format!("[{checker}] ");
+    let row = format!("{invariant} | ");
+    TABLE
+        .lines()
+        .skip_while(|line| !line.starts_with(heading.as_str()))
+        .skip(1)
+        .take_while(|line| !line.starts_with('['))
+        .find_map(|line| line.strip_prefix(row.as_str()))
 }
 
 #[cfg(test)]
@@ -130,9 +58,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn descriptions_are_sorted_and_found_by_name() {
-        assert!(DESCRIPTIONS.is_sorted_by_key(|(name, _)| name));
-        assert!(description("untouched").unwrap().contains("keeps running"));
-        assert_eq!(description("no task outlives its owner"), None);
+    fn built_in_keys_have_standard_names() {
+        assert_eq!(
+            describe_key("violated/gates/one_holds_a_barrier").as_deref(),
+            Some("barriers: a barrier has at most one holder")
+        );
+        assert_eq!(
+            describe_key("violated/books").as_deref(),
+            Some("error accounting")
+        );
+    }
+
+    #[test]
+    fn history_names_and_workload_invariants_are_kept() {
+        assert_eq!(
+            description("orders", "recorded"),
+            Some(("orders", "the history has at least one operation"))
+        );
+        assert_eq!(
+            description("claims", "balances add up"),
+            Some(("assertion", "balances add up"))
+        );
+    }
+
+    #[test]
+    fn unknown_and_unchanged_keys_have_no_description() {
+        assert_eq!(description("epochs", "tokens_grow"), None);
+        assert_eq!(description("gates", "tokens_grow"), None);
+        assert_eq!(description("orders", "linearizable"), None);
+        assert_eq!(describe_key("stalled"), None);
     }
 }

@@ -99,6 +99,14 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     let mut lines = vec![heading];
     lines.extend(capped(&detail, DETAIL_LINES_MAX, "  "));
     lines.push(format!("  {}", failure_time(report)));
+    if let Outcome::Violated(violation) = &report.outcome
+        && description(&violation.checker, &violation.invariant).is_some()
+    {
+        lines.push(format!(
+            "  stored key: {}: {}",
+            violation.checker, violation.invariant
+        ));
+    }
     lines
 }
 
@@ -152,9 +160,9 @@ fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
     match &report.outcome {
         Outcome::Passed => Vec::new(),
         Outcome::Violated(violation) => {
-            let mut lines = vec![format!("{}: {}", violation.checker, violation.invariant)];
-            lines
-                .extend(description(&violation.invariant).map(|text| format!("invariant: {text}")));
+            let stored = (violation.checker.as_str(), violation.invariant.as_str());
+            let (checker, invariant) = description(stored.0, stored.1).unwrap_or(stored);
+            let mut lines = vec![format!("{checker}: {invariant}")];
             lines.extend(violation.detail.lines().map(str::to_owned));
             lines
         }

@@ -15,7 +15,7 @@ use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
 use crate::options::Format;
-use crate::output::{Output, progress};
+use crate::output::{Output, describe_outcome, progress};
 use crate::sweep::failure_groups::{FailedRun, FailureGroup, FailureGroups, ShrunkRun};
 use crate::sweep::summary::REPORTS_MAX;
 
@@ -206,9 +206,7 @@ fn headline(outcome: &Outcome) -> String {
     let word = outcome.word();
     match outcome {
         Outcome::Passed => word.to_owned(),
-        Outcome::Violated(violation) => {
-            format!("{word}: {}: {}", violation.checker, violation.invariant)
-        }
+        Outcome::Violated(_) => describe_outcome(outcome),
         Outcome::Stalled { bound, .. } => format!("{word}: {bound}"),
         Outcome::Diverged { index, .. } => format!("{word} at record {index}"),
         Outcome::Panicked { text, .. } => {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::rows::{Bar, Group, Point, Row};
+use crate::diagnose::report::description;
 use crate::record::Outcome;
 use crate::trace::Record;
 
@@ -44,7 +45,10 @@ impl Failure {
                     time: violation.time,
                     record: violation.index,
                 };
-                let title = format!("{} ({})", humanize(&violation.invariant), violation.checker);
+                let title = match description(&violation.checker, &violation.invariant) {
+                    Some((checker, invariant)) => format!("{invariant} ({checker})"),
+                    None => format!("{} ({})", humanize(&violation.invariant), violation.checker),
+                };
                 (at, title, violation.detail.clone())
             }
             Outcome::Stalled { bound, live } => {
