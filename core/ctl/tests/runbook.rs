@@ -4,6 +4,7 @@
 #![expect(clippy::print_stdout, reason = "the transcript is the test's output")]
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -42,7 +43,7 @@ impl Service {
         Self { directory, nodes }
     }
 
-    fn path(&self, name: impl ToString) -> PathBuf {
+    fn path(&self, name: impl Display) -> PathBuf {
         self.directory.path().join(name.to_string())
     }
 
