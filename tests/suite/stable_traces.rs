@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::{Context, SystemBuilder, SystemError};
 use steadfast_sim::trace::StableTrace;
 use steadfast_sim::trace::render::Domain;
-use steadfast_sim::{Test, assert_trace_snapshot, test};
+use steadfast_sim::{Test, TestError, assert_trace_snapshot, test};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -121,4 +121,34 @@ fn another_child_leaves_the_supervision_of_a_worker_unchanged() {
     let log = |edit| archive(edit).nodes(1).stable(worker.clone()).event_log(1);
     assert_trace_snapshot!(log(Edit::None));
     assert_eq!(log(Edit::IdleWorkerBefore), log(Edit::None));
+}
+
+/// Every node takes the lock once, and the first also registers a name.
+async fn competitor(context: Context) -> Result<(), TestError> {
+    let system = context.system()?;
+    let held = system.lock("archive", SECOND * 5).await?;
+    context.sleep(SECOND).await;
+    if system.store()?.get("taken").await?.is_none() {
+        system.store()?.put("taken", "yes").await?;
+        context.register("jobs", "first").await?;
+    }
+    held.release().await?;
+    pending().await
+}
+
+#[test]
+fn broad_selections_give_one_text_on_every_seed() {
+    let service = |system: SystemBuilder| {
+        let system = system.names("jobs").store();
+        system.worker("competitor", competitor)
+    };
+    let all = StableTrace::new;
+    let registry = all().domain(Domain::Registry);
+    for form in [all(), registry, all().domain(Domain::Coordination)] {
+        let competition = || test("competition").system(service).stable(form.clone());
+        let expected = competition().event_log(0);
+        for seed in 1..8 {
+            assert_eq!(competition().event_log(seed), expected, "{form:?}, {seed}");
+        }
+    }
 }

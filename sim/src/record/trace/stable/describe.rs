@@ -35,6 +35,7 @@ const UNSTABLE: &[(&str, &str)] = &[
     ("Consensus", "took"),
     ("Consensus", "waited"),
     ("Session", "process"),
+    ("Registry", "entries"),
     ("Registry", "missed"),
     ("Registry", "revision"),
     ("Supervision", "delay"),

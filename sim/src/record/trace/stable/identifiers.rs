@@ -82,6 +82,12 @@ impl Numbering {
     }
 }
 
+/// Returns the original numbers of the nodes that `text` mentions, in order.
+pub(super) fn nodes_in(text: &str) -> impl Iterator<Item = u64> {
+    let ids = pieces(text).filter_map(|(_, id)| id);
+    ids.filter_map(|(kind, [node, ..])| (kind == Kind::Node).then_some(node))
+}
+
 fn name(kind: Kind, number: Option<usize>) -> String {
     let letter = number.and_then(|number| ('A'..='Z').nth(number - 1));
     let number = number.map_or_else(|| "?".to_owned(), |number| number.to_string());

@@ -8,18 +8,18 @@ mod identifiers;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
 
 use steadfast::runtime::NodeId;
 
 use self::describe::{Describer, Hold, Line, Section, Thread};
-use self::identifiers::Numbering;
+use self::identifiers::{Numbering, nodes_in};
 use super::Record;
 use super::filter::{Filter, FilterError};
-use super::render::{Domain, Domains};
-use crate::trace::{NodeEvent, TraceEvent};
+use super::render::{Domain, Domains, domain};
+use crate::trace::{NodeEvent, Phase, RunEvent, TraceEvent};
 
 /// The domains that are shown if none is selected.
 const DEFAULT_DOMAINS: Domains = Domains::NONE
@@ -27,6 +27,15 @@ const DEFAULT_DOMAINS: Domains = Domains::NONE
     .with(Domain::Registry)
     .with(Domain::Supervision)
     .with(Domain::Failure);
+
+/// The domains whose events in the shutdown at the end of a run depend on the order in which
+/// the nodes stop. For example, the last node has no quorum to release its locks.
+const RACING_DOMAINS: [Domain; 4] = [
+    Domain::Coordination,
+    Domain::Registry,
+    Domain::Membership,
+    Domain::Failure,
+];
 
 /// Renders a trace in a form that unrelated changes to the program do not affect, for
 /// snapshot tests.
@@ -99,22 +108,71 @@ impl StableTrace {
         let domains = self.domains.unwrap_or(DEFAULT_DOMAINS);
         let selected = self.filter.clone().domains(domains).select(records)?;
         let describer = Describer::new(records);
+        let race_start = shutdown_race(records).unwrap_or(records.len());
         let mut sections = BTreeMap::<Section, Groups>::new();
         for position in selected {
-            let (section, line) = describer.describe(position, &records[position]);
-            sections.entry(section).or_default().add(line);
+            let record = &records[position];
+            if position < race_start || !RACING_DOMAINS.contains(&domain(&record.event)) {
+                let (section, line) = describer.describe(position, record);
+                sections.entry(section).or_default().add(line);
+            }
         }
+        let sections: Vec<(Section, Vec<Group>)> = sections
+            .into_iter()
+            .map(|(section, groups)| (section, groups.into_text(records)))
+            .collect();
         let mut numbering = Numbering::new(self.keeps_node_names);
+        let ranks = node_ranks(&sections, &numbering);
         let mut text = String::new();
-        for (section, groups) in sections {
-            let mut groups = groups.into_text(records);
-            numbering.rank(groups.iter().map(|(_, group)| group.as_str()));
-            groups.sort_by_cached_key(|(order, group)| (*order, numbering.masked(group)));
+        for (section, mut groups) in sections {
+            numbering.rank(groups.iter().map(|group| group.text.as_str()));
+            groups.sort_by_cached_key(|group| {
+                let nodes: Vec<_> = nodes_in(&group.text).map(|node| ranks.get(&node)).collect();
+                (group.order, numbering.masked(&group.text), nodes)
+            });
             writeln!(text, "{section}").expect("writing to a string cannot fail");
-            text.extend(groups.iter().map(|(_, group)| numbering.renumbered(group)));
+            text.extend(groups.iter().map(|group| numbering.renumbered(&group.text)));
         }
         Ok(text)
     }
+}
+
+/// Returns the position at which the simulator starts to stop the nodes, if there are several.
+fn shutdown_race(records: &[Record]) -> Option<usize> {
+    let nodes: BTreeSet<NodeId> = records.iter().filter_map(|record| record.node).collect();
+    if nodes.len() < 2 {
+        return None;
+    }
+    let stop = TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop });
+    records.iter().position(|record| record.event == stop)
+}
+
+/// Ranks the nodes by their events in all sections. Groups with equal texts follow this order,
+/// so that a node's letter depends on its role and not on its real number.
+fn node_ranks(sections: &[(Section, Vec<Group>)], blank: &Numbering) -> BTreeMap<u64, usize> {
+    let mut roles = BTreeMap::<u64, Vec<_>>::new();
+    for (section, groups) in sections {
+        for group in groups {
+            let text = blank.masked(&group.text);
+            for (mention, node) in nodes_in(&group.text).enumerate() {
+                let part = (section, group.order, text.clone(), mention);
+                roles.entry(node).or_default().push(part);
+            }
+        }
+    }
+    let mut roles: Vec<_> = roles.into_iter().collect();
+    for (_, role) in &mut roles {
+        role.sort();
+    }
+    roles.sort_by(|(_, left), (_, right)| left.cmp(right));
+    roles.into_iter().map(|(node, _)| node).zip(0..).collect()
+}
+
+/// The events of one thread on one node.
+struct Group {
+    /// The position in the store's order, or `u64::MAX` if the group has none.
+    order: u64,
+    text: String,
 }
 
 /// The events of one section, split into groups whose internal order is meaningful.
@@ -138,8 +196,7 @@ impl Groups {
         lines.push(line);
     }
 
-    /// Returns the text of each group, with its position in the store's order if it has one.
-    fn into_text(self, records: &[Record]) -> Vec<(u64, String)> {
+    fn into_text(self, records: &[Record]) -> Vec<Group> {
         let holds: BTreeMap<u64, Range<usize>> = self
             .0
             .iter()
@@ -158,7 +215,8 @@ impl Groups {
                 writeln!(text, "    {}{relations}", line.text)
                     .expect("writing to a string cannot fail");
             }
-            (thread.order().unwrap_or(u64::MAX), text)
+            let order = thread.order().unwrap_or(u64::MAX);
+            Group { order, text }
         };
         self.0.into_iter().map(group_text).collect()
     }
