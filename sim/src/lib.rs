@@ -39,7 +39,7 @@
 //!     .run_clients(clients);
 //! ```
 //!
-//! - [`test()`] builds a simulated test for `cargo test` or `cargo nextest`.
+//! - [`test()`] or [`this_test`] builds a simulated test for `cargo test` or `cargo nextest`.
 //! - [`Clients`] generates a random workload and checks its history for linearizability.
 //! - [`ScenarioBuilder`] builds a reusable [`Scenario`], and [`run_plan`] runs it once.
 //! - [`replay()`] turns a stored failure into a regression test.
@@ -106,7 +106,7 @@ pub use run::host_support as __host;
 #[doc(hidden)]
 pub use run::runtime::tokio_support as __tokio;
 pub use run::runtime::{SimRuntime, sockets};
-pub use run::{BoxFuture, Scenario, ScenarioBuilder, TestError, World, etcd, run_plan};
+pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, etcd, run_plan};
 #[doc(hidden)]
 pub use run::{isolation, real};
 pub use search::capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
@@ -119,7 +119,7 @@ pub use search::{coverage, shrink, sweep};
 pub use steadfast::runtime::NodeId;
 pub use testing::{
     CAPSULE_VARIABLE, Client, ClientCall, Clients, NotDone, ProgramEnd, SEED_VARIABLE, Test,
-    assert_passes, replay, test,
+    assert_passes, replay, test, this_test,
 };
 
 // The items of the following modules come from more than one layer, or from a private module.

@@ -224,6 +224,7 @@ const SIM_LAYERS: &[&str] = &[
     "diagnose/view",
     "run/os",
     "run/panic",
+    "run/incident",
     "run/injector",
     "run/runtime",
     "run/world",

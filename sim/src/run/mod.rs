@@ -20,6 +20,7 @@ mod driver;
 pub mod etcd;
 mod history_recorder;
 pub mod host_support;
+mod incident;
 mod injector;
 pub mod isolation;
 mod os;
@@ -34,6 +35,7 @@ mod world;
 
 pub use driver::run_plan;
 pub use history_recorder::{HistoryRecorder, RecordedCall};
+pub use incident::Incident;
 pub use os::Reachability;
 pub(crate) use os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 pub(crate) use panic::{Quiet, catch};

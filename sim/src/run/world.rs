@@ -11,6 +11,7 @@ use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::runtime::{Incarnation, NodeId};
 
+use super::incident::{Incident, Incidents};
 use super::runtime::{Shared, SimRuntime, WorldSleep, nanoseconds};
 use crate::plan::Plan;
 use crate::trace::{RunEvent, TraceEvent};
@@ -146,6 +147,21 @@ impl World {
     #[must_use]
     pub fn core(&self) -> Vec<NodeId> {
         self.0.lock().injector.core()
+    }
+
+    /// Returns the incidents that all nodes have reported so far, oldest first, including those
+    /// of nodes that have since crashed.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there were more than 10,000.
+    #[must_use]
+    pub fn incidents(&self) -> Vec<Incident> {
+        let incidents = self.0.lock().journal.incidents.all();
+        incidents.unwrap_or_else(|| {
+            let limit = Incidents::KEPT_MAX;
+            panic!("the run has more than {limit} incidents, which is the limit of `incidents`")
+        })
     }
 
     /// Records a note in the trace. Scenario checkers can read notes, and faults can be

@@ -17,7 +17,7 @@ use crate::run::{TestError, World};
 /// The delay before a failed start is retried.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) type Configure = dyn Fn(SystemBuilder) -> SystemBuilder + Send + Sync;
+pub(super) type Configure = dyn Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync;
 
 /// The most recently started system of each node in a run.
 #[derive(Default)]
@@ -48,7 +48,7 @@ pub(super) async fn start(
         if nodes > 1 {
             builder = builder.nodes(1..=nodes);
         }
-        match service(builder).start_on(&node).await {
+        match service(runtime.node(), builder).start_on(&node).await {
             Ok(system) => {
                 let systems = runtime.shared_state::<Systems>();
                 systems.insert(runtime, system);

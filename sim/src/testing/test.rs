@@ -11,6 +11,7 @@ use std::time::Duration;
 use steadfast::SystemBuilder;
 use steadfast::actor::ClusterActor;
 use steadfast::process::Node;
+use steadfast::runtime::NodeId;
 
 use super::actors;
 use super::clients::{ClientWorkload, Clients, OperationMix, Tally};
@@ -18,14 +19,15 @@ use super::determinism::first_difference;
 use super::failure::failure_text;
 use super::programs::{Programs, both};
 use super::runs::{Runs, TestResult, plan_digest};
+use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::snapshot::exact_snapshot_model;
 use super::stored_plan::{self, StoredPlan};
 use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
 use crate::check::Checker;
-use crate::fault::{Episode, Swarm};
-use crate::isolation::{Monitor, RealIo, relay_with_digest};
+use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
+use crate::isolation::{Monitor, RealIo, relay_with_digest, test_name};
 use crate::plan::{Plan, SimulationModel};
 use crate::record::Outcome;
 use crate::run::runtime::SimRuntime;
@@ -69,7 +71,9 @@ pub struct Test {
     pub(super) programs: Programs,
     pub(super) services: Services,
     duration: Option<Duration>,
+    ends_early: bool,
     faults: Option<Box<FaultsFn>>,
+    scheduled: Vec<ScheduledFault>,
     swarm: Option<Swarm>,
     clients: Option<Box<ClientsFn>>,
     operations: Option<OperationMix>,
@@ -131,7 +135,9 @@ pub fn test(name: &'static str) -> Test {
         programs: Programs::default(),
         services: Services::default(),
         duration: None,
+        ends_early: false,
         faults: None,
+        scheduled: Vec::new(),
         swarm: None,
         clients: None,
         operations: None,
@@ -147,6 +153,16 @@ pub fn test(name: &'static str) -> Test {
         stable: None,
         real_io: RealIo::default(),
     }
+}
+
+/// Like [`test()`], but names the test after the `#[test]` function that calls it.
+///
+/// The name comes from the current thread, and is `test` if that is the main thread or has none.
+#[track_caller]
+pub fn this_test() -> Test {
+    let path = test_name().unwrap_or_else(|| "test".to_owned());
+    let path: &str = path.leak();
+    test(path.rsplit_once("::").map_or(path, |(_, name)| name))
 }
 
 impl Test {
@@ -165,9 +181,16 @@ impl Test {
 
     /// Sets the duration of the test in simulated time. Defaults to 10 seconds. The closure
     /// of [`run`](Self::run) must complete within it. Faults continue for the whole
-    /// duration, even if the closure completes early.
+    /// duration, even if the closure completes early; see [`end_early`](Self::end_early).
     pub fn duration(mut self, duration: Duration) -> Self {
         self.duration = Some(duration);
+        self
+    }
+
+    /// Ends the test when the closure of [`run`](Self::run) and the [clients](Self::clients) have
+    /// completed, which makes [`duration`](Self::duration) a timeout. Later faults do not start.
+    pub const fn end_early(mut self) -> Self {
+        self.ends_early = true;
         self
     }
 
@@ -190,6 +213,56 @@ impl Test {
     pub fn faults(mut self, draw: impl Fn(u64) -> Vec<Episode> + Send + Sync + 'static) -> Self {
         self.faults = Some(Box::new(draw));
         self
+    }
+
+    /// Adds a fault on one node during `time`, measured from the start of the run. `name` is
+    /// that of a [host](Self::host), of a node such as `"n2"`, or `"leader"` for the node that
+    /// leads the replicated store when the fault starts. A message fault affects all links of
+    /// the node.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use steadfast_sim::fault::Fault;
+    ///
+    /// let secs = Duration::from_secs;
+    /// let test = steadfast_sim::test("outages")
+    ///     .inject(Fault::DiskFull, "n1", secs(1)..secs(2))
+    ///     .crash("n2", secs(3)..secs(4));
+    /// ```
+    ///
+    /// Running the test panics if the name is unknown, or if `time` ends before it starts.
+    pub fn inject(
+        mut self,
+        fault: impl Into<Fault>,
+        name: &'static str,
+        time: Range<Duration>,
+    ) -> Self {
+        let fault = fault.into();
+        self.scheduled.push(ScheduledFault { fault, name, time });
+        self
+    }
+
+    /// Isolates a node during `time`, and drops its messages in flight. See
+    /// [`inject`](Self::inject) for the arguments.
+    pub fn partition(self, name: &'static str, time: Range<Duration>) -> Self {
+        self.inject(Fault::Cut { in_flight: true }, name, time)
+    }
+
+    /// Crashes a node at the start of `time`, and starts it again with its synced data at the
+    /// end. See [`inject`](Self::inject) for the arguments.
+    pub fn crash(self, name: &'static str, time: Range<Duration>) -> Self {
+        self.inject(Fault::Crash { wipe_disk: false }, name, time)
+    }
+
+    /// Stops a node gracefully at the start of `time`, and starts it again at the end. See
+    /// [`inject`](Self::inject) for the arguments.
+    pub fn restart(self, name: &'static str, time: Range<Duration>) -> Self {
+        self.inject(ExtendedFault::Stop, name, time)
+    }
+
+    /// Pauses a node during `time`. See [`inject`](Self::inject) for the arguments.
+    pub fn pause(self, name: &'static str, time: Range<Duration>) -> Self {
+        self.inject(Fault::Pause, name, time)
     }
 
     /// Adds random faults that differ from seed to seed.
@@ -248,7 +321,7 @@ impl Test {
     /// |---|---|
     /// | [`system`](Self::system) | `.actors::<A>()` and a Raft store, which needs the `raft` feature of `steadfast` |
     /// | [`duration`](Self::duration) | 60 seconds |
-    /// | [`faults`](Self::faults) or [`swarm`](Self::swarm) | message faults, crashes, kills, pauses, slow nodes and disks, bounded clock faults, torn writes, store errors, graceful stops and rolling restarts |
+    /// | [`faults`](Self::faults), [`swarm`](Self::swarm) or a [single fault](Self::inject) | message faults, crashes, kills, pauses, slow nodes and disks, bounded clock faults, torn writes, store errors, graceful stops and rolling restarts |
     ///
     /// # Panics
     ///
@@ -265,7 +338,8 @@ impl Test {
             self = self.system(move |builder| builder.nodes(1..=nodes).actors::<A>());
         }
         self.duration.get_or_insert(actors::DURATION);
-        let has_faults = self.faults.is_some() || self.swarm.is_some();
+        let has_faults =
+            self.faults.is_some() || self.swarm.is_some() || !self.scheduled.is_empty();
         let change = self.change.take();
         let test = self.plan(move |plan| {
             plan.limits.stop = plan.limits.stop.max(actors::STOP_LIMIT);
@@ -378,8 +452,17 @@ impl Test {
     /// [`restart_on_failure`](Self::restart_on_failure) and
     /// [`allow_failure`](Self::allow_failure).
     pub fn system(
-        mut self,
+        self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
+    ) -> Self {
+        self.system_per_node(move |_node, builder| service(builder))
+    }
+
+    /// Like [`system`](Self::system), but also passes the ID of the node that starts, so that
+    /// nodes can have different roles.
+    pub fn system_per_node(
+        mut self,
+        service: impl Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
         let service: Arc<Configure> = Arc::new(service);
         let boot = move |node, plan| start(node, plan, service.clone());
@@ -558,7 +641,9 @@ impl Test {
                 None => driving,
             }
         };
-        self.scenario = self.scenario.ends_with_drive(has_programs);
+        self.scenario = self
+            .scenario
+            .ends_with_drive(has_programs || self.ends_early);
         let Some(clients) = self.clients.take() else {
             self.scenario = self.scenario.drive(drive);
             return self;
@@ -722,6 +807,9 @@ impl Test {
         let (nodes, duration) = (self.node_count(), self.duration);
         let (hosts, start) = (self.programs.nodes(), self.programs.starter());
         let (faults, swarm, operations) = (self.faults, self.swarm, self.operations);
+        let host_names = self.programs.host_names();
+        let resolve = |fault: &ScheduledFault| fault.episode(&host_names, nodes);
+        let scheduled: Vec<Episode> = self.scheduled.iter().map(resolve).collect();
         let change = self.change;
         let plan = move |plan: &mut Plan| {
             plan.topology.nodes = nodes;
@@ -731,6 +819,7 @@ impl Test {
             if let Some(draw) = &faults {
                 plan.episodes = draw(plan.seed);
             }
+            plan.episodes.extend_from_slice(&scheduled);
             if let Some(swarm) = &swarm {
                 plan.episodes.extend(swarm.draw(plan.seed, &plan.topology));
             }
@@ -741,7 +830,7 @@ impl Test {
                 change(plan);
             }
         };
-        let install = self.services.installer(self.programs.host_names(), nodes);
+        let install = self.services.installer(host_names, nodes);
         let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
         let prepare = move |runtime: &SimRuntime| {
             monitor.install();

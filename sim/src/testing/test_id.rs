@@ -43,7 +43,7 @@ impl TestId {
         if let Some(test) = &self.test {
             command.push(' ');
             command.push_str(test);
-            command.push_str(" -- --exact");
+            command.push_str(" -- --exact --include-ignored");
         }
         command
     }

@@ -6,6 +6,7 @@ use steadfast::runtime::audit::Evidence;
 use crate::check::{Checker, Findings};
 use crate::explain::explain;
 use crate::record::{Outcome, Run, RunReport, Violation};
+use crate::run::incident::Incidents;
 use crate::run::panic::{Caught, catch};
 use crate::trace::{Capture, NetEvent, Recorder, RunEvent, TraceEvent};
 
@@ -23,6 +24,7 @@ pub(crate) struct Journal {
     /// Whether message records are neither captured nor read by a checker.
     messages_are_unseen: bool,
     findings: Findings,
+    pub(crate) incidents: Incidents,
     recorded_outcome: Option<Outcome>,
     /// Whether the record limit was reached. The live tasks have yet to be listed.
     full: bool,
@@ -39,6 +41,7 @@ impl Journal {
             traffic_is_read,
             checkers,
             findings: Findings::new(),
+            incidents: Incidents::default(),
             recorded_outcome: None,
             full: false,
             closed: false,
@@ -52,6 +55,7 @@ impl Journal {
         }
         let traffic = matches!(event, TraceEvent::Net(_) | TraceEvent::Disk(_));
         let record = self.recorder.record(time, node, event);
+        self.incidents.observe(record);
         if !traffic || self.traffic_is_read {
             // A checker's panic must not be attributed to the code under test.
             let checked = catch(|| {

@@ -4,6 +4,7 @@ mod determinism;
 mod failure;
 mod kept;
 mod recovery;
+mod shorthands;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process;
@@ -61,7 +62,8 @@ fn failure_names_its_seed_and_the_command() {
     assert!(text.contains("the story so far"), "{text}");
     assert!(text.lines().count() <= LINES_MAX);
     let name = "testing::tests::failure_names_its_seed_and_the_command";
-    let command = format!("STEADFAST_SEED=13 cargo test -p steadfast-sim {name} -- --exact");
+    let flags = "--exact --include-ignored";
+    let command = format!("STEADFAST_SEED=13 cargo test -p steadfast-sim {name} -- {flags}");
     assert_eq!(text.lines().last(), Some(command.as_str()), "{text}");
 }
 

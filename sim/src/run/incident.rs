@@ -1,0 +1,61 @@
+//! The incidents of a run, for a test's assertions.
+
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, FailureEvent};
+use steadfast::failure::Severity;
+use steadfast::runtime::NodeId;
+
+use crate::trace::{Record, TraceEvent};
+
+/// A reported failure, or another condition that needs an operator's attention. See
+/// [`World::incidents`](super::World::incidents).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Incident {
+    /// The node that reported it.
+    pub node: NodeId,
+    /// The simulated time since the start of the run.
+    pub time: Duration,
+    /// The severity.
+    pub severity: Severity,
+    /// The description, as in the log.
+    pub what: Label,
+}
+
+/// The first incidents of a run.
+#[derive(Default)]
+pub(crate) struct Incidents {
+    kept: Vec<Incident>,
+    has_overflowed: bool,
+}
+
+impl Incidents {
+    pub(crate) const KEPT_MAX: usize = 10_000;
+
+    pub(crate) fn observe(&mut self, record: &Record) {
+        let (TraceEvent::Core(Event::Failure(event)), Some(node)) = (&record.event, record.node)
+        else {
+            return;
+        };
+        let FailureEvent::Incident { severity, what, .. } = event else {
+            return;
+        };
+        if self.kept.len() == Self::KEPT_MAX {
+            self.has_overflowed = true;
+            return;
+        }
+        self.kept.push(Incident {
+            node,
+            time: Duration::from_nanos(record.time),
+            severity: *severity,
+            what: what.clone(),
+        });
+    }
+
+    /// Returns the incidents, or `None` if there were too many to keep.
+    pub(crate) fn all(&self) -> Option<Vec<Incident>> {
+        (!self.has_overflowed).then(|| self.kept.clone())
+    }
+}
