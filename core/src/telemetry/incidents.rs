@@ -43,7 +43,8 @@ impl Incidents {
 }
 
 /// Returns the severity, log name and description of an event, if it is an incident.
-pub(super) fn describe(event: &Event) -> Option<(Severity, &'static str, Label)> {
+#[must_use]
+pub fn describe(event: &Event) -> Option<(Severity, &'static str, Label)> {
     use Severity::{Error, Warning};
     let (severity, name, what): (_, _, Label) = match event {
         Event::Failure(FailureEvent::Incident { severity, what, .. }) => {

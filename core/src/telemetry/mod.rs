@@ -160,6 +160,9 @@ mod tests;
 #[cfg(feature = "raft")]
 pub(crate) use engine_log::without_engine_log;
 pub(crate) use events::{is_debug_enabled, is_enabled};
+/// For the simulator; not public API.
+#[doc(hidden)]
+pub use incidents::describe as describe_incident;
 #[cfg(feature = "http")]
 pub(crate) use metrics::Metrics;
 pub(crate) use peers::{PeerView, Presence};

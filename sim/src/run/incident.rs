@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use steadfast::Label;
-use steadfast::event::{Event, FailureEvent};
 use steadfast::failure::Severity;
 use steadfast::runtime::NodeId;
+use steadfast::telemetry::describe_incident;
 
 use crate::trace::{Record, TraceEvent};
 
-/// A reported failure, or another condition that needs an operator's attention. See
+/// An event that needs an operator's attention, as listed on a node's status page. See
 /// [`World::incidents`](super::World::incidents).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,7 +20,9 @@ pub struct Incident {
     pub time: Duration,
     /// The severity.
     pub severity: Severity,
-    /// The description, as in the log.
+    /// The name of the event in the log, such as `failure.incident` or `child.exited`.
+    pub event: &'static str,
+    /// A description of the event.
     pub what: Label,
 }
 
@@ -35,11 +37,10 @@ impl Incidents {
     pub(crate) const KEPT_MAX: usize = 10_000;
 
     pub(crate) fn observe(&mut self, record: &Record) {
-        let (TraceEvent::Core(Event::Failure(event)), Some(node)) = (&record.event, record.node)
-        else {
+        let (TraceEvent::Core(event), Some(node)) = (&record.event, record.node) else {
             return;
         };
-        let FailureEvent::Incident { severity, what, .. } = event else {
+        let Some((severity, event, what)) = describe_incident(event) else {
             return;
         };
         if self.kept.len() == Self::KEPT_MAX {
@@ -49,8 +50,9 @@ impl Incidents {
         self.kept.push(Incident {
             node,
             time: Duration::from_nanos(record.time),
-            severity: *severity,
-            what: what.clone(),
+            severity,
+            event,
+            what,
         });
     }
 

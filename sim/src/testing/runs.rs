@@ -35,6 +35,8 @@ pub(super) struct Runs {
     pub(super) id: TestId,
     /// A report line that maps node names to programs.
     pub(super) machines: Option<String>,
+    /// The kinds of the faults that the test scheduled by name.
+    pub(super) scheduled: Vec<&'static str>,
 }
 
 /// The result of a test's runs.
@@ -89,6 +91,7 @@ impl Runs {
             .iter()
             .flat_map(Reachability::never_held)
             .collect();
+        summary.scheduled = self.scheduled.iter().map(ToString::to_string).collect();
         summary.run_warnings = self.monitor.warnings();
         Ok(TestResult::Passed(summary))
     }

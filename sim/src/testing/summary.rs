@@ -1,6 +1,6 @@
 //! The summary of a passing test, with warnings if it exercised nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
 
@@ -20,6 +20,8 @@ pub(super) struct Summary {
     planned: u64,
     /// The number of effective episodes, by fault name.
     effective: BTreeMap<String, u64>,
+    /// The kinds of faults that the test scheduled by name, and so expects to be effective.
+    pub(super) scheduled: BTreeSet<String>,
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     is_whole_test: bool,
     pub(super) counts: OperationCounts,
@@ -81,6 +83,14 @@ impl Summary {
                 "{name} passed, but none of its {planned} planned faults had any effect: check \
                  that they overlap with the workload"
             ));
+        } else {
+            let is_unused = |fault: &&String| !self.effective.contains_key(*fault);
+            for fault in self.scheduled.iter().filter(is_unused) {
+                warnings.push(format!(
+                    "{name} passed, but its scheduled {fault} had no effect: check that it \
+                     overlaps with the workload, and that its target exists at that time"
+                ));
+            }
         }
         for assertion in &self.never_held {
             // A test need not reach every case of the library.

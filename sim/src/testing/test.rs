@@ -230,7 +230,8 @@ impl Test {
     ///     .crash("n2", secs(3)..secs(4));
     /// ```
     ///
-    /// Running the test panics if the name is unknown, or if `time` ends before it starts.
+    /// The test warns if no fault of this kind had an effect, for example because there was no
+    /// leader. Running it panics if the name is unknown, or if `time` ends before it starts.
     pub fn inject(
         mut self,
         fault: impl Into<Fault>,
@@ -702,6 +703,11 @@ impl Test {
             tally: self.tally.clone(),
             id,
             machines: self.programs.machines(),
+            scheduled: self
+                .scheduled
+                .iter()
+                .map(|scheduled| scheduled.fault.word())
+                .collect(),
             scenario: self.into_scenario(monitor.clone()),
             monitor,
         }

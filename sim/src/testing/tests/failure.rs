@@ -221,6 +221,8 @@ fn test_without_effective_faults_or_successful_operations_warns() {
     summary.add(&run(true));
     summary.counts.ok = 1;
     assert_eq!(summary.coverage_warnings(), Vec::<String>::new());
+    summary.scheduled.insert("disk_full".to_owned());
+    assert!(summary.coverage_warnings()[0].contains("its scheduled disk_full had no effect"));
     assert_eq!(
         summary.to_string(),
         "calm: 2 runs passed, 14 messages, 1 of 2 faults effective (1 drop), 1 of 5 client \

@@ -87,12 +87,12 @@ fn test_ends_with_its_body_only_on_request() {
 }
 
 #[test]
-fn incident_of_one_node_remains_after_its_crash() {
-    async fn reporter(context: Context) {
+fn incidents_of_one_node_remain_after_its_crash() {
+    async fn reporter(context: Context) -> io::Result<()> {
         context.sleep(SECOND * 3 / 4).await;
         let failure = context.node().failure(io::Error::other("no space"));
         failure.report(Severity::Warning);
-        pending::<()>().await;
+        Err(io::Error::other("gave up"))
     }
 
     this_test()
@@ -106,13 +106,17 @@ fn incident_of_one_node_remains_after_its_crash() {
             assert_eq!(world.incidents(), []);
             world.sleep_until(TIME.end).await;
             let incidents = world.incidents();
-            let [incident] = &incidents[..] else {
-                panic!("{incidents:?}");
-            };
-            assert_eq!(incident.node, NodeId(2));
-            assert_eq!(incident.severity, Severity::Warning);
-            assert!(incident.what.contains("no space"), "{incident:?}");
-            assert!((SECOND * 3 / 4..SECOND).contains(&incident.time));
+            for (event, what) in [
+                ("failure.incident", "no space"),
+                ("child.exited", "gave up"),
+            ] {
+                let incident = incidents.iter().find(|incident| incident.event == event);
+                let incident = incident.unwrap_or_else(|| panic!("{incidents:?}"));
+                assert_eq!(incident.node, NodeId(2));
+                assert_eq!(incident.severity, Severity::Warning);
+                assert!(incident.what.contains(what), "{incident:?}");
+                assert!((SECOND * 3 / 4..SECOND).contains(&incident.time));
+            }
             Ok(())
         });
 }

@@ -35,7 +35,6 @@ const UNSTABLE: &[(&str, &str)] = &[
     ("Consensus", "took"),
     ("Consensus", "waited"),
     ("Session", "process"),
-    ("Registry", "entries"),
     ("Registry", "missed"),
     ("Registry", "revision"),
     ("Supervision", "delay"),
@@ -171,7 +170,9 @@ impl<'a> Describer<'a> {
         for (name, value) in &fields {
             let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
             let repeats_title = family == "Process" && name == "path";
-            if is_empty || repeats_title || UNSTABLE.contains(&(family.as_str(), name.as_str())) {
+            let is_unstable = UNSTABLE.contains(&(family.as_str(), name.as_str()))
+                || (variant == "PeerSynced" && name == "entries");
+            if is_empty || repeats_title || is_unstable {
                 continue;
             }
             let name = match (family.as_str(), name.as_str()) {
