@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use steadfast::event::{Event, FailureEvent};
+use steadfast::failure::Settlement;
 use steadfast::runtime::NodeId;
 
 use self::describe::{Describer, Hold, Line, Section, Thread};
@@ -63,7 +65,8 @@ pub struct StableTrace {
 }
 
 impl StableTrace {
-    /// Selects the coordination, registry, supervision and failure events of all nodes.
+    /// Selects the coordination, registry, supervision and failure events of all nodes, except
+    /// failed requests between nodes whose error was returned to the caller.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -106,7 +109,11 @@ impl StableTrace {
     /// Returns [`FilterError`] if a selected node or subject does not occur in the records.
     pub fn render(&self, records: &[Record]) -> Result<String, FilterError> {
         let domains = self.domains.unwrap_or(DEFAULT_DOMAINS);
-        let selected = self.filter.clone().domains(domains).select(records)?;
+        let mut selected = self.filter.clone().domains(domains).select(records)?;
+        if self.domains.is_none() {
+            let omitted = failed_requests(records);
+            selected.retain(|position| !omitted.contains(position));
+        }
         let describer = Describer::new(records);
         let race_start = shutdown_race(records).unwrap_or(records.len());
         let mut sections = BTreeMap::<Section, Groups>::new();
@@ -135,6 +142,34 @@ impl StableTrace {
         }
         Ok(text)
     }
+}
+
+/// Returns the positions of the failures that belong to no process and were returned to a caller.
+/// These are requests between nodes, such as those that the store repeats while its peers start.
+fn failed_requests(records: &[Record]) -> BTreeSet<usize> {
+    let mut deliveries = BTreeMap::new();
+    let mut positions = BTreeSet::new();
+    for (position, record) in records.iter().enumerate() {
+        let TraceEvent::Core(Event::Failure(event)) = &record.event else {
+            continue;
+        };
+        if let FailureEvent::Delivered {
+            failure,
+            process: None,
+            ..
+        } = event
+        {
+            deliveries.insert(failure, position);
+        } else if let FailureEvent::Settled {
+            failure,
+            how: Settlement::Returned,
+        } = event
+            && let Some(delivery) = deliveries.remove(failure)
+        {
+            positions.extend([delivery, position]);
+        }
+    }
+    positions
 }
 
 /// Returns the position at which the simulator starts to stop the nodes, if there are several.
