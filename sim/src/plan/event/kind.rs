@@ -295,7 +295,7 @@ mod tests {
                 !matches!(
                     *name,
                     "event" | "peer.back" | "store.follows" | "store.receiving"
-                ) && !["system.", "http."]
+                ) && !["system.", "http.", "control."]
                     .iter()
                     .any(|domain| name.starts_with(domain))
             })
