@@ -115,6 +115,19 @@ impl Actor for Wallet {
         self.record(context, false);
         Ok(*self)
     }
+
+    async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if context.token().is_none() {
+            return Ok(());
+        }
+        // Half of the handovers must include a change that this hook makes.
+        self.total += self.total % 2;
+        self.record(context, false);
+        if let Some(known) = ledger(context).lock().wallets.get_mut(context.key()) {
+            known.awaits_stop = false;
+        }
+        Ok(())
+    }
 }
 
 impl ClusterActor for Wallet {
@@ -132,6 +145,7 @@ impl Wallet {
         known.token = context.token();
         known.total = self.total;
         known.has_failed = false;
+        known.awaits_stop = true;
         drop(ledger);
         let resumed = context.resumed();
         let is_lost = self.total < before.total;
@@ -147,7 +161,7 @@ impl Wallet {
                 "a_checkpoint_is_never_lost",
             ),
             (
-                is_lost && resumed == Resumed::Handover,
+                (is_lost || before.awaits_stop) && resumed == Resumed::Handover,
                 Excuse::Nothing,
                 "a_handover_is_complete",
             ),

@@ -57,6 +57,8 @@ pub(super) struct WalletHistory {
     pub(super) total: u64,
     /// Whether that instance has failed on request.
     pub(super) has_failed: bool,
+    /// Whether that instance has yet to run its `stop` hook.
+    pub(super) awaits_stop: bool,
 }
 
 pub(super) type SharedLedger = Arc<Mutex<Ledger>>;
