@@ -66,7 +66,7 @@ pub struct StableTrace {
 
 impl StableTrace {
     /// Selects the coordination, registry, supervision and failure events of all nodes, except
-    /// failed requests between nodes whose error was returned to the caller.
+    /// returned failures that belong to no process, such as retried requests between nodes.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -145,7 +145,7 @@ impl StableTrace {
 }
 
 /// Returns the positions of the failures that belong to no process and were returned to a caller.
-/// These are requests between nodes, such as those that the store repeats while its peers start.
+/// Most are requests between nodes, such as those that the store repeats while its peers start.
 fn failed_requests(records: &[Record]) -> BTreeSet<usize> {
     let mut deliveries = BTreeMap::new();
     let mut positions = BTreeSet::new();
