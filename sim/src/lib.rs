@@ -144,7 +144,7 @@ pub mod explain {
 /// Path-based access to the files of a simulated node, for programs that do not use
 /// [`Storage`](steadfast::runtime::Storage).
 pub mod files {
-    pub use crate::run::runtime::{FileStatus, OpenFlags, SimFile, SimFiles};
+    pub use crate::run::runtime::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
 }
 
 pub mod history {

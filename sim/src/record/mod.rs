@@ -9,10 +9,12 @@
 //! | `trace` | the records of a run, their digest, and their text and file formats |
 //! | `run_report` | a finished run with its statistics |
 //! | `build` | the identity of the executable that produced a run |
+//! | `installed` | the files of the real machine that a run has read |
 
 mod build;
 mod decode;
 pub(crate) mod history;
+mod installed;
 mod outcome;
 mod run_report;
 mod subject;
@@ -20,6 +22,7 @@ pub mod trace;
 
 pub use build::Build;
 pub use decode::DecodedText;
+pub(crate) use installed::{InstalledFiles, target_directory};
 pub(crate) use outcome::WAITING_FOR;
 pub use outcome::{Outcome, Violation, WALL_CLOCK};
 pub use run_report::{EpisodeReport, PlannedRun, Run, RunReport};

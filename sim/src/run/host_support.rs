@@ -1,21 +1,24 @@
 //! The entry points that `steadfast-host` needs to run an operating-system process as the
 //! program of a node.
 
+use std::collections::BTreeSet;
 use std::future::Future;
+use std::net::IpAddr;
 use std::panic::Location;
-use std::task::{Context, Poll};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use send_wrapper::SendWrapper;
 use steadfast::runtime::TaskEnd;
 
+use super::driver::IS_PROCESS_RUNNING;
 use super::panic::{catch, portable_path};
-use super::runtime::{SimRuntime, start_detached};
-use crate::record::Outcome;
+use super::runtime::{SimRuntime, sockets, start_detached};
+use crate::record::{Outcome, target_directory};
 
 pub use super::runtime::{asked_to_end, violate};
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub use crate::isolation::replace_getaddrinfo;
 pub use crate::isolation::{call_site, warn_once};
 
 /// Spawns a task that stands for a thread of the node's program. It ends with the node at
@@ -63,4 +66,57 @@ pub fn fail_with_panic(runtime: &SimRuntime, text: String, place: Option<&str>) 
     let place = place.map(|place| portable_path(place).to_owned());
     let outcome = Outcome::Panicked { text, place };
     runtime.0.shared.lock().end(outcome);
+}
+
+/// Registers a task to be woken when the node's wall clock may have jumped.
+pub fn watch_wall_clock(runtime: &SimRuntime, waker: &Waker) {
+    let mut state = runtime.0.shared.lock();
+    let waiting = &mut state.node_mut(runtime.0.node).clock_waiting;
+    if !waiting.iter().any(|known| known.will_wake(waker)) {
+        waiting.push(waker.clone());
+    }
+}
+
+/// Returns the address of the runtime's machine, and that of the workload's.
+#[must_use]
+pub fn addresses(runtime: &SimRuntime) -> (IpAddr, IpAddr) {
+    let state = runtime.0.shared.lock();
+    let address = |host| sockets::address_of(&state, host);
+    (address(runtime.0.node), address(state.workload_host()))
+}
+
+/// Returns the names that resolve to simulated hosts at this time.
+#[must_use]
+pub fn host_names(runtime: &SimRuntime) -> Vec<String> {
+    sockets::host_names(&runtime.0.shared.lock())
+}
+
+/// Returns the seed of the run.
+#[must_use]
+pub fn seed(runtime: &SimRuntime) -> u64 {
+    runtime.0.shared.plan.seed
+}
+
+/// Runs `work`, which uses the real machine on behalf of the simulator, without a warning.
+pub fn unmonitored<T>(work: impl FnOnce() -> T) -> T {
+    crate::isolation::unmonitored(work)
+}
+
+/// Records that the running test depends on these files of the real machine.
+pub fn depend_on(paths: &BTreeSet<PathBuf>) {
+    crate::isolation::depend_on(paths);
+}
+
+/// Runs `wait`, which blocks while a thread of an operating-system process has its turn.
+pub fn during_turn<T>(wait: impl FnOnce() -> T) -> T {
+    IS_PROCESS_RUNNING.store(true, Relaxed);
+    let result = wait();
+    IS_PROCESS_RUNNING.store(false, Relaxed);
+    result
+}
+
+/// Returns cargo's target directory if it contains `executable`.
+#[must_use]
+pub fn build_directory(executable: &Path) -> Option<PathBuf> {
+    target_directory(executable)
 }

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::future::{Future, ready};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use steadfast::process::Node;
 
@@ -68,6 +69,12 @@ pub trait Scenario: Send + Sync + 'static {
     /// Returns whether the run continues after a task panic that no other task can observe.
     fn ignores_lost_panics(&self) -> bool {
         false
+    }
+
+    /// Returns the time of the wall clocks at the start of a run, since the Unix epoch. `None`
+    /// means 2022-01-01.
+    fn start_date(&self) -> Option<Duration> {
+        None
     }
 
     /// Returns the minimum number of nodes for which the scenario's invariants hold.
@@ -148,6 +155,7 @@ pub(crate) struct ClosureScenario {
     drive_must_end: bool,
     ends_with_drive: bool,
     ignores_lost_panics: bool,
+    start_date: Option<Duration>,
     nodes_min: u32,
     simulated_only: Option<&'static str>,
     single_threaded: bool,
@@ -170,6 +178,7 @@ impl ScenarioBuilder {
             drive_must_end: false,
             ends_with_drive: false,
             ignores_lost_panics: false,
+            start_date: None,
             nodes_min: 1,
             simulated_only: None,
             single_threaded: false,
@@ -217,6 +226,12 @@ impl ScenarioBuilder {
     /// See [`Scenario::ends_with_drive`].
     pub const fn ends_with_drive(mut self, ends: bool) -> Self {
         self.0.ends_with_drive = ends;
+        self
+    }
+
+    /// See [`Scenario::start_date`].
+    pub(crate) const fn start_date(mut self, since_epoch: Duration) -> Self {
+        self.0.start_date = Some(since_epoch);
         self
     }
 
@@ -336,6 +351,10 @@ impl Scenario for ClosureScenario {
 
     fn ignores_lost_panics(&self) -> bool {
         self.ignores_lost_panics
+    }
+
+    fn start_date(&self) -> Option<Duration> {
+        self.start_date
     }
 
     fn nodes_min(&self) -> u32 {

@@ -16,6 +16,11 @@ const ATTEMPTS_MAX: usize = 3;
 /// The number of common lines shown before the first difference.
 const COMMON_LINES: usize = 5;
 
+/// The source of nondeterminism that a process host cannot intercept.
+const RDRAND: &str = "  on a process host, the usual cause is the `rdrand` or `rdseed` instruction: \
+                      configure the library that uses it to take its randomness from the \
+                      operating system. OpenSSL and aws-lc do unless `OPENSSL_ia32cap` is changed";
+
 /// Runs every seed in two processes and returns a report of the first divergence, if any.
 pub(super) fn first_difference(runs: &Runs, digest: u128) -> Result<Option<String>, String> {
     let repeat = || -> Result<Vec<PlannedRun>, String> {
@@ -85,6 +90,9 @@ fn describe(
          process id, an environment variable, a file or a thread"
             .to_owned(),
     );
+    if runs.has_processes {
+        lines.push(RDRAND.to_owned());
+    }
     lines.push("reproduce with:".to_owned());
     lines.push(runs.id.command(Some(seed)));
     Ok(lines.join("\n"))

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::failure_directory::FailureDirectory;
 use super::test_id::{TestId, sanitize};
-use crate::isolation::Separation;
+use crate::isolation::{Monitor, Separation};
 use crate::plan::Plan;
-use crate::record::Build;
+use crate::record::{Build, InstalledFiles};
 use crate::report::FailureReport;
 use crate::run::Scenario;
 use crate::search::capsule::{Capsule, CapsuleOrigin};
@@ -24,6 +24,7 @@ pub(super) struct Failure<'a> {
     pub(super) original: Option<&'a Plan>,
     pub(super) command: String,
     pub(super) id: &'a TestId,
+    pub(super) monitor: &'a Monitor,
     /// Additional lines for the report.
     pub(super) remarks: Vec<String>,
     pub(super) shrink: Duration,
@@ -78,12 +79,14 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
             .with_model(failure.watchdog.model);
         // A run that was killed or crashed has no trace, and would take as long again.
         let traced = planned.run.report.known_digest().map(|_| {
+            failure.monitor.forget_installed_files();
             let source = Source::Plan(&planned.plan);
             run_isolated(failure.scenario, source, Keep::Trace, failure.watchdog)
         });
         let run = traced.as_ref().and_then(|traced| traced.as_ref().ok());
         let original = failure.original.unwrap_or(&failure.planned.plan);
-        let origin = CapsuleOrigin::of_run(original.clone(), &run.unwrap_or(planned).run);
+        let mut origin = CapsuleOrigin::of_run(original.clone(), &run.unwrap_or(planned).run);
+        origin.installed_files = InstalledFiles::read(failure.monitor.installed_files());
         let stem = format!("{}-{}", sanitize(&planned.plan.scenario), planned.plan.seed);
         let files = directory.files(&stem, &capsule.to_text_with(Some(&origin)))?;
         let mut lines = vec![format!("capsule: {}", files.capsule().display())];

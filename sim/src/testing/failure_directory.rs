@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{env, process};
 
 use super::test_id::TestId;
+use crate::record::target_directory;
 
 /// The name of the directory inside the target directory.
 const DIRECTORY: &str = "steadfast-failures";
@@ -166,20 +167,6 @@ impl Write for LimitedWriter {
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
     }
-}
-
-/// Returns the target directory that contains `executable`, identified by cargo's marker
-/// files. A directory that cargo did not create, such as a mounted volume, has only the
-/// second marker.
-pub(super) fn target_directory(executable: &Path) -> Option<PathBuf> {
-    let mut folders = executable.ancestors().skip(1);
-    let markers = ["CACHEDIR.TAG", ".rustc_info.json"];
-    let marked = folders.find(|directory| {
-        markers
-            .iter()
-            .any(|marker| directory.join(marker).is_file())
-    });
-    marked.map(Path::to_owned)
 }
 
 /// Returns the entries of a directory, excluding the newest `kept` and the marker file.

@@ -66,6 +66,8 @@ impl Program {
 pub(super) struct Programs {
     hosts: Vec<Program>,
     clients: Vec<Program>,
+    /// Whether any of them is an operating-system process.
+    pub(super) has_processes: bool,
 }
 
 impl Programs {
@@ -258,6 +260,13 @@ impl Test {
         F: Future<Output: ProgramEnd> + 'static,
     {
         self.programs.clients.push(Program::new(name, main));
+        self
+    }
+
+    /// Declares that a program is an operating-system process. For `steadfast-host`.
+    #[doc(hidden)]
+    pub const fn __with_processes(mut self) -> Self {
+        self.programs.has_processes = true;
         self
     }
 

@@ -32,6 +32,8 @@ pub(super) struct Runs {
     pub(super) shrink: Duration,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
+    /// Whether the test has process hosts.
+    pub(super) has_processes: bool,
     pub(super) id: TestId,
     /// A report line that maps node names to programs.
     pub(super) machines: Option<String>,
@@ -63,16 +65,17 @@ impl Runs {
         // On threads, the process is shared with other tests.
         let reachability = (separation == Separation::Process).then(Reachability::collect);
         for stored in &self.stored {
+            let changes = stored.installed_files.changes();
             match run_kept(&*self.scenario, stored, watchdog)? {
                 Kept::Passed { reports, warning } => {
                     reports.iter().for_each(|report| summary.add(report));
-                    summary.warnings.extend(warning);
+                    summary.warnings.extend(warning.into_iter().chain(changes));
                 }
                 Kept::Failed { planned, remark } => {
                     let mut failure =
                         self.failure(*planned, None, watchdog.with_model(stored.model));
                     failure.original = stored.origin.as_ref().map(|origin| &origin.plan);
-                    failure.remarks.extend(remark);
+                    failure.remarks.extend(remark.into_iter().chain(changes));
                     return Ok(TestResult::Failed(describe(&failure)));
                 }
             }
@@ -162,6 +165,7 @@ impl Runs {
             original: None,
             command: self.id.command(seed),
             id: &self.id,
+            monitor: &self.monitor,
             remarks: remarks.collect(),
             shrink: self.shrink,
             watchdog,

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::test::CAPSULE_VARIABLE;
 use super::test_id::variable;
 use crate::plan::{Plan, SimulationModel};
-use crate::record::Outcome;
+use crate::record::{InstalledFiles, Outcome};
 use crate::search::capsule::{Capsule, CapsuleFile, CapsuleOrigin};
 
 /// A stored plan and the model that it runs under.
@@ -19,6 +19,7 @@ pub(super) struct StoredPlan {
     pub(super) plan: Plan,
     pub(super) model: SimulationModel,
     pub(super) origin: Option<CapsuleOrigin>,
+    pub(super) installed_files: InstalledFiles,
     /// Whether it is a kept failure, whose original plan and nearby schedules also run.
     pub(super) is_failure: bool,
 }
@@ -30,6 +31,7 @@ impl StoredPlan {
             plan,
             model: SimulationModel::default(),
             origin: None,
+            installed_files: InstalledFiles::default(),
             is_failure: false,
         }
     }
@@ -42,9 +44,11 @@ pub(super) fn parse(text: &str) -> Result<StoredPlan, String> {
         Some(version) if Capsule::is_readable(version) => {
             let mut file: CapsuleFile = decode(&value)?;
             let origin = file.origin.take();
+            let installed = origin.as_ref().map(|origin| origin.installed_files.clone());
             let capsule = Capsule::from(file);
             StoredPlan {
                 model: capsule.model(),
+                installed_files: installed.unwrap_or_default(),
                 origin,
                 is_failure: capsule.outcome != Outcome::Passed.key(),
                 plan: capsule.plan,

@@ -30,7 +30,7 @@ use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
 use crate::isolation::{Monitor, RealIo, relay_with_digest, test_name};
 use crate::plan::{Plan, SimulationModel};
 use crate::record::Outcome;
-use crate::run::runtime::SimRuntime;
+use crate::run::runtime::{FileSystem, SimRuntime};
 use crate::run::{BoxFuture, Scenario, ScenarioBuilder, TestError, World};
 use crate::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
 use crate::trace::render::{Domain, Options, render};
@@ -88,6 +88,7 @@ pub struct Test {
     render_options: Options,
     stable: Option<StableTrace>,
     real_io: RealIo,
+    file_system: FileSystem,
 }
 
 /// Creates a simulated test with 3 nodes, seeds 0 to 99, no faults and the standard
@@ -152,6 +153,7 @@ pub fn test(name: &'static str) -> Test {
         render_options: Options::STORY,
         stable: None,
         real_io: RealIo::default(),
+        file_system: FileSystem::default(),
     }
 }
 
@@ -508,6 +510,20 @@ impl Test {
         self
     }
 
+    /// Sets the time of all wall clocks at the start of a run, since the Unix epoch. Defaults to
+    /// 2022-01-01, when a newer certificate is not yet valid. Pass a constant, because the
+    /// run depends on it.
+    pub fn start_date(mut self, since_epoch: Duration) -> Self {
+        self.scenario = self.scenario.start_date(since_epoch);
+        self
+    }
+
+    /// Sets the guarantees of the nodes' disks. Defaults to [`FileSystem::Posix`].
+    pub const fn file_system(mut self, file_system: FileSystem) -> Self {
+        self.file_system = file_system;
+        self
+    }
+
     /// Fails the run if a node uses the real network or disk, for example through
     /// `std::fs`, `std::net` or a library that opens its own sockets. The call fails with
     /// `EPERM` before it has any effect. By default, the test passes with a warning.
@@ -703,6 +719,7 @@ impl Test {
             tally: self.tally.clone(),
             id,
             machines: self.programs.machines(),
+            has_processes: self.programs.has_processes,
             scheduled: self
                 .scheduled
                 .iter()
@@ -838,8 +855,12 @@ impl Test {
         };
         let install = self.services.installer(host_names, nodes);
         let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
+        let file_system = self.file_system;
         let prepare = move |runtime: &SimRuntime| {
             monitor.install();
+            if file_system != FileSystem::default() {
+                runtime.files().set_file_system(file_system);
+            }
             install(runtime);
             start(runtime)
         };

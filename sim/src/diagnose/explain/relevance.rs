@@ -13,7 +13,9 @@ use super::causal_past::causal_past;
 use super::mentions::Mentions;
 use super::subject::{Kind, Subject, subjects};
 use crate::fault::Fault;
-use crate::trace::{DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+use crate::trace::{
+    DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent, UNDONE_PREFIX,
+};
 
 /// Weight of the other subjects of the most relevant records. Subjects that the failure
 /// mentions have a weight of up to 100.
@@ -364,6 +366,12 @@ impl Disruption {
     }
 }
 
+/// Returns whether the reason of a failed disk operation only states whether a file exists.
+fn is_ordinary_result(reason: &str) -> bool {
+    let endings = ["does not exist", "No such file or directory", "File exists"];
+    endings.iter().any(|ending| reason.ends_with(ending))
+}
+
 fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruption> {
     match event {
         TraceEvent::Node(event) => match event {
@@ -377,7 +385,7 @@ fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruptio
         },
         TraceEvent::Disk(event) => match event {
             DiskEvent::Lost { len, .. } if *len > 0 => Some(Disruption::Loss),
-            DiskEvent::Failed { reason, .. } if !reason.ends_with("does not exist") => {
+            DiskEvent::Failed { reason, .. } if !is_ordinary_result(reason) => {
                 Some(Disruption::DiskError)
             }
             DiskEvent::Lost { .. } | DiskEvent::Failed { .. } | DiskEvent::Done { .. } => None,
@@ -396,6 +404,9 @@ fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruptio
             | FaultEvent::Effective { .. }
             | FaultEvent::Healed { .. } => None,
         },
+        TraceEvent::Run(RunEvent::Note { text }) if text.starts_with(UNDONE_PREFIX) => {
+            Some(Disruption::Loss)
+        }
         TraceEvent::Core(Event::Store(StoreEvent::Led { .. })) => Some(Disruption::LeaderChange),
         TraceEvent::Core(
             Event::Registry(

@@ -42,6 +42,9 @@ pub struct Record {
     pub event: TraceEvent,
 }
 
+/// The start of a note about a change to a directory that a crash has undone.
+pub(crate) const UNDONE_PREFIX: &str = "the crash undid ";
+
 /// Trace builders for tests.
 #[cfg(test)]
 pub(crate) mod fixture {

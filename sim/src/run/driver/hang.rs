@@ -3,6 +3,7 @@
 //! A hung run is killed and its state is lost. Because runs are deterministic, it is
 //! repeated with an observer that samples where it is stuck.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ const SAMPLING_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The world of this process, if it is being observed.
 static WATCHED: OnceLock<Mutex<Weak<Shared>>> = OnceLock::new();
+
+/// Whether the simulator is waiting for a thread of a process host.
+pub(crate) static IS_PROCESS_RUNNING: AtomicBool = AtomicBool::new(false);
 
 /// Publishes the world to this process's observer, if there is one.
 pub(super) fn publish(shared: &Arc<Shared>) {
@@ -65,7 +69,14 @@ pub(crate) fn busy_tasks(
             if stuck_since.elapsed() > STUCK_AFTER {
                 let used = cpu_time().zip(cpu).map(|(now, before)| now - before);
                 let is_blocked = used.is_some_and(|used| used < BLOCKED_CPU_MAX);
-                return describe(&world, now, Some(if is_blocked { BLOCKED } else { BUSY }));
+                let cause = if IS_PROCESS_RUNNING.load(Ordering::Relaxed) {
+                    COMPUTING
+                } else if is_blocked {
+                    BLOCKED
+                } else {
+                    BUSY
+                };
+                return describe(&world, now, Some(cause));
             }
             // Do not cut short the observation of a standstill.
             if since.elapsed() > limit && stuck_since.elapsed() < SAMPLING_INTERVAL {
@@ -78,6 +89,8 @@ pub(crate) fn busy_tasks(
 }
 
 const BUSY: &str = "a task runs without yielding";
+const COMPUTING: &str = "a thread of a process host runs without a system call. To locate it, \
+                         lower `Process::spin_limit` or raise the watchdog";
 const BLOCKED: &str = "a task blocks the simulation's only thread. `spawn_blocking` closures run \
                        on that thread too, so they must not wait for a channel, a lock or another \
                        task: use an async task instead";

@@ -26,7 +26,7 @@ use crate::plan::{Plan, PlanError, SimulationModel};
 use crate::record::{Outcome, Run, Violation};
 use crate::trace::Capture;
 
-pub(crate) use hang::busy_tasks;
+pub(crate) use hang::{IS_PROCESS_RUNNING, busy_tasks};
 
 /// madsim's panic message when no task can make progress.
 const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
@@ -100,6 +100,7 @@ fn simulate(
         let mut state = State::new(plan, journal, &time, &nodes);
         state.model = model;
         state.reseed = reseed;
+        state.start_date = scenario.start_date();
         state.ignores_lost_panics = scenario.ignores_lost_panics();
         let shared = Arc::new(Shared::new(Arc::new(plan.clone()), time, state));
         shared.lock().event_queue.set_alarm(Alarm::waker(&shared));

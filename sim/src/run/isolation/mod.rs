@@ -30,7 +30,7 @@ pub(crate) use isolate::{STACK_BYTES, isolate_watched};
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use libc_io::replace_getaddrinfo;
 pub use real_io::warn_once;
-pub(crate) use real_io::{Monitor, RealIo};
+pub(crate) use real_io::{Monitor, RealIo, depend_on, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{relay_with_digest, test_name, with_environment};
 

@@ -10,10 +10,11 @@
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::call_site::call_site;
@@ -67,12 +68,41 @@ pub(crate) struct Monitor {
     policy: RealIo,
     /// Records of the form `topic\ntext\0`.
     warnings: Option<File>,
+    /// The paths of the installed files that process hosts have read, each followed by `\0`.
+    installed: Option<File>,
 }
 
 impl Monitor {
     pub(crate) fn new(policy: RealIo) -> Arc<Self> {
-        let warnings = shared_file();
-        Arc::new(Self { policy, warnings })
+        Arc::new(Self {
+            policy,
+            warnings: shared_file(),
+            installed: shared_file(),
+        })
+    }
+
+    /// Returns the installed files that process hosts have read.
+    pub(crate) fn installed_files(&self) -> BTreeSet<PathBuf> {
+        let read = |file: &File| {
+            let mut bytes = vec![0; file.metadata()?.len() as usize];
+            file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+        };
+        let bytes = self
+            .installed
+            .iter()
+            .flat_map(read)
+            .next()
+            .unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        text.split_terminator('\0').map(PathBuf::from).collect()
+    }
+
+    /// Forgets the installed files of the runs so far.
+    pub(crate) fn forget_installed_files(&self) {
+        if let Some(file) = &self.installed {
+            // After a failure, a capsule lists more files than its run has read.
+            drop(file.set_len(0));
+        }
     }
 
     /// Monitors the run on the calling thread.
@@ -153,7 +183,7 @@ impl Monitor {
 /// Returns whether a path is read for a backtrace or a time zone. The debug information of an
 /// executable may be next to it, under a longer name.
 fn is_system_file(path: &Path) -> bool {
-    let is_executable = |executable: std::path::PathBuf| {
+    let is_executable = |executable: PathBuf| {
         let path = path.as_os_str().as_encoded_bytes();
         path.starts_with(executable.as_os_str().as_encoded_bytes())
     };
@@ -180,4 +210,25 @@ pub(super) fn permits(function: &str, access: Access<'_>) -> bool {
 /// warned about `topic`.
 pub fn warn_once(topic: &str, text: impl FnOnce() -> String) {
     with_monitor(|monitor| monitor.warn_once(topic, text));
+}
+
+/// Runs `work`, which uses the real machine on behalf of the simulator, without reporting it.
+pub(crate) fn unmonitored<T>(work: impl FnOnce() -> T) -> T {
+    let monitor = MONITOR.take();
+    let result = work();
+    MONITOR.set(monitor);
+    result
+}
+
+/// Records that the running test depends on these files of the real machine.
+pub(crate) fn depend_on(paths: &BTreeSet<PathBuf>) {
+    with_monitor(|monitor| {
+        let known = monitor.installed_files();
+        let new = paths.difference(&known);
+        let text: String = new.map(|path| format!("{}\0", path.display())).collect();
+        if let Some(mut file) = monitor.installed.as_ref() {
+            // A failed write only loses a warning during a replay.
+            drop(file.write_all(text.as_bytes()));
+        }
+    });
 }

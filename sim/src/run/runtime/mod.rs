@@ -34,7 +34,7 @@ mod state;
 mod task;
 
 pub(crate) use clock::{WorldSleep, check_std_clocks};
-pub use disk::{FileStatus, OpenFlags, SimFile, SimFiles};
+pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
 pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
 pub(crate) use event_queue::QueuedEvent;
 pub(crate) use faults::{

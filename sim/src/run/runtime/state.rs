@@ -43,6 +43,8 @@ pub(crate) struct NodeState {
     pub(crate) disk: Disk,
     /// The tasks waiting for a stalled disk.
     pub(crate) disk_waiting: Vec<Waker>,
+    /// The tasks waiting for a jump of the wall clock.
+    pub(crate) clock_waiting: Vec<Waker>,
     pub(crate) faults: NodeFaults,
     /// The number of fault points reached while any were on.
     pub(crate) points_reached: u64,
@@ -88,7 +90,8 @@ pub(crate) struct State {
     pub(crate) workload_waker: WakerId,
     /// A reusable buffer for the wakers of fired timers.
     pub(crate) fired: Vec<Waker>,
-    /// Wakers of tasks whose disk has recovered, to be woken by the pump.
+    /// Wakers of tasks whose disk has recovered or whose clock was set,
+    /// to be woken by the pump.
     pub(crate) released: Vec<Waker>,
     /// Whether nodes are being stopped, in which case a boot in progress may fail.
     pub(crate) is_stopping: bool,
@@ -99,6 +102,8 @@ pub(crate) struct State {
     /// The tasks that were alive at that time.
     pub(crate) last_tasks: Vec<String>,
     pub(crate) seed: u64,
+    /// The time of the wall clocks at the start, unless it is the default.
+    pub(crate) start_date: Option<Duration>,
     pub(crate) model: SimulationModel,
     /// The pending switch to another seed.
     pub(crate) reseed: Option<Reseed>,
@@ -120,6 +125,7 @@ impl State {
             booting: false,
             disk: Disk::new(),
             disk_waiting: Vec::new(),
+            clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
             points_reached: 0,
             points_fired: BTreeSet::new(),
@@ -148,6 +154,7 @@ impl State {
             stopped: 0,
             concluded: None,
             last_tasks: Vec::new(),
+            start_date: None,
             seed: plan.seed,
             model: SimulationModel::default(),
             reseed: None,
@@ -344,6 +351,7 @@ impl State {
     /// instance.
     pub(crate) fn begin_incarnation(&mut self, now: u64, node: NodeId) -> Incarnation {
         let seed = self.seed;
+        let start_date = self.start_date;
         let state = self.node_mut(node);
         state.incarnation += 1;
         let incarnation = state.incarnation;
@@ -353,7 +361,7 @@ impl State {
             .with(u64::from(node.0))
             .with(u64::from(incarnation))
             .below(3_600_000_000_000);
-        state.clock = NodeClock::new(now, epoch);
+        state.clock = NodeClock::new(now, epoch).with_start_date(start_date);
         state.tasks_started = 0;
         state.program.begin(now);
         state.booting = true;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::explain::explain;
 use crate::plan::Plan;
-use crate::record::{PlannedRun, Run};
+use crate::record::{InstalledFiles, PlannedRun, Run};
 use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
 use crate::trace::render::{Domain, domain};
 use crate::trace::{EventKind, FaultEvent, NetEvent, Record, RunEvent, TraceEvent};
@@ -29,6 +29,8 @@ pub struct CapsuleOrigin {
     pub(crate) plan: Plan,
     /// The [`preconditions`] among the events that led to the shrunk failure.
     pub(crate) depends_on: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "InstalledFiles::is_empty")]
+    pub(crate) installed_files: InstalledFiles,
 }
 
 impl CapsuleOrigin {
@@ -60,6 +62,7 @@ impl CapsuleOrigin {
         Self {
             plan: original,
             depends_on: depends_on.take(PRECONDITIONS_MAX).collect(),
+            installed_files: InstalledFiles::default(),
         }
     }
 }

@@ -55,6 +55,8 @@ pub(super) fn net(event: &NetEvent) -> String {
 pub(super) fn disk(event: &DiskEvent) -> String {
     templates! { event;
         DiskEvent::Done { operation, file, len } => "disk {operation} {}, {len} bytes", Name(file);
+        // The reason names the system call of a process host, and its file.
+        DiskEvent::Failed { reason, .. } if reason.starts_with('`') => "disk {}", OneLine(reason);
         DiskEvent::Failed { operation, file, reason } =>
             "disk {operation} {} failed: {}", Name(file), OneLine(reason);
         DiskEvent::Lost { file, len, torn } =>

@@ -8,7 +8,7 @@ const SCALE: u128 = 1_000_000;
 const RATE_HEALTHY: u64 = 1_000_000;
 const SLOW_HEALTHY: u64 = 1_000;
 
-/// The start of the wall clocks: 2022-01-01.
+/// The default start of the wall clocks: 2022-01-01.
 const WALL_EPOCH: Duration = Duration::from_secs(1_640_995_200);
 
 /// The clocks of one incarnation: a monotonic clock that may drift, a wall clock that may
@@ -32,6 +32,8 @@ pub(crate) struct NodeClock {
     /// The slowdown factor, in thousandths.
     slow: u64,
     offset_ms: i64,
+    /// The time of a healthy wall clock at the start of the run.
+    start_date: Duration,
     is_undisturbed: bool,
 }
 
@@ -46,8 +48,14 @@ impl NodeClock {
             rate: RATE_HEALTHY,
             slow: SLOW_HEALTHY,
             offset_ms: 0,
+            start_date: WALL_EPOCH,
             is_undisturbed: true,
         }
+    }
+
+    pub(crate) fn with_start_date(mut self, start_date: Option<Duration>) -> Self {
+        self.start_date = start_date.unwrap_or(WALL_EPOCH);
+        self
     }
 
     /// Returns the monotonic clock reading, in nanoseconds.
@@ -74,7 +82,9 @@ impl NodeClock {
 
     /// Returns the wall clock time since the Unix epoch.
     pub(crate) fn wall(&self, now: u64) -> Duration {
-        let healthy = WALL_EPOCH.saturating_add(Duration::from_nanos(self.run_time(now)));
+        let healthy = self
+            .start_date
+            .saturating_add(Duration::from_nanos(self.run_time(now)));
         let offset = Duration::from_millis(self.offset_ms.unsigned_abs());
         if self.offset_ms < 0 {
             healthy.saturating_sub(offset)

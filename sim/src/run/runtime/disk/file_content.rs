@@ -3,9 +3,13 @@
 //! A plain crash loses all unsynced changes. Under `TornTail`, the seed chooses which survive.
 
 use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::mirror::Mirror;
 use crate::plan::Key;
 
 /// The unit in which the page cache writes data back, in bytes.
@@ -72,6 +76,12 @@ pub(super) struct FileContent {
     /// The number of changes that are no longer pending.
     retired: u64,
     pub(super) syncs: SyncHistory,
+    /// The number of syncs that have failed.
+    pub(super) failed_syncs: u64,
+    /// The number of leading bytes for which the disk has allocated space.
+    pub(super) allocated: usize,
+    /// The copy that processes have mapped since the last crash.
+    mirror: Option<Mirror>,
 }
 
 impl FileContent {
@@ -83,6 +93,9 @@ impl FileContent {
             changes: Vec::new(),
             retired: 0,
             syncs: SyncHistory::new(),
+            failed_syncs: 0,
+            allocated: 0,
+            mirror: None,
         }
     }
 
@@ -114,15 +127,62 @@ impl FileContent {
     /// Changes the durable contents. Operations see the result, with the unsynced changes
     /// applied to it.
     pub(super) fn damage<T>(&mut self, damage: impl FnOnce(&mut Option<Vec<u8>>) -> T) -> T {
+        self.collect_mapped(0..usize::MAX);
         let result = damage(&mut self.durable);
         self.content.clone_from(&self.durable);
         for (change, _) in &self.changes {
             make_durable(&mut self.content, change.clone(), Durability::Unsynced);
         }
+        self.fill_mirror();
         result
     }
 
+    /// Returns the copy for mappings. `create` provides an empty file for it if there is none.
+    pub(super) fn mirror(
+        &mut self,
+        create: impl FnOnce() -> io::Result<File>,
+    ) -> io::Result<Arc<File>> {
+        if let Some(mirror) = &self.mirror {
+            return Ok(mirror.0.clone());
+        }
+        let file = Arc::new(create()?);
+        self.mirror = Some(Mirror(file.clone()));
+        self.fill_mirror();
+        Ok(file)
+    }
+
+    fn fill_mirror(&self) {
+        if let (Some(mirror), Some(content)) = (&self.mirror, &self.content) {
+            mirror.resize(content.len());
+            mirror.write(0, content);
+        }
+    }
+
+    /// Records the changes that processes have made to a range through their mappings.
+    pub(super) fn collect_mapped(&mut self, range: Range<usize>) {
+        if let (Some(mirror), Some(content)) = (&self.mirror, &self.content) {
+            for (at, data) in mirror.changes(content, range) {
+                self.write(Some(at), &data);
+            }
+        }
+    }
+
+    /// Returns whether a crash would leave the contents as they are.
+    pub(super) fn is_durable(&self) -> bool {
+        self.changes.is_empty() && self.content == self.durable
+    }
+
+    fn note_written(&mut self, at: usize, data: &[u8]) {
+        if at <= self.allocated.next_multiple_of(PAGE) {
+            self.allocated = self.allocated.max(at + data.len());
+        }
+        if let Some(mirror) = &self.mirror {
+            mirror.write(at, data);
+        }
+    }
+
     pub(super) fn append(&mut self, data: &[u8]) {
+        self.note_written(self.content.as_ref().map_or(0, Vec::len), data);
         self.content.get_or_insert_default().extend_from_slice(data);
         self.change(Change::Append(data.to_vec()));
     }
@@ -134,12 +194,20 @@ impl FileContent {
             return self.append(data);
         };
         write(content, at, data);
+        self.note_written(at, data);
         let data = data.to_vec();
         self.change(Change::Write { at, data });
     }
 
     pub(super) fn resize(&mut self, len: usize) {
-        self.content.get_or_insert_default().resize(len, 0);
+        let content = self.content.get_or_insert_default();
+        if len <= content.len() {
+            self.allocated = self.allocated.min(len);
+        }
+        resize(content, len);
+        if let Some(mirror) = &self.mirror {
+            mirror.resize(len);
+        }
         self.change(Change::Resize(len));
     }
 
@@ -187,9 +255,48 @@ impl FileContent {
         len
     }
 
+    /// Makes only a range of the contents durable, and returns the number of bytes. If the
+    /// length has changed other than by writes, that needs a complete sync.
+    pub(super) fn sync_range(&mut self, range: Range<usize>) -> u64 {
+        let is_write = |(change, _): &(Change, Durability)| {
+            matches!(change, Change::Append(_) | Change::Write { .. })
+        };
+        let synced = self.read().and_then(|content| content.get(range.clone()));
+        let synced = synced.filter(|_| self.changes.iter().all(is_write));
+        let Some(synced) = synced.map(<[u8]>::to_vec) else {
+            return self.finish_sync(self.begin_sync());
+        };
+        let durable = self.durable.get_or_insert_default();
+        let mut len = durable.len();
+        let mut inside = 0;
+        // The earlier changes must neither move nor overwrite the range if they survive.
+        for (index, (change, _)) in self.changes.iter_mut().enumerate() {
+            if let Change::Append(data) = change {
+                let data = std::mem::take(data);
+                *change = Change::Write { at: len, data };
+            }
+            if let Change::Write { at, data } = change {
+                len = len.max(*at + data.len());
+                let start = range.start.max(*at);
+                let end = range.end.min(*at + data.len());
+                if start < end {
+                    let new = &synced[start - range.start..end - range.start];
+                    data[start - *at..end - *at].copy_from_slice(new);
+                    inside += usize::from(index == inside && new.len() == data.len());
+                }
+            }
+        }
+        self.changes.drain(..inside);
+        self.retired += inside as u64;
+        write(durable, range.start, &synced);
+        self.syncs.record(range);
+        synced.len() as u64
+    }
+
     /// Fails a sync. The changes that it covers are lost in the next crash unless
     /// rewritten.
     pub(super) fn fail_sync(&mut self, point: SyncPoint) {
+        self.failed_syncs += 1;
         let count = self.covered(point);
         for (_, durability) in self.changes.iter_mut().take(count) {
             *durability = Durability::Lost;
@@ -199,7 +306,8 @@ impl FileContent {
     /// Discards unsynced changes, as in a crash, except for `survivors`. Returns the number
     /// of bytes lost and whether a part survived, or `None` if everything was durable.
     pub(super) fn crash(&mut self, survivors: Survivors) -> Option<(u64, bool)> {
-        if self.changes.is_empty() && self.content == self.durable {
+        self.mirror = None;
+        if self.is_durable() {
             return None;
         }
         let is_torn = match survivors {
@@ -210,8 +318,9 @@ impl FileContent {
         self.retired += self.changes.len() as u64;
         self.changes.clear();
         let before = self.content.take().unwrap_or_default();
-        self.content.clone_from(&self.durable);
+        self.content = self.durable.as_deref().map(copy);
         let after = self.content.as_deref().unwrap_or_default();
+        self.allocated = self.allocated.min(after.len());
         Some((lost_bytes(&before, after), is_torn))
     }
 
@@ -276,7 +385,7 @@ impl FileContent {
         };
         let length_point = point(key.with_text("length"));
         let durable = self.durable.get_or_insert_default();
-        let (before, mut len) = (durable.clone(), durable.len());
+        let (before, mut len) = (copy(durable), durable.len());
         for (index, (change, durability)) in (0..).zip(&self.changes) {
             let (at, data) = match change {
                 Change::Append(data) => (len, data),
@@ -311,8 +420,30 @@ impl FileContent {
 /// Returns the number of bytes of `before` that were lost, counted from the first
 /// difference.
 pub(super) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
-    let kept = before.iter().zip(after).take_while(|(b, a)| b == a);
-    (before.len() - kept.count()) as u64
+    let pages = before.chunks_exact(PAGE).zip(after.chunks_exact(PAGE));
+    let equal = PAGE * pages.take_while(|(old, new)| old == new).count();
+    let rest = before[equal..].iter().zip(&after[equal..]);
+    (before.len() - equal - rest.take_while(|(old, new)| old == new).count()) as u64
+}
+
+/// Returns a copy. Its pages of zeros take no memory, because they are never touched.
+pub(super) fn copy(bytes: &[u8]) -> Vec<u8> {
+    let mut copy = vec![0; bytes.len()];
+    for (from, to) in bytes.chunks(PAGE).zip(copy.chunks_mut(PAGE)) {
+        if *from != [0; PAGE][..from.len()] {
+            to.copy_from_slice(from);
+        }
+    }
+    copy
+}
+
+/// Changes the length. Space that a server reserves for its log takes no memory until it is used.
+fn resize(content: &mut Vec<u8>, len: usize) {
+    if len <= 2 * content.len() {
+        return content.resize(len, 0);
+    }
+    let old = std::mem::replace(content, vec![0; len]);
+    content[..old.len()].copy_from_slice(&old);
 }
 
 fn write(content: &mut Vec<u8>, at: usize, data: &[u8]) {
@@ -343,7 +474,7 @@ fn make_durable(durable: &mut Option<Vec<u8>>, change: Change, durability: Durab
             content.resize(content.len().max(end), 0);
         }
         (Change::Resize(len), Durability::Unsynced) => {
-            durable.get_or_insert_default().resize(len, 0);
+            resize(durable.get_or_insert_default(), len);
         }
         (Change::Replace(data), Durability::Unsynced) => *durable = Some(data),
         (Change::Remove, Durability::Unsynced) => *durable = None,

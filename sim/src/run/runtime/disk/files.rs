@@ -1,14 +1,18 @@
 //! An operating-system-style file API for simulated nodes.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::errno::Errno;
 use steadfast::runtime::StorageOperation;
 
 use super::file_tree::{Entry, FileTree, Write, absolute};
-use super::storage::{OPERATION_TIME, SYNC_TIME};
+use super::storage::{FileCall, OPERATION_TIME, SYNC_TIME};
 use crate::plan::{Key, SimulationModel};
 use crate::run::runtime::SimRuntime;
 
@@ -25,6 +29,19 @@ const BACKGROUND_MAX: u64 = 1_000_000;
 /// order. Disk faults apply, and error codes match those of Linux.
 #[derive(Debug, Clone)]
 pub struct SimFiles(SimRuntime);
+
+/// The guarantees that a simulated disk gives for the names of files after a crash.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FileSystem {
+    /// Only what POSIX guarantees: a creation, rename or removal is durable once its directory
+    /// has been synced.
+    #[default]
+    Posix,
+    /// What the journal of ext4 gives in practice: changes to directories persist in order, and
+    /// syncing a file also makes its name durable.
+    Ext4,
+}
 
 /// Options for opening a file, named as in [`std::fs::OpenOptions`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -83,6 +100,8 @@ pub struct SimFile {
     flags: OpenFlags,
     /// Identifies this file and its clones among the writes in progress.
     handle: u64,
+    /// The number of the file's failed syncs that preceded this handle or were reported to it.
+    known_failures: Arc<AtomicU64>,
 }
 
 impl SimFiles {
@@ -108,8 +127,11 @@ impl SimFiles {
             StorageOperation::Read
         };
         let open = |tree: &mut FileTree| Ok((0, (tree.open(&path, flags)?, tree.next_id())));
-        let (entry, handle) = self.perform(operation, &path, open).await?;
+        let call = FileCall::new("open", operation).allocates(self.peek(&path).is_none());
+        let (entry, handle) = self.perform(call, &path, open).await?;
+        let failures = entry.content().map_or(0, |content| content.failed_syncs);
         Ok(SimFile {
+            known_failures: Arc::new(failures.into()),
             files: self.clone(),
             path,
             entry,
@@ -126,7 +148,8 @@ impl SimFiles {
     pub async fn status(&self, path: &Path) -> io::Result<FileStatus> {
         let path = absolute(path);
         let find = |tree: &mut FileTree| Ok((0, FileStatus::from(&tree.find(&path)?)));
-        self.perform(StorageOperation::Read, &path, find).await
+        let call = FileCall::new("stat", StorageOperation::Read);
+        self.perform(call, &path, find).await
     }
 
     /// Returns the absolute form of an existing path, with `.` and `..` resolved.
@@ -154,7 +177,8 @@ impl SimFiles {
             };
             created.map(|()| (0, ()))
         };
-        self.perform(StorageOperation::Replace, &path, create).await
+        let call = FileCall::new("mkdir", StorageOperation::Replace);
+        self.perform(call, &path, create).await
     }
 
     /// Removes a file.
@@ -165,7 +189,8 @@ impl SimFiles {
     pub async fn remove_file(&self, path: &Path) -> io::Result<()> {
         let path = absolute(path);
         let remove = |tree: &mut FileTree| tree.remove_file(&path).map(|()| (0, ()));
-        self.perform(StorageOperation::Remove, &path, remove).await
+        let call = FileCall::new("unlink", StorageOperation::Remove);
+        self.perform(call, &path, remove).await
     }
 
     /// Removes a directory, including its contents if `all` is set.
@@ -176,7 +201,8 @@ impl SimFiles {
     pub async fn remove_folder(&self, path: &Path, all: bool) -> io::Result<()> {
         let path = absolute(path);
         let remove = |tree: &mut FileTree| tree.remove_folder(&path, all).map(|()| (0, ()));
-        self.perform(StorageOperation::Remove, &path, remove).await
+        let call = FileCall::new("rmdir", StorageOperation::Remove);
+        self.perform(call, &path, remove).await
     }
 
     /// Renames a file or directory, replacing any file at `to`.
@@ -187,7 +213,8 @@ impl SimFiles {
     pub async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (absolute(from), absolute(to));
         let rename = |tree: &mut FileTree| tree.rename(&from, &to).map(|()| (0, ()));
-        self.perform(StorageOperation::Replace, &to, rename).await
+        let call = FileCall::new("rename", StorageOperation::Replace);
+        self.perform(call, &to, rename).await
     }
 
     /// Returns the entries of a directory in ascending order.
@@ -204,7 +231,8 @@ impl SimFiles {
                 .collect();
             Ok((named.len() as u64, named))
         };
-        self.perform(StorageOperation::List, &path, list).await
+        let call = FileCall::new("getdents", StorageOperation::List);
+        self.perform(call, &path, list).await
     }
 
     /// Returns the entries of a directory in an order that the seed chooses, like
@@ -242,6 +270,27 @@ impl SimFiles {
         Ok(self.0.with_tree(install)?)
     }
 
+    /// Returns the entries of a directory, without faults, latency or a trace record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peek_entries(&self, path: &Path) -> Vec<OsString> {
+        let entries = self.0.with_tree(|tree| tree.list(&absolute(path)));
+        let entries = entries.unwrap_or_default().into_iter();
+        entries.map(|(name, _)| name).collect()
+    }
+
+    /// Sets the guarantees of the disk.
+    #[doc(hidden)]
+    pub fn set_file_system(&self, file_system: FileSystem) {
+        self.0.with_tree(|tree| tree.file_system = file_system);
+    }
+
+    /// Declares that operating-system processes use the disk, which adds detail to the trace.
+    #[doc(hidden)]
+    pub fn serve_processes(&self) {
+        self.0.with_tree(|tree| tree.serves_processes = true);
+    }
+
     /// Returns this node's key for a decision, or `None` under [`SimulationModel::V1`],
     /// which does not make it.
     fn key(&self, decision: &str) -> Option<Key> {
@@ -255,7 +304,7 @@ impl SimFiles {
     /// latency.
     async fn perform<T>(
         &self,
-        kind: StorageOperation,
+        call: FileCall,
         path: &Path,
         work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
     ) -> io::Result<T> {
@@ -263,9 +312,9 @@ impl SimFiles {
         let mut len = 0;
         let result = self
             .0
-            .on_tree(kind, &text, |tree| work(tree).inspect(|done| len = done.0));
+            .on_tree(call, &text, |tree| work(tree).inspect(|done| len = done.0));
         self.0.wait_for_latency(OPERATION_TIME, &text, None).await;
-        if matches!(kind, StorageOperation::Read | StorageOperation::Append) {
+        if matches!(call.kind, StorageOperation::Read | StorageOperation::Append) {
             self.0.wait_for_transfer(len).await;
         }
         result.map_err(io::Error::from)
@@ -286,6 +335,25 @@ impl SimFile {
         self.entry.inode()
     }
 
+    /// Returns whether the file still has a name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_linked(&self) -> bool {
+        let runtime = &self.files.0;
+        runtime.with_tree(|tree| tree.is_linked(&self.path, &self.entry))
+    }
+
+    /// Returns a file in real memory that has the same contents until the next crash. Changes to
+    /// it are unsynced writes. `create` provides an empty file when one is needed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for a directory, and the error of `create`.
+    #[doc(hidden)]
+    pub fn mirror(&self, create: impl FnOnce() -> io::Result<File>) -> io::Result<Arc<File>> {
+        self.entry.content()?.mirror(create)
+    }
+
     /// Reads up to `len` bytes at offset `at`. Returns no bytes at the end of the file.
     ///
     /// # Errors
@@ -294,17 +362,19 @@ impl SimFile {
     pub async fn read_at(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
         let read = |tree: &mut FileTree| {
             tree.background.complete(self.handle);
-            let content = self.entry.content()?;
+            let mut content = self.entry.content()?;
             if !self.flags.read {
                 return Err(Errno::EBADF);
             }
+            let start = usize::try_from(at).unwrap_or(usize::MAX);
+            content.collect_mapped(start..start.saturating_add(len));
             let bytes = content.read().unwrap_or_default();
-            let start = usize::try_from(at).unwrap_or(usize::MAX).min(bytes.len());
+            let start = start.min(bytes.len());
             let end = start.saturating_add(len).min(bytes.len());
             Ok(((end - start) as u64, bytes[start..end].to_vec()))
         };
-        let kind = StorageOperation::Read;
-        self.files.perform(kind, &self.path, read).await
+        let call = FileCall::new("read", StorageOperation::Read);
+        self.files.perform(call, &self.path, read).await
     }
 
     /// Writes at offset `at`, or at the end if the file was opened for appending. Returns
@@ -345,8 +415,14 @@ impl SimFile {
             }
             Ok((data.len() as u64, (start + data.len()) as u64))
         };
-        let kind = StorageOperation::Append;
-        let written = self.files.perform(kind, &self.path, write).await;
+        let start = if self.flags.append {
+            self.entry.len()
+        } else {
+            at
+        };
+        let is_allocated = self.is_allocated(start, data.len() as u64);
+        let call = FileCall::new("write", StorageOperation::Append).allocates(!is_allocated);
+        let written = self.files.perform(call, &self.path, write).await;
         runtime.with_tree(|tree| tree.background.complete(self.handle));
         written
     }
@@ -357,21 +433,48 @@ impl SimFile {
     ///
     /// Returns the same errors as `ftruncate(2)` on Linux.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
+        self.resize(Some(len), None).await
+    }
+
+    /// Reserves space for the first `len` bytes. If `extends` is set, a shorter file is
+    /// extended with zeros.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as `fallocate(2)` on Linux.
+    #[doc(hidden)]
+    pub async fn allocate(&self, len: u64, extends: bool) -> io::Result<()> {
+        let new_len = (extends && len > self.entry.len()).then_some(len);
+        self.resize(new_len, Some(len)).await
+    }
+
+    fn is_allocated(&self, at: u64, len: u64) -> bool {
+        let allocated = self.entry.content().map_or(0, |content| content.allocated);
+        at.saturating_add(len) <= allocated as u64
+    }
+
+    async fn resize(&self, len: Option<u64>, reserved: Option<u64>) -> io::Result<()> {
         let resize = |tree: &mut FileTree| {
             tree.background.complete(self.handle);
             let mut content = self.entry.content()?;
             if !self.flags.write && !self.flags.append {
                 return Err(Errno::EINVAL);
             }
-            let len = usize::try_from(len).unwrap_or(usize::MAX);
-            if len > FILE_MAX {
+            if len.max(reserved) > Some(FILE_MAX as u64) {
                 return Err(Errno::EFBIG);
             }
-            content.resize(len);
+            if let Some(len) = len {
+                content.resize(len as usize);
+            }
+            content.allocated = content.allocated.max(reserved.unwrap_or(0) as usize);
             Ok((0, ()))
         };
-        let kind = StorageOperation::Replace;
-        self.files.perform(kind, &self.path, resize).await
+        let (name, allocates) = match reserved {
+            Some(reserved) => ("fallocate", !self.is_allocated(0, reserved)),
+            None => ("ftruncate", len > Some(self.entry.len())),
+        };
+        let call = FileCall::new(name, StorageOperation::Replace).allocates(allocates);
+        self.files.perform(call, &self.path, resize).await
     }
 
     /// Makes the contents of a file, or the entries of a directory, durable. The name of the
@@ -380,24 +483,68 @@ impl SimFile {
     /// # Errors
     ///
     /// Returns an error if the disk fails. Data written before the failed sync is lost in
-    /// the next crash even if a later sync succeeds, and must be rewritten.
+    /// the next crash even if a later sync succeeds, and must be rewritten. As on Linux, the
+    /// next sync of every other handle that was open at the time fails too.
     pub async fn sync(&self) -> io::Result<()> {
+        self.sync_part(None).await
+    }
+
+    /// Makes only a range of a file durable, as `O_DSYNC` and `msync(2)` do.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`sync`](Self::sync).
+    #[doc(hidden)]
+    pub async fn sync_range(&self, range: Range<u64>) -> io::Result<()> {
+        let offset = |offset: u64| offset.min(self.entry.len()) as usize;
+        self.sync_part(Some(offset(range.start)..offset(range.end)))
+            .await
+    }
+
+    async fn sync_part(&self, range: Option<Range<usize>>) -> io::Result<()> {
         let runtime = &self.files.0;
         let text = self.path.to_string_lossy();
         let point = runtime.with_tree(|tree| {
             tree.background.complete(self.handle);
+            if let Ok(mut content) = self.entry.content() {
+                content.collect_mapped(range.clone().unwrap_or(0..usize::MAX));
+            }
             tree.begin_sync(&self.path, &self.entry)
         });
         let len = self.entry.content().map_or(0, |it| it.unsynced_len());
         runtime.wait_for_transfer(len).await;
         // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.wait_for_latency(SYNC_TIME, &text, None).await;
-        let finish = |tree: &mut FileTree| Ok((tree.finish_sync(&self.entry, point), ()));
-        let finished = runtime.on_tree(StorageOperation::Sync, &text, finish);
-        if finished.is_err() {
+        let is_v1 = runtime.0.shared.lock().model == SimulationModel::V1;
+        let mut has_reached_disk = false;
+        let finish = |tree: &mut FileTree| {
+            has_reached_disk = true;
+            let len = match range {
+                None => tree.finish_sync(&self.entry, point),
+                Some(range) => {
+                    tree.finish_sync(&self.entry, point.without_content());
+                    self.entry.content()?.sync_range(range)
+                }
+            };
+            if self.take_failures() && !is_v1 {
+                return Err(Errno::EIO);
+            }
+            Ok((len, ()))
+        };
+        let call = FileCall::new("fsync", StorageOperation::Sync);
+        let finished = runtime.on_tree(call, &text, finish);
+        if !has_reached_disk {
             FileTree::fail_sync(&self.entry, point);
+            self.take_failures();
         }
         finished.map_err(io::Error::from)
+    }
+
+    /// Returns whether a sync of the file has failed since the last call on this handle.
+    fn take_failures(&self) -> bool {
+        let content = self.entry.content();
+        let failures = content.map_or(0, |content| content.failed_syncs);
+        self.known_failures.swap(failures, Ordering::Relaxed) < failures
     }
 }
 

@@ -8,6 +8,7 @@ mod corruption;
 mod file_content;
 mod file_tree;
 mod files;
+mod mirror;
 mod storage;
 
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ use self::file_tree::FileTree;
 use crate::plan::{Key, SimulationModel};
 
 pub(crate) use corruption::corrupt;
-pub use files::{FileStatus, OpenFlags, SimFile, SimFiles};
+pub use files::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
 
 #[derive(Debug, Default)]
 struct File {
@@ -127,6 +128,11 @@ impl Disk {
         }
         losses.extend(self.tree.crash(torn));
         losses
+    }
+
+    /// Takes the descriptions of the changes to directories that the last crash undid.
+    pub(crate) fn take_undone_changes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.tree.undone_changes)
     }
 
     /// Deletes all files, synced or not. Returns whether there were any.

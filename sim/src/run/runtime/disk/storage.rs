@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Disk;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
-use crate::plan::Key;
+use crate::plan::{Key, SimulationModel};
 use crate::run::runtime::faults::is_disk_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
 use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
@@ -173,6 +173,31 @@ fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
     state.node_mut(node).disk.tree.at(now, model)
 }
 
+/// An operation on the path-based file system.
+#[derive(Clone, Copy)]
+pub(super) struct FileCall {
+    /// The name of the system call.
+    name: &'static str,
+    pub(super) kind: StorageOperation,
+    /// Whether a change needs free space.
+    allocates: bool,
+}
+
+impl FileCall {
+    pub(super) const fn new(name: &'static str, kind: StorageOperation) -> Self {
+        let allocates = true;
+        Self {
+            name,
+            kind,
+            allocates,
+        }
+    }
+
+    pub(super) const fn allocates(self, allocates: bool) -> Self {
+        Self { allocates, ..self }
+    }
+}
+
 /// A disk operation in progress.
 struct Operation<'a> {
     node: NodeId,
@@ -183,6 +208,8 @@ struct Operation<'a> {
     kind: StorageOperation,
     file: &'a str,
     name: Option<&'a FileName>,
+    /// The system call of an operating-system process.
+    call: Option<&'static str>,
 }
 
 impl Operation<'_> {
@@ -241,7 +268,12 @@ impl Operation<'_> {
                 (event, Ok(result))
             }
             Err(error) => {
-                let reason = error.to_string().into();
+                let reason = match (self.call, &error) {
+                    (Some(call), StorageError::Io { reason, .. }) => {
+                        format!("`{call}` of {:?} failed: {reason}", self.file).into()
+                    }
+                    _ => error.to_string().into(),
+                };
                 let event = DiskEvent::Failed {
                     operation,
                     file,
@@ -339,16 +371,22 @@ impl SimRuntime {
     /// Performs and records an operation on the path-based file system.
     pub(super) fn on_tree<T>(
         &self,
-        kind: StorageOperation,
+        call: FileCall,
         path: &str,
         work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
     ) -> Result<T, Errno> {
-        let needs_space = matches!(kind, StorageOperation::Append | StorageOperation::Replace);
+        let changes = matches!(
+            call.kind,
+            StorageOperation::Append | StorageOperation::Replace
+        );
         let mut errno = Errno::EIO;
-        let result = self.with_disk(kind, path, None, |disk| {
+        let result = self.with_disk(call.kind, path, None, |disk| {
+            disk.call = disk.disk().tree.serves_processes.then_some(call.name);
             if let Some(error) = disk.injected_error() {
                 return Err(error);
             }
+            let needs_space =
+                changes && (call.allocates || disk.state.model == SimulationModel::V1);
             let is_full = needs_space && disk.is_full();
             let tree = tree_at(disk.state, self.0.node, disk.now);
             let result = if is_full {
@@ -410,6 +448,7 @@ impl SimRuntime {
             kind,
             file,
             name,
+            call: None,
         };
         let result = work(&mut operation);
         operation.record_result(result)

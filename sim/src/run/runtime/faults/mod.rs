@@ -164,6 +164,7 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
         .with(u64::from(node.0))
         .with(u64::from(incarnation));
     let losses = node_state.disk.crash(torn.then_some(key), model);
+    let undone_changes = node_state.disk.take_undone_changes();
     let is_torn = losses.iter().any(|loss| loss.torn);
     let has_lost = !losses.is_empty();
     for loss in losses {
@@ -173,6 +174,10 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
             torn: loss.torn,
         });
         state.record(now, Some(node), event);
+    }
+    for text in undone_changes {
+        let text = text.into();
+        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
     }
     if is_torn {
         state.mark_effective_on(now, node, |faults| &faults.torn_tail);
@@ -310,6 +315,10 @@ pub(crate) fn pauses_at_start(state: &mut State, now: u64, node: NodeId) -> bool
 pub(crate) fn apply_clock_faults(state: &mut State, now: u64, node: NodeId) {
     let node_state = &mut state.nodes[node.0 as usize - 1];
     node_state.clock.set_offset(node_state.faults.offset_ms);
+    if !node_state.clock_waiting.is_empty() {
+        state.released.append(&mut node_state.clock_waiting);
+        state.event_queue.wake_pump();
+    }
     let (rate, slow) = (node_state.faults.rate, node_state.faults.slow_factor);
     let changed = node_state.clock.set_rates(now, rate, slow);
     if let Some(instance) = &node_state.instance {

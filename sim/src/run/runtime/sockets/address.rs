@@ -58,8 +58,20 @@ pub fn name_host(runtime: &SimRuntime, name: &str) {
     });
 }
 
+/// Returns the registered names, followed by those of the nodes.
+pub(crate) fn host_names(state: &State) -> Vec<String> {
+    let numbered = state.ids().map(|node| node.to_string());
+    state
+        .sockets
+        .names
+        .keys()
+        .cloned()
+        .chain(numbered)
+        .collect()
+}
+
 /// Returns the address of a host in this world.
-pub(super) fn address_of(state: &State, host: NodeId) -> IpAddr {
+pub(crate) fn address_of(state: &State, host: NodeId) -> IpAddr {
     if host == state.workload_host() {
         WORKLOAD.into()
     } else {

@@ -31,6 +31,7 @@ mod udp;
 mod variation;
 
 pub use address::{address, lookup, name_host};
+pub(crate) use address::{address_of, host_names};
 pub(crate) use kernel::{Kernel, Sockets};
 pub(crate) use packet::SocketPacket;
 #[doc(hidden)]

@@ -4,6 +4,7 @@ mod background;
 mod entry_log;
 #[cfg(test)]
 mod tests;
+mod undone;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -17,8 +18,8 @@ use steadfast::runtime::FileName;
 use self::background::Background;
 use self::entry_log::{Change, EntryLog, Link};
 use super::Loss;
-use super::file_content::{FileContent, Survivors, SyncPoint, lost_bytes};
-use super::files::OpenFlags;
+use super::file_content::{FileContent, Survivors, SyncPoint, copy, lost_bytes};
+use super::files::{FileSystem, OpenFlags};
 use crate::plan::{Key, SimulationModel};
 use crate::sync::Mutex;
 
@@ -76,8 +77,14 @@ impl Entry {
 
     /// Returns the size in bytes.
     pub(super) fn len(&self) -> u64 {
-        let content = self.content();
-        content.map_or(0, |content| content.read().map_or(0, <[u8]>::len) as u64)
+        self.with_bytes(|bytes| bytes.len() as u64)
+    }
+
+    /// Passes the contents to `read`. A directory has none.
+    fn with_bytes<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
+        let content = self.content().ok();
+        let bytes = content.as_ref().and_then(|content| content.read());
+        read(bytes.unwrap_or_default())
     }
 }
 
@@ -86,6 +93,13 @@ impl Entry {
 pub(super) struct TreePoint {
     names: u64,
     content: Option<SyncPoint>,
+}
+
+impl TreePoint {
+    pub(super) const fn without_content(self) -> Self {
+        let content = None;
+        Self { content, ..self }
+    }
 }
 
 /// The file system of one node, as seen by programs. The root directory `/` always exists.
@@ -106,6 +120,12 @@ pub(crate) struct FileTree {
     /// The number of files created.
     files: u64,
     model: SimulationModel,
+    pub(super) file_system: FileSystem,
+    /// Whether operating-system processes use the disk. The trace then names their failed calls,
+    /// and the changes that a crash undoes.
+    pub(super) serves_processes: bool,
+    /// The descriptions of those changes that have not been recorded yet.
+    pub(super) undone_changes: Vec<String>,
 }
 
 impl FileTree {
@@ -118,6 +138,9 @@ impl FileTree {
             last_id: ROOT,
             files: 0,
             model: SimulationModel::V1,
+            file_system: FileSystem::Posix,
+            serves_processes: false,
+            undone_changes: Vec::new(),
         }
     }
 
@@ -148,6 +171,12 @@ impl FileTree {
         }
         self.check_parent(path)?;
         Err(Errno::ENOENT)
+    }
+
+    /// Returns whether an entry, which was last seen at `path`, still has a name.
+    pub(super) fn is_linked(&self, path: &Path, entry: &Entry) -> bool {
+        let is_same = |other: &Entry| other.inode() == entry.inode();
+        self.find(path).as_ref().is_ok_and(is_same) || self.names.values().any(is_same)
     }
 
     pub(super) fn open(&mut self, path: &Path, flags: OpenFlags) -> Result<Entry, Errno> {
@@ -292,9 +321,11 @@ impl FileTree {
 
     /// Starts a sync that covers the changes so far.
     pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
+        let is_journaled_file = self.file_system == FileSystem::Ext4 && !entry.is_folder();
         TreePoint {
             names: match self.model {
                 SimulationModel::V1 => self.log.end_of(path, entry),
+                SimulationModel::V2 if is_journaled_file => self.log.end_of(path, entry),
                 SimulationModel::V2 => self.log.end(),
             },
             content: entry.content().ok().map(|content| content.begin_sync()),
@@ -305,6 +336,7 @@ impl FileTree {
     pub(super) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
         match (self.model, entry.folder()) {
             (SimulationModel::V1, _) => self.log.sync_all(point.names),
+            _ if self.file_system == FileSystem::Ext4 => self.log.sync_all(point.names),
             (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.names),
             (SimulationModel::V2, None) => {}
         }
@@ -324,7 +356,7 @@ impl FileTree {
     /// Discards unsynced changes, as in a crash. A `torn` key selects changes that survive.
     pub(super) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
         self.background.advance(u64::MAX);
-        let before = self.bytes();
+        let unsynced_files = self.unsynced_files();
         let reorders = self.model >= SimulationModel::V2;
         let survivors = |name: &str| match torn.map(|key| key.with_text(name)) {
             None => Survivors::Nothing,
@@ -333,13 +365,18 @@ impl FileTree {
             Some(key) => Survivors::Prefix(key),
         };
         let (entries, unsynced) = (survivors("/"), self.log.unsynced());
+        let is_journaled = self.file_system == FileSystem::Ext4;
         let (names, created) = self.log.crash(|index| match entries {
             Survivors::Nothing => false,
+            Survivors::Subset(key) if is_journaled => index < key.below(unsynced + 1),
             Survivors::Prefix(key) => index < key.below(unsynced + 1),
             Survivors::Subset(key) => key.with(index).chance(0.5),
         });
-        let paths = std::mem::replace(&mut self.names, names).into_keys();
-        self.undone.extend(paths);
+        let before = std::mem::replace(&mut self.names, names);
+        if self.serves_processes {
+            self.undone_changes = undone::describe(&before, &self.names);
+        }
+        self.undone.extend(before.keys().cloned());
         self.undone.retain(|path| !self.names.contains_key(path));
         // A new name that survives without its data also counts as torn.
         let mut torn_paths = if reorders { created } else { BTreeSet::new() };
@@ -350,11 +387,16 @@ impl FileTree {
                 torn_paths.insert(path.clone());
             }
         }
-        let after = self.bytes();
         let mut losses = Vec::new();
-        for (path, before) in before {
-            let left = after.get(&path);
-            let len = lost_bytes(&before, left.map_or(&[], Vec::as_slice));
+        for (path, entry) in before.into_iter().filter(|(_, entry)| !entry.is_folder()) {
+            let left = self.names.get(&path).filter(|left| !left.is_folder());
+            let old = match unsynced_files.get(&path) {
+                Some(old) => old,
+                None if left.is_some_and(|left| left.is(&entry)) => continue,
+                None => &entry.with_bytes(copy),
+            };
+            let lost = |left: &Entry| left.with_bytes(|left| lost_bytes(old, left));
+            let len = left.map_or(old.len() as u64, lost);
             if len > 0 || left.is_none() {
                 let (file, torn) = (trace_name(&path), torn_paths.contains(&path));
                 losses.push(Loss { file, len, torn });
@@ -432,14 +474,18 @@ impl FileTree {
         Some((folder, path.file_name()?.to_owned()))
     }
 
-    fn bytes(&self) -> BTreeMap<PathBuf, Vec<u8>> {
-        let mut all = BTreeMap::new();
+    /// Returns the contents of the files that a crash can change.
+    fn unsynced_files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let mut files = BTreeMap::new();
         for (path, entry) in &self.names {
-            if let Ok(content) = entry.content() {
-                all.insert(path.clone(), content.read().unwrap_or_default().to_vec());
+            if let Ok(mut content) = entry.content() {
+                content.collect_mapped(0..usize::MAX);
+                if !content.is_durable() {
+                    files.insert(path.clone(), copy(content.read().unwrap_or_default()));
+                }
             }
         }
-        all
+        files
     }
 }
 

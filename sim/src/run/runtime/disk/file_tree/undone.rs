@@ -1,0 +1,47 @@
+//! Describes the changes to directories that a crash has undone.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::{Entry, Names};
+
+/// The maximum number of changes that are described for one crash.
+const DESCRIBED_MAX: usize = 8;
+
+/// Returns one sentence for each difference between the entries before and after a crash. The
+/// contents of a directory that was itself affected are omitted.
+pub(super) fn describe(before: &Names, after: &Names) -> Vec<String> {
+    let inode = |names: &Names, path: &Path| names.get(path).map(Entry::inode);
+    let is_unchanged = |path: &Path| inode(before, path) == inode(after, path);
+    let is_topmost = |path: &Path| !is_unchanged(path) && path.parent().is_some_and(is_unchanged);
+    let (old_paths, new_paths) = (paths_by_inode(after), paths_by_inode(before));
+    let mut changes = Vec::new();
+    for (path, entry) in before.iter().filter(|(path, _)| is_topmost(path)) {
+        let change = match old_paths.get(&entry.inode()) {
+            Some(old) => format!("rename of {} to {}", old.display(), path.display()),
+            None => format!("creation of {}", path.display()),
+        };
+        changes.push((change, path));
+    }
+    for (path, entry) in after.iter().filter(|(path, _)| is_topmost(path)) {
+        if !new_paths.contains_key(&entry.inode()) && !before.contains_key(path) {
+            changes.push((format!("removal of {}", path.display()), path));
+        }
+    }
+    let prefix = crate::trace::UNDONE_PREFIX;
+    let described = changes.iter().take(DESCRIBED_MAX).map(|(change, path)| {
+        let directory = path.parent().unwrap_or(path).display();
+        format!("{prefix}the {change}, because the directory {directory} was not synced")
+    });
+    let mut sentences: Vec<String> = described.collect();
+    if changes.len() > DESCRIBED_MAX {
+        let more = changes.len() - DESCRIBED_MAX;
+        sentences.push(format!("{prefix}{more} more changes to directories"));
+    }
+    sentences
+}
+
+fn paths_by_inode(names: &Names) -> BTreeMap<u64, &PathBuf> {
+    let paths = names.iter().map(|(path, entry)| (entry.inode(), path));
+    paths.collect()
+}
