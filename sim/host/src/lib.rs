@@ -3,15 +3,17 @@
 //! A *process host* is a simulated machine whose program is an operating-system process. The
 //! simulator intercepts its system calls, serves them from the simulated network, disk and
 //! clocks, and runs its threads one at a time. The program keeps its dependencies: real tokio,
-//! reqwest, `std::thread`, `std::fs` and C libraries.
+//! reqwest, `std::thread`, `std::fs` and C libraries. It can be a function of the test, any
+//! executable, or one of the ready-made [`servers`].
 //!
 //! ```no_run
-//! use steadfast_host::{Process, ProcessHosts as _};
+//! use steadfast_host::{Process, ProcessHosts as _, servers};
 //! use steadfast_sim::fault::{FaultKind, Swarm};
 //!
 //! # fn server_main() {}
 //! # fn client_main() {}
 //! steadfast_sim::test("orders")
+//!     .process_host("db", servers::postgres())
 //!     .process_host("server", Process::new(server_main).args(["--port", "80"]))
 //!     .process_client("client", Process::new(client_main).env("URL", "http://server"))
 //!     .swarm(Swarm::of(FaultKind::NODES))
@@ -29,6 +31,7 @@ mod platform;
 #[path = "unsupported.rs"]
 mod platform;
 mod process;
+pub mod servers;
 
 use std::sync::Arc;
 
@@ -38,19 +41,20 @@ pub use process::Process;
 
 /// Adds operating-system processes to a simulated [`Test`].
 ///
-/// A panic on any thread of a process fails the run. With [`Test::ignore_lost_panics`], only a
+/// A panic on any thread of a [linked](Process::new) program fails the run. With [`Test::ignore_lost_panics`], only a
 /// panic that ends `main` does. An unsupported system call always fails the run.
 pub trait ProcessHosts {
     /// Adds a host that starts `process` each time it boots. It is numbered, named and
     /// restarted like a [`Test::host`], and an exit code other than 0 counts as its error.
     ///
-    /// A crash kills the process with `SIGKILL`. At the end of the run, it receives `SIGTERM`
+    /// A crash kills the process and its descendants. At the end of the run, it receives `SIGTERM`
     /// if it has a handler for it, or else `SIGINT` if it has a handler for that, and must
     /// then exit.
     ///
     /// # Panics
     ///
-    /// Panics on a platform other than x86-64 Linux with glibc.
+    /// Panics on a platform other than x86-64 Linux with glibc, and if the executable or another
+    /// real file of the process is missing.
     fn process_host(self, name: &'static str, process: Process) -> Test;
 
     /// Adds a client that runs `process` once, like a [`Test::client`]. An exit code other
@@ -58,23 +62,33 @@ pub trait ProcessHosts {
     ///
     /// # Panics
     ///
-    /// Panics on a platform other than x86-64 Linux with glibc.
+    /// Panics on a platform other than x86-64 Linux with glibc, and if the executable or another
+    /// real file of the process is missing.
     fn process_client(self, name: &'static str, process: Process) -> Test;
 }
 
 impl ProcessHosts for Test {
     #[track_caller]
     fn process_host(self, name: &'static str, process: Process) -> Test {
-        platform::check();
-        let process = Arc::new(process);
-        self.host(name, move || platform::run(name, process.clone()))
+        let process = complete(name, process);
+        self.__with_processes()
+            .host(name, move || platform::run(name, process.clone()))
     }
 
     #[track_caller]
     fn process_client(self, name: &'static str, process: Process) -> Test {
-        platform::check();
-        let process = Arc::new(process);
-        self.client(name, move || platform::run(name, process.clone()))
+        let process = complete(name, process);
+        self.__with_processes()
+            .client(name, move || platform::run(name, process.clone()))
+    }
+}
+
+#[track_caller]
+fn complete(name: &str, process: Process) -> Arc<Process> {
+    platform::check();
+    match process.complete(name) {
+        Ok(process) => Arc::new(process),
+        Err(error) => panic!("cannot add the process {name}: {error}"),
     }
 }
 

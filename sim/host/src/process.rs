@@ -2,14 +2,29 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{self, Path, PathBuf};
 use std::process::Termination;
 use std::time::Duration;
 
-use crate::platform::Entry;
+use steadfast_sim::TestError;
+use steadfast_sim::files::FileSystem;
+
+use crate::platform::{Entry, is_system_call};
+use crate::servers::Server;
 
 /// The default CPU time that a thread may use between two system calls.
 const SPIN_LIMIT: Duration = Duration::from_secs(10);
+
+/// The maximum number of CPUs that a machine reports.
+const CPUS_MAX: u32 = 64;
+
+/// The code that a process runs.
+#[derive(Debug, Clone)]
+pub(crate) enum Source {
+    Linked(Entry),
+    /// An executable, by its absolute path once the process is part of a test.
+    Command(PathBuf),
+}
 
 /// A program to run as an operating-system process on a simulated machine. Pass it to a
 /// method of [`ProcessHosts`](crate::ProcessHosts).
@@ -20,12 +35,22 @@ const SPIN_LIMIT: Duration = Duration::from_secs(10);
     expect(dead_code, reason = "no process starts on this platform")
 )]
 pub struct Process {
-    pub(crate) entry: Entry,
+    pub(crate) source: Source,
     pub(crate) arguments: Vec<OsString>,
     pub(crate) environment: BTreeMap<OsString, OsString>,
     /// The files to create, and the directories, which have no contents.
     pub(crate) files: BTreeMap<PathBuf, Option<Vec<u8>>>,
+    /// The real paths to copy, each with its simulated path.
+    pub(crate) copies: Vec<(PathBuf, PathBuf)>,
+    pub(crate) visible: Vec<PathBuf>,
+    pub(crate) file_system: Option<FileSystem>,
+    pub(crate) cpus: u32,
+    /// The error numbers of system calls, by their names.
+    pub(crate) failing_calls: BTreeMap<String, i32>,
     pub(crate) spin_limit: Duration,
+    /// Whether it prefers `SIGINT` as the request to terminate.
+    pub(crate) stops_on_interrupt: bool,
+    pub(crate) server: Option<Server>,
 }
 
 impl Process {
@@ -34,17 +59,48 @@ impl Process {
     /// The process is a new execution of the test's executable, so it shares no memory with
     /// the test, and `main` cannot be a closure that captures variables.
     pub fn new<T: Termination>(main: fn() -> T) -> Self {
+        Self::of(Source::Linked(Entry::new(main)))
+    }
+
+    /// Creates a process that runs an executable: an installed program, a script, or a binary of
+    /// your own package from `env!("CARGO_BIN_EXE_name")`. A name without a slash is looked up in
+    /// the test's `PATH`.
+    ///
+    /// The process can read the software that is installed under `/usr` and next to the
+    /// executable. It writes only to the simulated disk.
+    pub fn command(program: impl Into<PathBuf>) -> Self {
+        Self::of(Source::Command(program.into()))
+    }
+
+    fn of(source: Source) -> Self {
         Self {
-            entry: Entry::new(main),
+            source,
             arguments: Vec::new(),
             environment: BTreeMap::new(),
             files: BTreeMap::from([("/tmp".into(), None)]),
+            copies: Vec::new(),
+            visible: Vec::new(),
+            file_system: None,
+            // A multi-threaded tokio runtime then has two workers.
+            cpus: 2,
+            failing_calls: BTreeMap::new(),
             spin_limit: SPIN_LIMIT,
+            stops_on_interrupt: false,
+            server: None,
         }
     }
 
-    /// Adds command-line arguments. They follow the program's name, which is the name of the
-    /// host or client.
+    /// Returns whether the executable exists, so that a test can be skipped where it does not.
+    #[must_use]
+    pub fn is_installed(&self) -> bool {
+        match &self.source {
+            Source::Linked(_) => true,
+            Source::Command(program) => find_executable(program).is_some(),
+        }
+    }
+
+    /// Adds command-line arguments. They follow the program's name, which for a
+    /// [linked](Self::new) program is the name of the host or client.
     pub fn args(mut self, arguments: impl IntoIterator<Item: Into<OsString>>) -> Self {
         self.arguments.extend(arguments.into_iter().map(Into::into));
         self
@@ -69,10 +125,107 @@ impl Process {
         self
     }
 
-    /// Sets the real CPU time that a thread may use without making a system call. Defaults to
-    /// 10 seconds. No other thread runs during that time, so exceeding the limit fails the run.
+    /// Copies a file or directory of the real machine to `path` on the simulated disk before each
+    /// start, unless `path` exists. The copy is durable.
+    pub fn copy(mut self, real: impl Into<PathBuf>, path: impl Into<PathBuf>) -> Self {
+        self.copies.push((real.into(), path.into()));
+        self
+    }
+
+    /// Lets the process read and execute a file or directory of the real machine, at its real
+    /// path. No fault affects it.
+    pub fn visible(mut self, real: impl Into<PathBuf>) -> Self {
+        self.visible.push(real.into());
+        self
+    }
+
+    /// Sets the guarantees of the machine's disk. Defaults to those of the
+    /// [test](steadfast_sim::Test::file_system).
+    pub const fn file_system(mut self, file_system: FileSystem) -> Self {
+        self.file_system = Some(file_system);
+        self
+    }
+
+    /// Sets the number of CPUs that the machine reports, from which programs derive their number of
+    /// threads. Defaults to 2.
+    ///
+    /// # Panics
+    ///
+    /// Panics unless the number is from 1 to 64.
+    #[track_caller]
+    pub fn cpus(mut self, count: u32) -> Self {
+        assert!(
+            (1..=CPUS_MAX).contains(&count),
+            "a host has 1 to {CPUS_MAX} CPUs, not {count}"
+        );
+        self.cpus = count;
+        self
+    }
+
+    /// Makes every system call of this name fail with an error number, such as `libc::ENOSYS`.
+    /// Use it for an unsupported call that the program can do without. It does not apply to the
+    /// calls that manage private memory.
+    ///
+    /// # Panics
+    ///
+    /// Panics if Linux has no such call, or if the number is not from 1 to 133.
+    #[track_caller]
+    pub fn fail_call(mut self, name: &str, error: i32) -> Self {
+        assert!(
+            is_system_call(name),
+            "Linux has no system call named {name:?}"
+        );
+        assert!((1..=133).contains(&error), "{error} is not an error number");
+        self.failing_calls.insert(name.to_owned(), error);
+        self
+    }
+
+    /// Sets how long a thread may run without making a system call: in real CPU time if it
+    /// computes, and in simulated time if it waits in a loop. Defaults to 10 seconds. Exceeding
+    /// the limit fails the run.
     pub const fn spin_limit(mut self, limit: Duration) -> Self {
         self.spin_limit = limit;
         self
     }
+
+    /// Resolves the real paths for the host or client `name`, and completes a server.
+    pub(crate) fn complete(mut self, name: &str) -> Result<Self, TestError> {
+        if let Source::Command(program) = &mut self.source {
+            *program =
+                find_executable(program).ok_or_else(|| missing(program, self.server.as_ref()))?;
+        }
+        let sources = self.copies.iter_mut().map(|(real, _)| real);
+        for real in self.visible.iter_mut().chain(sources) {
+            real.metadata()
+                .map_err(|error| format!("cannot read {real:?}: {error}"))?;
+            *real = path::absolute(&*real)?;
+        }
+        if let Some(server) = self.server.take() {
+            server.complete(name, &mut self)?;
+        }
+        Ok(self)
+    }
+}
+
+fn missing(program: &Path, server: Option<&Server>) -> String {
+    let remedy = match server.map(Server::packages) {
+        Some([debian, conda]) => {
+            format!("install it with `apt-get install {debian}`, or as `{conda}` from conda-forge")
+        }
+        None => "install it, or pass its path".to_owned(),
+    };
+    format!("cannot find the executable {program:?}: {remedy}")
+}
+
+/// Returns the absolute path of an executable, as a shell would find it.
+pub(crate) fn find_executable(program: &Path) -> Option<PathBuf> {
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    let candidates: Vec<PathBuf> = if program.components().count() > 1 {
+        vec![program.to_owned()]
+    } else {
+        std::env::split_paths(&search_path)
+            .map(|directory| directory.join(program))
+            .collect()
+    };
+    path::absolute(candidates.iter().find(|path| path.is_file())?).ok()
 }

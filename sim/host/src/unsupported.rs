@@ -2,8 +2,11 @@
 
 use std::env::consts::{ARCH, OS};
 use std::future::{Ready, ready};
+use std::path::{Path, PathBuf};
 use std::process::Termination;
 use std::sync::Arc;
+
+use steadfast_sim::TestError;
 
 use crate::Process;
 
@@ -31,4 +34,16 @@ pub(crate) fn check() {
 
 pub(crate) fn run(_name: &'static str, _process: Arc<Process>) -> Ready<Result<(), String>> {
     ready(Err(reason()))
+}
+
+pub(crate) const fn is_system_call(_name: &str) -> bool {
+    true
+}
+
+pub(crate) fn prepared_directory(
+    _process: Process,
+    _input: &Path,
+    _output: &'static str,
+) -> Result<PathBuf, TestError> {
+    Err(reason().into())
 }

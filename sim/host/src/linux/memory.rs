@@ -125,6 +125,11 @@ impl Buffers {
         total.min(TRANSFER_MAX)
     }
 
+    pub(super) fn is_aligned(&self, alignment: usize) -> bool {
+        let mut numbers = self.0.iter().flat_map(|buffer| [buffer.base, buffer.len]);
+        numbers.all(|number| number.is_multiple_of(alignment))
+    }
+
     fn range(&self, mut skip: usize, mut len: usize) -> Vec<RemoteIoVec> {
         let parts = self.0.iter().map(|buffer| {
             let start = skip.min(buffer.len);

@@ -1,19 +1,24 @@
 //! Process hosts on x86-64 Linux.
 //!
-//! [`guest`] runs in the host's process and forwards its system calls through the [`mailbox`].
-//! [`child`] starts that process and gives its threads their turns. [`kernel`] implements the
-//! calls on the simulator's sockets, files and clocks. At any time, either the simulator or one
-//! thread of one process is running.
+//! [`tracer`] starts operating-system processes and stops their threads at system calls.
+//! [`kernel`] implements the calls on the simulator's sockets, files and clocks. At any time,
+//! either the simulator or one thread of one process is running. [`linked`] is the only code that
+//! runs inside a process, and only in one whose `main` is linked into the test.
 
-mod child;
-mod guest;
 mod kernel;
-mod mailbox;
+mod linked;
 mod memory;
-mod sys;
+mod prepared;
+mod tracer;
 
-pub(crate) use guest::Entry;
 pub(crate) use kernel::run;
+pub(crate) use linked::Entry;
+pub(crate) use prepared::prepared_directory;
 
 /// Panics if the platform has no process hosts.
 pub(crate) const fn check() {}
+
+/// Returns whether Linux has a system call of this name.
+pub(crate) fn is_system_call(name: &str) -> bool {
+    name.parse::<syscalls::Sysno>().is_ok()
+}

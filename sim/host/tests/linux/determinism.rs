@@ -9,8 +9,9 @@ use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::Test;
 use steadfast_sim::isolation::relay;
 
+use super::calls::raw::{hardware_random, hidden_inputs};
 use super::libraries::http;
-use super::{SECOND, seeds, test};
+use super::{SECOND, assert_fails, seeds, test};
 
 /// Prints values that differ between executions on a real machine.
 fn observer() {
@@ -27,6 +28,7 @@ fn observer() {
             nix::unistd::gettid(),
             nix::sched::sched_getcpu()
         );
+        println!("{:?}", hidden_inputs());
         println!("{:?}", (0..8).collect::<HashSet<_>>());
         println!("{}", foldhash::fast::RandomState::default().hash_one(0));
     };
@@ -61,6 +63,15 @@ fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
 #[test]
 fn payloads_do_not_depend_on_the_environment_of_the_test() {
     workload().seeds(0..1).check_determinism().run_programs();
+}
+
+#[test]
+fn divergence_names_the_hardware_generator() {
+    if hardware_random().is_some() {
+        let process = Process::new(|| println!("{:?}", hardware_random()));
+        let test = test().check_determinism().process_client("client", process);
+        assert_fails(test, &["not deterministic", "`rdrand`"]);
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::hint::black_box;
 use std::net::TcpListener;
-use std::process::{Command, Termination};
+use std::process::Termination;
 use std::thread;
 
 use steadfast_host::{Process, ProcessHosts as _};
@@ -54,15 +54,7 @@ fn unsupported_call_is_named_with_its_caller() {
         host(create_link),
         &["server called `symlink`", "links", "create_link"],
     );
-    assert_fails(host(nix::unistd::pause), &["server called `pause`"]);
-}
-
-#[test]
-fn child_process_is_refused() {
-    fn start_helper() {
-        drop(Command::new("/nonexistent").status());
-    }
-    assert_fails(host(start_helper), &["child processes", "start_helper"]);
+    assert_fails(host(nix::unistd::sync), &["server called `sync`"]);
 }
 
 #[test]
@@ -86,7 +78,7 @@ fn stack_overflow_is_reported_for_its_host() {
         }
     }
     let main = || drop(thread::spawn(|| recurse(0)).join());
-    assert_fails(host(main), &["server was killed by SIGSEGV"]);
+    assert_fails(host(main), &["server was killed by SIGSEGV", "recurse"]);
 }
 
 #[test]

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use nix::sys::timerfd::{self, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use nix::time::{ClockId, ClockNanosleepFlags, clock_gettime, clock_nanosleep};
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::Test;
 use steadfast_sim::fault::Fault;
@@ -114,17 +116,28 @@ fn clock_faults_and_pauses_reach_the_standard_clocks() {
 }
 
 #[test]
-fn full_disk_fails_writes() {
+fn deadlines_of_the_wall_clock_follow_its_jumps() {
     fn main() -> Checked {
-        let mut file = File::create("file")?;
-        thread::sleep(Duration::from_millis(1_500));
-        println!("{:?}", file.write(b"x").map_err(|error| error.kind()));
+        let start = Instant::now();
+        let deadline = clock_gettime(CLOCK_REALTIME)? + (30 * SECOND).into();
+        let timer = TimerFd::new(timerfd::ClockId::CLOCK_REALTIME, TimerFlags::empty())?;
+        timer.set(
+            Expiration::OneShot(deadline),
+            TimerSetTimeFlags::TFD_TIMER_ABSTIME,
+        )?;
+        let waiter = thread::spawn(move || timer.wait());
+        clock_nanosleep(
+            CLOCK_REALTIME,
+            ClockNanosleepFlags::TIMER_ABSTIME,
+            &deadline,
+        )?;
+        waiter.join().unwrap()?;
+        println!("woke after {}s", start.elapsed().as_secs());
         Ok(())
     }
-    assert_contains(
-        &log(test_with(Fault::DiskFull), Process::new(main)),
-        &["Err(StorageFull)"],
-    );
+    const CLOCK_REALTIME: ClockId = ClockId::CLOCK_REALTIME;
+    let test = test_with(Fault::ClockOffset { offset_ms: 60_000 });
+    assert_contains(&log(test, Process::new(main)), &["woke after 1s"]);
 }
 
 #[test]
@@ -174,6 +187,12 @@ fn names_resolve_to_hosts_that_exchange_datagrams() {
     }
     fn client() -> Checked {
         assert!("nowhere.invalid:7".to_socket_addrs().is_err());
+        assert!("client:7".to_socket_addrs()?.eq(["10.255.0.1:7".parse()?]));
+        let refused = UdpSocket::bind("127.0.0.1:0")?.send_to(b"x", "server:7");
+        assert_eq!(
+            refused.unwrap_err().kind(),
+            std::io::ErrorKind::InvalidInput
+        );
         let socket = UdpSocket::bind("0.0.0.0:0")?;
         thread::sleep(SECOND);
         socket.send_to(b"echo", "server:7")?;

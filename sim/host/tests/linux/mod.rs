@@ -11,17 +11,24 @@
 )]
 
 mod calls;
+mod commands;
+mod crates;
 mod determinism;
+mod disk;
 mod failures;
 mod isolation;
 mod libraries;
 mod lifecycle;
 mod real_io;
+mod servers;
+mod spinning;
+mod v6771922a;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use steadfast_host::Process;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError};
 
@@ -35,6 +42,17 @@ const CRASH: Fault = Fault::Crash { wipe_disk: false };
 /// Returns the first `count` seeds, or as many as the environment requests.
 fn seeds(count: u64) -> Range<u64> {
     0..std::env::var("STEADFAST_HOST_SEEDS").map_or(count, |count| count.parse().unwrap())
+}
+
+/// Returns whether a test must be skipped, because its program is not installed.
+fn is_missing(process: &Process, remedy: &str) -> bool {
+    let is_missing = !process.is_installed();
+    if is_missing {
+        let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
+        assert!(!is_required, "a program is missing: {remedy}");
+        eprintln!("skipped, because a program is missing: {remedy}");
+    }
+    is_missing
 }
 
 /// Returns a test of one seed without shrinking.

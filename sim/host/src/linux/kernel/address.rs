@@ -1,50 +1,83 @@
-//! Socket addresses in a process's memory, and name lookup.
+//! Socket addresses in a process's memory.
 
 use std::net::{IpAddr, SocketAddr};
 
 use nix::errno::Errno;
-use nix::libc::{self, sockaddr_in, sockaddr_in6};
-use steadfast_sim::sockets::lookup;
+use nix::libc::{self, sockaddr_in, sockaddr_in6, sockaddr_nl, sockaddr_un};
 
 use super::call::{Call, Outcome, fail, unsupported};
 use crate::platform::memory::{field, structure};
 
-pub(super) fn read(call: Call<'_>, address: u64, len: u64) -> Outcome<SocketAddr> {
-    let len = (len as u32 as usize).min(size_of::<sockaddr_in6>());
-    if len < size_of::<sockaddr_in>() {
-        return fail(Errno::EINVAL);
-    }
-    let bytes = call.memory.read(address, len)?;
-    let ip = match i32::from(u16::from_ne_bytes(field(&bytes, 0))) {
-        libc::AF_INET => IpAddr::from(field::<4>(&bytes, 4)),
-        libc::AF_INET6 if len >= 24 => IpAddr::from(field::<16>(&bytes, 8)),
-        libc::AF_INET6 => return fail(Errno::EINVAL),
-        _ => return fail(Errno::EAFNOSUPPORT),
-    };
-    if ip.is_multicast() || ip == IpAddr::from([255; 4]) {
-        return unsupported("multicast and broadcast");
-    }
-    Ok(SocketAddr::new(ip, u16::from_be_bytes(field(&bytes, 2))))
+/// The address of a socket of any family.
+#[derive(Debug, Clone)]
+pub(super) enum Address {
+    Unspecified,
+    Internet(SocketAddr),
+    /// The name of a Unix socket: a path, an abstract name that starts with a null byte, or nothing.
+    Local(Vec<u8>),
+    Netlink(u32),
 }
 
-/// Writes an address, or none, to a buffer that may be null, and updates the buffer's length.
-pub(super) fn write(call: Call<'_>, address: Option<SocketAddr>, buffer: u64, len: u64) -> Outcome {
-    let Some(address) = address else {
-        return write_sized(call, &[], buffer, len);
-    };
-    let port = address.port().to_be_bytes();
-    let family = |family: i32| (family as u16).to_ne_bytes();
-    let bytes = match address.ip() {
-        IpAddr::V4(ip) => {
-            structure::<sockaddr_in>(&[(0, &family(libc::AF_INET)), (2, &port), (4, &ip.octets())])
+impl Address {
+    pub(super) fn read(call: Call<'_>, address: u64, len: u64) -> Outcome<Self> {
+        let len = (len as u32 as usize).min(size_of::<sockaddr_un>());
+        let bytes = call.memory.read(address, len)?;
+        let (family, rest) = bytes.split_first_chunk().ok_or(Errno::EINVAL)?;
+        let ip = match i32::from(u16::from_ne_bytes(*family)) {
+            libc::AF_UNSPEC => return Ok(Self::Unspecified),
+            libc::AF_UNIX => return Ok(Self::Local(rest.to_vec())),
+            libc::AF_NETLINK => return Ok(Self::Netlink(0)),
+            libc::AF_INET if len >= size_of::<sockaddr_in>() => IpAddr::from(field::<4>(&bytes, 4)),
+            libc::AF_INET6 if len >= 24 => IpAddr::from(field::<16>(&bytes, 8)),
+            libc::AF_INET | libc::AF_INET6 => return fail(Errno::EINVAL),
+            _ => return fail(Errno::EAFNOSUPPORT),
+        };
+        if ip.is_multicast() || ip == IpAddr::from([255; 4]) {
+            return unsupported("multicast and broadcast");
         }
-        IpAddr::V6(ip) => structure::<sockaddr_in6>(&[
-            (0, &family(libc::AF_INET6)),
-            (2, &port),
-            (8, &ip.octets()),
-        ]),
-    };
-    write_sized(call, &bytes, buffer, len)
+        Ok(Self::Internet(SocketAddr::new(
+            ip,
+            u16::from_be_bytes(field(&bytes, 2)),
+        )))
+    }
+
+    pub(super) const fn internet(&self) -> nix::Result<SocketAddr> {
+        match self {
+            Self::Internet(address) => Ok(*address),
+            Self::Unspecified | Self::Local(_) | Self::Netlink(_) => Err(Errno::EAFNOSUPPORT),
+        }
+    }
+
+    pub(super) fn local(self) -> nix::Result<Vec<u8>> {
+        match self {
+            Self::Local(name) => Ok(name),
+            Self::Unspecified | Self::Internet(_) | Self::Netlink(_) => Err(Errno::EINVAL),
+        }
+    }
+
+    /// Writes the address to a buffer that may be null, and updates the buffer's length.
+    pub(super) fn write(&self, call: Call<'_>, buffer: u64, len: u64) -> Outcome {
+        let family = |family: i32| (family as u16).to_ne_bytes();
+        let bytes = match self {
+            Self::Unspecified => Vec::new(),
+            Self::Internet(SocketAddr::V4(address)) => structure::<sockaddr_in>(&[
+                (0, &family(libc::AF_INET)),
+                (2, &address.port().to_be_bytes()),
+                (4, &address.ip().octets()),
+            ]),
+            Self::Internet(SocketAddr::V6(address)) => structure::<sockaddr_in6>(&[
+                (0, &family(libc::AF_INET6)),
+                (2, &address.port().to_be_bytes()),
+                (8, &address.ip().octets()),
+            ]),
+            Self::Local(name) => [&family(libc::AF_UNIX), &name[..]].concat(),
+            Self::Netlink(port) => structure::<sockaddr_nl>(&[
+                (0, &family(libc::AF_NETLINK)),
+                (4, &port.to_ne_bytes()),
+            ]),
+        };
+        write_sized(call, &bytes, buffer, len)
+    }
 }
 
 /// Writes as much of a value as fits in a buffer that may be null, and stores its length.
@@ -55,15 +88,5 @@ pub(super) fn write_sized(call: Call<'_>, value: &[u8], buffer: u64, len: u64) -
         call.memory
             .write(len, &(value.len() as u32).to_ne_bytes())?;
     }
-    Ok(0)
-}
-
-/// Resolves a host name and writes its address as a C string.
-pub(super) fn resolve(call: Call<'_>, name: u64, buffer: u64) -> Outcome {
-    let (kernel, name) = (call.kernel, call.memory.string(name)?);
-    let found = lookup(&kernel.runtime, &name.to_string_lossy());
-    let found = found.inspect_err(|error| kernel.console.note(kernel, &error.to_string()))?;
-    let text = format!("{}\0", found.first().ok_or(Errno::ENOENT)?);
-    call.memory.write(buffer, text.as_bytes())?;
     Ok(0)
 }

@@ -8,11 +8,35 @@ use std::task::{Context, Poll};
 
 use nix::errno::Errno;
 use steadfast::runtime::{Clock as _, Timestamp};
+use syscalls::Sysno;
 
 use super::Kernel;
-use super::descriptor::{Description, Object};
+use super::descriptor::{self, Description, Object};
 use super::thread::Thread;
 use crate::platform::memory::Memory;
+
+/// A system call, or a [request](crate::platform::linked::request) of a linked program.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Request {
+    pub(super) number: i64,
+    pub(super) arguments: [u64; 6],
+}
+
+impl Request {
+    /// Returns the call at which a thread has stopped.
+    pub(super) const fn of(thread: &Thread) -> Self {
+        let all = thread.registers.get();
+        Self {
+            number: all.orig_rax as i64,
+            arguments: [all.rdi, all.rsi, all.rdx, all.r10, all.r8, all.r9],
+        }
+    }
+
+    pub(super) fn name(self) -> String {
+        let known = usize::try_from(self.number).ok().and_then(Sysno::new);
+        known.map_or_else(|| self.number.to_string(), |known| known.name().to_owned())
+    }
+}
 
 /// The reason why a call has no successful result.
 #[derive(Debug)]
@@ -23,8 +47,28 @@ pub(super) enum Failure {
     Restartable,
     /// The call needs this feature, which is not simulated. The run fails.
     Unsupported(String),
-    /// The process has ended.
+    /// The thread has ended.
     Ended,
+}
+
+impl Failure {
+    /// Exchanges one error number for another.
+    pub(super) fn replace(self, old: Errno, new: Errno) -> Self {
+        if matches!(self, Self::Errno(error) if error == old) {
+            new.into()
+        } else {
+            self
+        }
+    }
+}
+
+/// Makes an interrupted call fail, whatever the flags of the signal's handler.
+pub(super) fn never_restarted(failure: Failure) -> Failure {
+    if matches!(failure, Failure::Restartable) {
+        Errno::EINTR.into()
+    } else {
+        failure
+    }
 }
 
 impl From<Errno> for Failure {
@@ -74,8 +118,7 @@ impl Call<'_> {
     /// Opens an object, with the flags of `open`, and returns its descriptor.
     pub(super) fn open(self, object: Object, flags: i32) -> Outcome {
         let description = Description::new(object, flags, &self.kernel.pollers);
-        let mut descriptors = self.kernel.descriptors.borrow_mut();
-        Ok(descriptors.add(description, flags, 0)?.into())
+        descriptor::add(self.kernel, description, flags, 0)
     }
 
     /// Waits until `poll` returns a value, or returns `None` when the node's monotonic clock

@@ -3,36 +3,46 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::path::Path;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use nix::errno::Errno;
 use nix::libc;
 
+use super::Kernel;
 use super::call::{Call, NOW, Outcome, fail, unsupported};
 use super::device::Device;
+use super::directory::Entry;
 use super::epoll::Epoll;
 use super::file::File;
-use super::pipe::{Counter, Pipe};
+use super::image::Installed;
+use super::inotify::{self, Watcher};
+use super::locks::{self, Owner};
+use super::pipe::{self, Counter, Pipe};
+use super::signal::SignalReader;
 use super::socket::Socket;
 use super::time::Timer;
-use super::{Kernel, locks};
 
 /// The limit on the descriptors of a process.
 pub(super) const DESCRIPTORS_MAX: i32 = 65_536;
 
 /// The flags of `open` that stay with the open file.
-const STATUS_FLAGS: i32 = libc::O_ACCMODE | libc::O_APPEND | libc::O_NONBLOCK | libc::O_SYNC;
+const STATUS_FLAGS: i32 =
+    libc::O_ACCMODE | libc::O_APPEND | libc::O_NONBLOCK | libc::O_SYNC | libc::O_DIRECT;
 
 /// Something that a descriptor can refer to.
 pub(super) enum Object {
     Device(Device),
     File(File),
-    Socket(Socket),
+    Installed(Installed),
+    Socket(Box<Socket>),
     Pipe(Pipe),
     Counter(Counter),
     Timer(Timer),
     Epoll(Epoll),
+    Signals(SignalReader),
+    Watcher(Rc<Watcher>),
 }
 
 /// The readiness of an open file.
@@ -61,7 +71,7 @@ impl Events {
     }
 }
 
-/// The tasks to wake when a thread changes an open file of its own process.
+/// The tasks to wake when a thread changes an open file, or a process of the machine ends.
 #[derive(Default)]
 pub(super) struct Pollers(RefCell<Vec<Waker>>);
 
@@ -82,6 +92,10 @@ impl Pollers {
 pub(super) struct Description {
     pub(super) object: Object,
     flags: Cell<i32>,
+    /// The position in the bytes of a file, or in the entries of a directory.
+    pub(super) offset: Cell<u64>,
+    /// The entries of a directory as of the first read.
+    pub(super) entries: RefCell<Vec<Entry>>,
     /// The number of threads that have [entered](Self::enter) it, and whether more are waiting.
     users: Cell<u32>,
     is_contended: Cell<bool>,
@@ -93,10 +107,28 @@ impl Description {
         Rc::new(Self {
             object,
             flags: Cell::new(flags & STATUS_FLAGS),
+            offset: Cell::new(0),
+            entries: RefCell::default(),
             users: Cell::new(0),
             is_contended: Cell::new(false),
             pollers: pollers.clone(),
         })
+    }
+
+    /// Returns the path by which a file or directory was opened.
+    pub(super) fn path(&self) -> Option<&Path> {
+        if let Object::Installed(file) = &self.object {
+            return Some(&file.path);
+        }
+        Some(&File::of(self, Errno::EBADF).ok()?.path)
+    }
+
+    /// Returns the length of a file or directory.
+    pub(super) fn len(&self) -> Option<u64> {
+        if let Object::Installed(file) = &self.object {
+            return Some(file.len());
+        }
+        Some(File::of(self, Errno::EBADF).ok()?.file.status().len)
     }
 
     pub(super) fn has(&self, flags: i32) -> bool {
@@ -124,8 +156,8 @@ impl Description {
 
     /// Returns the readiness. If the caller is among the [`Pollers`], it is woken by the next change.
     pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
-        match &self.object {
-            Object::Device(_) | Object::File(_) => {
+        let events = match &self.object {
+            Object::Device(_) | Object::File(_) | Object::Installed(_) => {
                 Events::new(0, 0).with(libc::EPOLLIN | libc::EPOLLOUT, true)
             }
             Object::Socket(socket) => socket.watch(context),
@@ -133,7 +165,12 @@ impl Description {
             Object::Counter(counter) => counter.events(),
             Object::Timer(timer) => timer.watch(kernel, context),
             Object::Epoll(epoll) => epoll.watch(kernel, context),
-        }
+            Object::Signals(reader) => reader.events(kernel),
+            Object::Watcher(watcher) => watcher.events(),
+        };
+        events
+            .with(libc::EPOLLRDNORM, events.mask & libc::EPOLLIN != 0)
+            .with(libc::EPOLLWRNORM, events.mask & libc::EPOLLOUT != 0)
     }
 
     /// Waits until fewer than `limit` threads hold a guard of this file, and returns one.
@@ -176,7 +213,7 @@ impl Drop for Entered<'_> {
 }
 
 /// The descriptor table of a process, with the `FD_CLOEXEC` flag of each entry.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(super) struct Descriptors(BTreeMap<i32, (Rc<Description>, bool)>);
 
 impl Descriptors {
@@ -195,28 +232,68 @@ impl Descriptors {
     pub(super) fn get(&self, descriptor: i32) -> nix::Result<Rc<Description>> {
         Ok(self.0.get(&descriptor).ok_or(Errno::EBADF)?.0.clone())
     }
+}
 
-    /// Assigns the first free descriptor from `lowest`. `flags` may contain `O_CLOEXEC`.
-    pub(super) fn add(
-        &mut self,
-        open: Rc<Description>,
-        flags: i32,
-        lowest: i32,
-    ) -> nix::Result<i32> {
-        let taken = self.0.range(lowest..).zip(lowest..);
-        let free = lowest + taken.take_while(|((used, _), next)| *used == next).count() as i32;
-        if free >= DESCRIPTORS_MAX {
-            return Err(Errno::EMFILE);
-        }
-        self.0.insert(free, (open, flags & libc::O_CLOEXEC != 0));
-        Ok(free)
+/// Assigns the first free descriptor from `lowest`. `flags` may contain `O_CLOEXEC`.
+pub(super) fn add(kernel: &Kernel, open: Rc<Description>, flags: i32, lowest: i32) -> Outcome {
+    let table = &mut kernel.descriptors.borrow_mut().0;
+    let taken = table.range(lowest..).zip(lowest..);
+    let free = lowest + taken.take_while(|((used, _), next)| *used == next).count() as i32;
+    if free as u64 >= kernel.descriptor_limit.get()[0] {
+        return fail(Errno::EMFILE);
     }
+    table.insert(free, (open, flags & libc::O_CLOEXEC != 0));
+    Ok(free.into())
 }
 
 pub(super) fn close(call: Call<'_>, descriptor: i32) -> Outcome {
-    let closed = call.kernel.descriptors.borrow_mut().0.remove(&descriptor);
-    if let Object::File(file) = &closed.ok_or(Errno::EBADF)?.0.object {
-        call.kernel.locks.release_file(file.inode());
+    let kernel = call.kernel;
+    let closed = kernel.descriptors.borrow_mut().0.remove(&descriptor);
+    let (description, _) = closed.ok_or(Errno::EBADF)?;
+    if let Object::File(file) = &description.object {
+        // Closing any descriptor of a file releases the process's record locks on it.
+        kernel
+            .machine
+            .locks
+            .release(Owner::Process(kernel.id), Some(file.inode()));
+        if description.is_writable() && Rc::strong_count(&description) == 1 {
+            inotify::announce(
+                kernel,
+                &file.path,
+                Some(file.inode()),
+                libc::IN_CLOSE_WRITE,
+                0,
+            );
+        }
+    }
+    Ok(0)
+}
+
+/// Returns the descriptors for whose number and `FD_CLOEXEC` flag `is_meant` holds.
+fn select(call: Call<'_>, is_meant: impl Fn(i32, bool) -> bool) -> Vec<i32> {
+    let table = &call.kernel.descriptors.borrow().0;
+    let selected = table
+        .iter()
+        .filter(|(number, (_, flag))| is_meant(**number, *flag));
+    selected.map(|(number, _)| *number).collect()
+}
+
+pub(super) fn close_for_execution(call: Call<'_>) {
+    for descriptor in select(call, |_, closes| closes) {
+        drop(close(call, descriptor));
+    }
+}
+
+pub(super) fn close_range(call: Call<'_>, first: u32, last: u32, flags: u32) -> Outcome {
+    if first > last || flags & !libc::CLOSE_RANGE_CLOEXEC != 0 {
+        return fail(Errno::EINVAL);
+    }
+    for descriptor in select(call, |number, _| (first..=last).contains(&(number as u32))) {
+        if flags == 0 {
+            close(call, descriptor)?;
+        } else {
+            close_on_exec(call, descriptor, Some(true))?;
+        }
     }
     Ok(0)
 }
@@ -226,8 +303,7 @@ pub(super) fn duplicate(call: Call<'_>, descriptor: i32, flags: i32, lowest: i32
     if !(0..DESCRIPTORS_MAX).contains(&lowest) {
         return fail(Errno::EINVAL);
     }
-    let mut descriptors = call.kernel.descriptors.borrow_mut();
-    Ok(descriptors.add(description, flags, lowest)?.into())
+    add(call.kernel, description, flags, lowest)
 }
 
 pub(super) fn duplicate_to(call: Call<'_>, descriptor: i32, new: i32, flags: i32) -> Outcome {
@@ -262,12 +338,17 @@ pub(super) async fn fcntl(call: Call<'_>, descriptor: i32, command: i32, argumen
         }
         libc::F_SETFL => {
             description.set(libc::O_NONBLOCK, value & libc::O_NONBLOCK != 0);
+            description.set(libc::O_DIRECT, value & libc::O_DIRECT != 0);
             Ok(0)
+        }
+        libc::F_GETPIPE_SZ if matches!(description.object, Object::Pipe(_)) => {
+            Ok(pipe::CAPACITY as i64)
         }
         libc::F_GETLK..=libc::F_SETLKW | libc::F_OFD_GETLK..=libc::F_OFD_SETLKW => {
             locks::record_lock(call, &description, command, argument).await
         }
-        _ => unsupported(format!("command {command}")),
+        // As on a kernel without the command.
+        _ => fail(Errno::EINVAL),
     }
 }
 
@@ -281,17 +362,23 @@ pub(super) fn ioctl(call: Call<'_>, descriptor: i32, request: u64, address: u64)
             let available = match &description.object {
                 Object::Socket(socket) => socket.available(),
                 Object::Pipe(pipe) => pipe.available(),
-                Object::File(file) => file.len().saturating_sub(file.offset()) as usize,
-                Object::Device(_) | Object::Counter(_) | Object::Timer(_) | Object::Epoll(_) => {
-                    return fail(Errno::ENOTTY);
+                Object::Watcher(watcher) => watcher.available(),
+                Object::File(_) | Object::Installed(_) => {
+                    let len = description.len().unwrap_or(0);
+                    len.saturating_sub(description.offset.get()) as usize
                 }
+                Object::Counter(_)
+                | Object::Device(_)
+                | Object::Epoll(_)
+                | Object::Signals(_)
+                | Object::Timer(_) => return fail(Errno::ENOTTY),
             };
             call.memory
                 .write(address, &(available as i32).to_ne_bytes())?;
         }
-        libc::TCGETS | libc::TCGETS2 | libc::TIOCGWINSZ => return fail(Errno::ENOTTY),
         libc::FICLONE => return fail(Errno::EOPNOTSUPP),
-        request => return unsupported(format!("request {request:#x}")),
+        // As for a device without the request.
+        _ => return fail(Errno::ENOTTY),
     }
     Ok(0)
 }

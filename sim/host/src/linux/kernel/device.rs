@@ -53,13 +53,13 @@ impl Device {
     pub(super) fn write(self, kernel: &Kernel, bytes: &[u8]) {
         match self {
             Self::Null | Self::Zero | Self::Random => {}
-            Self::Output => kernel.console.write(kernel, false, bytes),
-            Self::Errors => kernel.console.write(kernel, true, bytes),
+            Self::Output => kernel.program.console.write(kernel, false, bytes),
+            Self::Errors => kernel.program.console.write(kernel, true, bytes),
         }
     }
 }
 
-/// The output of a process.
+/// The output of a program.
 #[derive(Default)]
 pub(super) struct Console {
     /// The unfinished lines of standard output and standard error.
@@ -72,7 +72,7 @@ impl Console {
     pub(super) fn note(&self, kernel: &Kernel, text: &str) {
         kernel
             .runtime
-            .note(format!("[{}] {}", kernel.name, printable(text)));
+            .note(format!("[{}] {}", kernel.program.name, printable(text)));
     }
 
     /// Records the unfinished lines.

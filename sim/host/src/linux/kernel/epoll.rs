@@ -1,4 +1,4 @@
-//! Waiting for several descriptors: `epoll` and `poll`.
+//! Waiting for several descriptors: `epoll`, `poll` and `select`.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -8,9 +8,11 @@ use nix::errno::Errno;
 use nix::libc::{self, EPOLLERR, EPOLLHUP, EPOLLOUT};
 
 use super::Kernel;
-use super::call::{Call, Failure, Outcome, fail, unsupported};
+use super::call::{Call, Outcome, fail, never_restarted};
 use super::descriptor::{DESCRIPTORS_MAX, Description, Events, Object};
 use crate::platform::memory::field;
+
+const OUTPUT: i32 = EPOLLOUT | libc::EPOLLWRNORM;
 
 /// An `epoll` instance. Its interests are in the order in which they are next reported.
 #[derive(Default)]
@@ -38,8 +40,8 @@ impl Interest {
         let events = description.watch(kernel, context);
         let mask = events.mask & (wanted | EPOLLERR | EPOLLHUP);
         let edges = [
-            (mask & !EPOLLOUT != 0).then_some(events.input),
-            (mask & EPOLLOUT != 0).then_some(events.output),
+            (mask & !OUTPUT != 0).then_some(events.input),
+            (mask & OUTPUT != 0).then_some(events.output),
         ];
         let is_new = edges
             .iter()
@@ -102,7 +104,10 @@ pub(super) fn control(
     let (Object::Epoll(epoll), false) = (&instance.object, Rc::ptr_eq(&instance, &target)) else {
         return fail(Errno::EINVAL);
     };
-    if matches!(target.object, Object::File(_) | Object::Device(_)) {
+    if matches!(
+        target.object,
+        Object::File(_) | Object::Installed(_) | Object::Device(_)
+    ) {
         return fail(Errno::EPERM);
     }
     let (mut interests, description) = (epoll.0.borrow_mut(), Rc::downgrade(&target));
@@ -163,7 +168,7 @@ pub(super) async fn poll(
             let descriptor = i32::from_ne_bytes(field(entry, 0));
             let wanted = i32::from(u16::from_ne_bytes(field(entry, 4))) | EPOLLERR | EPOLLHUP;
             let found = match call.description(descriptor) {
-                Ok(description) => with_aliases(description.watch(call.kernel, context)) & wanted,
+                Ok(description) => description.watch(call.kernel, context).mask & wanted,
                 Err(_) if descriptor < 0 => 0,
                 Err(_) => libc::POLLNVAL.into(),
             };
@@ -180,25 +185,50 @@ pub(super) async fn poll(
     Ok(ready.unwrap_or(0))
 }
 
-/// Rejects the signal mask of `ppoll` and `epoll_pwait`.
-pub(super) fn without_mask(mask: u64) -> Outcome<()> {
-    match mask {
-        0 => Ok(()),
-        _ => unsupported("a signal mask for the wait"),
+/// Implements `select`. `sets` are the addresses of the bit sets for reading, writing and
+/// exceptions.
+pub(super) async fn select(
+    call: Call<'_>,
+    count: i32,
+    sets: [u64; 3],
+    deadline: Option<u64>,
+) -> Outcome {
+    const WANTED: [i32; 3] = [
+        libc::EPOLLIN | EPOLLHUP | EPOLLERR,
+        EPOLLOUT | EPOLLERR,
+        libc::EPOLLPRI,
+    ];
+    let count = usize::try_from(count.min(DESCRIPTORS_MAX)).map_err(|_| Errno::EINVAL)?;
+    let len = count.div_ceil(64) * 8;
+    let sets = sets
+        .into_iter()
+        .enumerate()
+        .filter(|(_, address)| *address != 0);
+    let mut watched = Vec::new();
+    for (set, address) in sets.clone() {
+        let bits = call.memory.read(address, len)?;
+        for descriptor in (0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 != 0) {
+            watched.push((set, descriptor, call.description(descriptor as i32)?));
+        }
     }
-}
-
-/// Returns the mask with `POLLRDNORM` and `POLLWRNORM`.
-const fn with_aliases(events: Events) -> i32 {
-    let events = events.with(libc::EPOLLRDNORM, events.mask & libc::EPOLLIN != 0);
-    events
-        .with(libc::EPOLLWRNORM, events.mask & EPOLLOUT != 0)
-        .mask
-}
-
-fn never_restarted(failure: Failure) -> Failure {
-    if matches!(failure, Failure::Restartable) {
-        return Errno::EINTR.into();
+    let check = |context: &mut Context<'_>| {
+        let mut bits = [(); 3].map(|()| vec![0_u8; len]);
+        let mut ready = 0;
+        for (set, descriptor, description) in &watched {
+            if description.watch(call.kernel, context).mask & WANTED[*set] != 0 {
+                bits[*set][descriptor / 8] |= 1 << (descriptor % 8);
+                ready += 1;
+            }
+        }
+        (ready > 0).then_some((ready, bits))
+    };
+    let found = call
+        .wait_for_files(deadline, check)
+        .await
+        .map_err(never_restarted)?;
+    let (ready, bits) = found.unwrap_or_else(|| (0, [(); 3].map(|()| vec![0; len])));
+    for (set, address) in sets {
+        call.memory.write(address, &bits[set])?;
     }
-    failure
+    Ok(ready)
 }

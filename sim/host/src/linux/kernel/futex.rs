@@ -1,85 +1,159 @@
 //! Futexes, on which mutexes, condition variables, channels and `join` are built.
 
 use std::cell::RefCell;
+use std::task::{Context, Waker};
 
 use nix::errno::Errno;
 use nix::libc;
 
 use super::call::{Call, Outcome, fail, unsupported};
-use super::time;
-use crate::platform::mailbox::{MONOTONIC, WALL};
+use super::time::{self, MONOTONIC, WALL};
+use crate::platform::tracer::mappings;
 
-/// The waiting threads of a process, oldest first.
+const ALL_BITS: u32 = u32::MAX;
+
+/// The waiting threads of a machine, oldest first.
 #[derive(Default)]
 pub(super) struct Futexes(RefCell<Vec<Waiter>>);
 
 struct Waiter {
-    slot: usize,
-    address: u64,
-    expected: i32,
+    /// The IDs of the process and the thread.
+    thread: (i32, i32),
+    word: Word,
     bits: u32,
+    waker: Waker,
+}
+
+/// The identity of a futex.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Word {
+    /// As on Linux, an operation with `FUTEX_PRIVATE_FLAG` does not meet one without it.
+    InProcess {
+        process: i32,
+        address: u64,
+        is_private: bool,
+    },
+    Shared {
+        inode: u64,
+        offset: u64,
+    },
+}
+
+impl Word {
+    fn at(call: Call<'_>, address: u64, is_private: bool) -> Self {
+        if !is_private && call.kernel.shares_memory.get() {
+            let mappings = mappings(call.thread.tracee.process()).unwrap_or_default();
+            let mut shared = mappings.iter().filter(|mapping| mapping.is_shared());
+            if let Some(mapping) = shared.find(|mapping| mapping.range.contains(&address)) {
+                return Self::Shared {
+                    inode: mapping.inode,
+                    offset: mapping.offset_of(address),
+                };
+            }
+        }
+        Self::InProcess {
+            process: call.kernel.id,
+            address,
+            is_private,
+        }
+    }
 }
 
 impl Futexes {
-    /// Wakes the waiters whose word has changed.
-    pub(super) fn wake_changed(&self, call: Call<'_>) {
-        self.wake(call, usize::MAX, |it| {
-            call.memory.int(it.address) != Ok(it.expected)
+    /// Removes the waiters of a process that has ended.
+    pub(super) fn forget(&self, process: i32) {
+        self.0
+            .borrow_mut()
+            .retain(|waiter| waiter.thread.0 != process);
+    }
+
+    /// Wakes one waiter, as the exit of a thread does.
+    pub(super) fn wake_one(&self, call: Call<'_>, address: u64) {
+        self.wake(Word::at(call, address, false), 1, ALL_BITS);
+    }
+
+    fn wake(&self, word: Word, max: usize, bits: u32) -> i64 {
+        let mut waiters = self.0.borrow_mut();
+        let woken = waiters.extract_if(.., |waiter| waiter.word == word && waiter.bits & bits != 0);
+        woken.take(max).map(|waiter| waiter.waker.wake()).count() as i64
+    }
+
+    fn requeue(&self, from: Word, to: Word, max: usize) -> i64 {
+        let mut waiters = self.0.borrow_mut();
+        let moved = waiters.iter_mut().filter(|waiter| waiter.word == from);
+        moved.take(max).map(|waiter| waiter.word = to).count() as i64
+    }
+
+    /// Waits until the thread is woken, or until a clock shows a time.
+    async fn wait(
+        &self,
+        call: Call<'_>,
+        word: Word,
+        bits: u32,
+        until: Option<(usize, u64)>,
+    ) -> Outcome {
+        let thread = (call.kernel.id, call.thread.id);
+        let waker = call.thread.waker.borrow().clone();
+        self.0.borrow_mut().push(Waiter {
+            thread,
+            word,
+            bits,
+            waker,
         });
-    }
-
-    fn wake(&self, call: Call<'_>, max: usize, is_meant: impl Fn(&Waiter) -> bool) -> i64 {
-        let (mut waiters, threads) = (self.0.borrow_mut(), call.kernel.threads.borrow());
-        let mut count = 0;
-        for waiter in waiters.extract_if(.., |waiter| is_meant(waiter)).take(max) {
-            threads[&waiter.slot].wake();
-            count += 1;
-        }
-        count
-    }
-
-    async fn wait(&self, call: Call<'_>, waiter: Waiter, deadline: Option<u64>) -> Outcome {
-        // No other thread runs between this check and the registration.
-        if call.memory.int(waiter.address)? != waiter.expected {
-            return fail(Errno::EAGAIN);
-        }
-        let slot = waiter.slot;
-        self.0.borrow_mut().push(waiter);
-        let is_woken = || self.0.borrow().iter().all(|waiter| waiter.slot != slot);
-        let woken = call.wait(deadline, |_| is_woken().then_some(0)).await;
-        self.0.borrow_mut().retain(|waiter| waiter.slot != slot);
+        let poll = |_: &mut Context<'_>| {
+            let is_woken = self.0.borrow().iter().all(|waiter| waiter.thread != thread);
+            is_woken.then_some(0)
+        };
+        let woken = match until {
+            Some((clock, time)) => time::wait_until(call, clock, time, poll).await,
+            None => call.wait(None, poll).await,
+        };
+        self.0.borrow_mut().retain(|waiter| waiter.thread != thread);
         Ok(woken?.ok_or(Errno::ETIMEDOUT)?)
     }
 }
 
 pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
-    let [address, flags, value, timeout, _, bits] = arguments;
-    let (futexes, operation) = (&call.kernel.futexes, flags as i32 & libc::FUTEX_CMD_MASK);
-    let (has_bits, waits) = match operation {
-        libc::FUTEX_WAIT => (false, true),
-        libc::FUTEX_WAIT_BITSET => (true, true),
-        libc::FUTEX_WAKE => (false, false),
-        libc::FUTEX_WAKE_BITSET => (true, false),
-        _ => return unsupported(format!("operation {operation}")),
+    let [address, flags, value, timeout, other, last] = arguments;
+    let futexes = &call.kernel.machine.futexes;
+    let has = |flag: i32| flags as i32 & flag != 0;
+    let word = |address| Word::at(call, address, has(libc::FUTEX_PRIVATE_FLAG));
+    let count = |value: u64| (value as i32).max(0) as usize;
+    // No other thread runs between this check and the rest of the operation.
+    let expect = |value: u64| {
+        let is_expected = call.memory.int(address)? == value as i32;
+        is_expected.then_some(()).ok_or(Errno::EAGAIN)
     };
-    let bits = if has_bits { bits as u32 } else { u32::MAX };
-    if !waits {
-        let is_meant = |waiter: &Waiter| waiter.address == address && waiter.bits & bits != 0;
-        return Ok(futexes.wake(call, (value as i32).max(1) as usize, is_meant));
+    match flags as i32 & libc::FUTEX_CMD_MASK {
+        libc::FUTEX_WAIT => {
+            let deadline = time::after_timespec(call, timeout)?;
+            expect(value)?;
+            let until = deadline.map(|deadline| (MONOTONIC, deadline));
+            futexes.wait(call, word(address), ALL_BITS, until).await
+        }
+        libc::FUTEX_WAIT_BITSET => {
+            let clock = if has(libc::FUTEX_CLOCK_REALTIME) {
+                WALL
+            } else {
+                MONOTONIC
+            };
+            let until = time::read_optional(call, timeout)?.map(|time| (clock, time));
+            expect(value)?;
+            futexes.wait(call, word(address), last as u32, until).await
+        }
+        libc::FUTEX_WAKE => Ok(futexes.wake(word(address), count(value).max(1), ALL_BITS)),
+        libc::FUTEX_WAKE_BITSET => {
+            Ok(futexes.wake(word(address), count(value).max(1), last as u32))
+        }
+        operation @ (libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE) => {
+            if operation == libc::FUTEX_CMP_REQUEUE {
+                expect(last)?;
+            }
+            let woken = futexes.wake(word(address), count(value), ALL_BITS);
+            Ok(woken + futexes.requeue(word(address), word(other), count(timeout)))
+        }
+        // The C library probes for priority inheritance with this operation.
+        libc::FUTEX_UNLOCK_PI => fail(Errno::ENOSYS),
+        operation => unsupported(format!("operation {operation}")),
     }
-    let clock = match flags as i32 & libc::FUTEX_CLOCK_REALTIME {
-        0 => MONOTONIC,
-        _ => WALL,
-    };
-    let deadline = time::read_optional(call, timeout)?.map(|time| match has_bits {
-        true => time::at(call.kernel, clock, time),
-        false => time::after(call.kernel, time),
-    });
-    let waiter = Waiter {
-        slot: call.thread.slot,
-        address,
-        expected: value as i32,
-        bits,
-    };
-    futexes.wait(call, waiter, deadline).await
 }

@@ -6,15 +6,12 @@ use nix::errno::Errno;
 use nix::libc::{self, sysinfo, utsname};
 
 use super::call::{Call, Outcome, fail};
-use super::descriptor::DESCRIPTORS_MAX;
 use super::device::Device;
 use crate::platform::memory::structure;
+use crate::platform::tracer::STACK_LIMIT;
 
 /// The user and group ID of every process.
 pub(super) const USER: u32 = 1_000;
-
-/// The set of CPUs. With two, a multi-threaded tokio runtime has two workers.
-const CPUS: u64 = 0b11;
 
 const MEMORY: u64 = 8 << 30;
 
@@ -25,7 +22,7 @@ pub(super) fn output(call: Call<'_>, address: u64, bytes: &[u8]) -> Outcome {
 }
 
 pub(super) fn uname(call: Call<'_>, address: u64) -> Outcome {
-    let name = call.kernel.name.as_bytes();
+    let name = call.kernel.program.name.as_bytes();
     let bytes = structure::<utsname>(&[
         (offset_of!(utsname, sysname), b"Linux"),
         (offset_of!(utsname, nodename), &name[..name.len().min(64)]),
@@ -49,18 +46,57 @@ pub(super) fn affinity(call: Call<'_>, room: u64, address: u64) -> Outcome {
     if room < 8 {
         return fail(Errno::EINVAL);
     }
-    output(call, address, &CPUS.to_ne_bytes()).and(Ok(8))
+    let cpus = u64::MAX >> (64 - call.kernel.program.process.cpus);
+    output(call, address, &cpus.to_ne_bytes()).and(Ok(8))
 }
 
-/// Reads a resource limit. Changes are accepted and have no effect.
-pub(super) fn limit(call: Call<'_>, resource: u32, address: u64) -> Outcome {
-    let limit = match resource {
-        libc::RLIMIT_NOFILE => DESCRIPTORS_MAX as u64,
-        libc::RLIMIT_STACK => 8 << 20,
-        _ => libc::RLIM_INFINITY,
+/// Implements `prlimit`. Only a change to the limit on descriptors has an effect.
+pub(super) fn limit(call: Call<'_>, resource: u32, new: u64, old: u64) -> Outcome {
+    let limits = match resource {
+        libc::RLIMIT_NOFILE => call.kernel.descriptor_limit.get(),
+        libc::RLIMIT_STACK => [STACK_LIMIT; 2],
+        _ => [libc::RLIM_INFINITY; 2],
     };
-    call.memory.write_optional(address, &[limit, limit])?;
+    if resource == libc::RLIMIT_NOFILE && new != 0 {
+        match call.memory.words(new)? {
+            [soft, hard] if soft > hard => return fail(Errno::EINVAL),
+            [_, hard] if hard > limits[1] => return fail(Errno::EPERM),
+            new => call.kernel.descriptor_limit.set(new),
+        }
+    }
+    call.memory.write_optional(old, &limits)?;
     Ok(0)
+}
+
+/// Implements `getresuid` and `getresgid`.
+pub(super) fn user_ids(call: Call<'_>, addresses: [u64; 3]) -> Outcome {
+    for address in addresses {
+        call.memory.write(address, &USER.to_ne_bytes())?;
+    }
+    Ok(0)
+}
+
+/// Implements `setuid` and its relatives, which cannot change anything.
+pub(super) fn set_user_ids(ids: &[u64]) -> Outcome {
+    let is_unchanged = ids
+        .iter()
+        .all(|id| [USER, u32::MAX].contains(&(*id as u32)));
+    Ok(is_unchanged.then_some(0).ok_or(Errno::EPERM)?)
+}
+
+/// Implements `getrusage`. All CPU time counts as that of the user.
+pub(super) fn usage(call: Call<'_>, whose: i32, address: u64) -> Outcome {
+    let micros = match whose {
+        libc::RUSAGE_SELF => call.kernel.cpu_time.get() / 1_000,
+        libc::RUSAGE_THREAD => call.thread.cpu_time.get() / 1_000,
+        _ => 0,
+    };
+    let time = [micros / 1_000_000, micros % 1_000_000].map(u64::to_ne_bytes);
+    output(
+        call,
+        address,
+        &structure::<libc::rusage>(&[(0, time.as_flattened())]),
+    )
 }
 
 pub(super) fn random(call: Call<'_>, address: u64, len: u64) -> Outcome {

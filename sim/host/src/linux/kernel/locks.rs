@@ -1,46 +1,31 @@
 //! Advisory file locks: `flock` and the record locks of `fcntl`.
-//!
-//! Clients share one machine, so its locks are kept outside any one process.
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
 use std::mem::offset_of;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Waker};
+use std::rc::Rc;
+use std::task::Context;
 
 use nix::errno::Errno;
 use nix::libc::{self, flock};
-use steadfast::runtime::Identity as _;
-use steadfast_sim::SimRuntime;
 
 use super::call::{Call, NOW, Outcome, fail};
-use super::descriptor::Description;
+use super::descriptor::{Description, Pollers};
 use super::file::File;
 use crate::platform::memory::{field, structure};
 
-/// The base of simulated IDs. It exceeds every real ID, so a thread ID is never ambiguous.
-const ID_BASE: i32 = 5_000_000;
-
-/// The distance between the IDs of processes, which leaves room for the IDs of their threads.
-const ID_STEP: i32 = 1_000;
-
-/// The tables of a run, by node and incarnation.
-type Tables = Mutex<BTreeMap<(u32, u32), Arc<Mutex<Table>>>>;
-
 /// The locks on one machine.
 #[derive(Default)]
-struct Table {
-    locks: Vec<Lock>,
-    waiters: Vec<Waker>,
-    processes: i32,
+pub(super) struct Locks {
+    held: RefCell<Vec<Lock>>,
+    waiters: Pollers,
+    files_opened: Cell<u64>,
 }
 
-/// A process, or one of its open files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Owner {
-    process: i32,
-    open_file: Option<u64>,
+pub(super) enum Owner {
+    Process(i32),
+    OpenFile(u64),
 }
 
 #[derive(Debug, Clone)]
@@ -61,115 +46,61 @@ impl Lock {
     }
 }
 
-impl Table {
-    fn conflict(&self, new: &Lock) -> Option<&Lock> {
+impl Locks {
+    /// Returns the owner for the locks of a new open file.
+    pub(super) fn holder(self: &Rc<Self>) -> Holder {
+        self.files_opened.update(|count| count + 1);
+        Holder(self.clone(), Owner::OpenFile(self.files_opened.get()))
+    }
+
+    /// Releases the locks of an owner on one file, or on all.
+    pub(super) fn release(&self, owner: Owner, inode: Option<u64>) {
+        self.remove(|held| held.owner == owner && inode.is_none_or(|inode| held.inode == inode));
+    }
+
+    fn conflict(&self, new: &Lock) -> Option<Lock> {
         let excludes = |held: &Lock| held.is_exclusive || new.is_exclusive;
-        self.locks
-            .iter()
-            .find(|held| held.owner != new.owner && held.overlaps(new) && excludes(held))
+        let conflicts =
+            |held: &&Lock| held.owner != new.owner && held.overlaps(new) && excludes(held);
+        self.held.borrow().iter().find(conflicts).cloned()
     }
 
     /// Removes the range of `lock` from the locks of its owner.
-    fn unlock(&mut self, lock: &Lock) {
-        for held in self.release(|held| held.owner == lock.owner && held.overlaps(lock)) {
+    fn unlock(&self, lock: &Lock) {
+        for held in self.remove(|held| held.owner == lock.owner && held.overlaps(lock)) {
             let rest = [
                 held.range.start..lock.range.start,
                 lock.range.end..held.range.end,
             ];
             let rest = rest.into_iter().filter(|range| !range.is_empty());
-            self.locks.extend(rest.map(|range| Lock {
+            self.held.borrow_mut().extend(rest.map(|range| Lock {
                 range,
                 ..held.clone()
             }));
         }
     }
 
-    fn release(&mut self, is_meant: impl Fn(&Lock) -> bool) -> Vec<Lock> {
-        let released: Vec<_> = self.locks.extract_if(.., |lock| is_meant(lock)).collect();
-        if !released.is_empty() {
-            self.waiters.drain(..).for_each(Waker::wake);
+    fn remove(&self, is_meant: impl Fn(&Lock) -> bool) -> Vec<Lock> {
+        let removed: Vec<_> = self
+            .held
+            .borrow_mut()
+            .extract_if(.., |lock| is_meant(lock))
+            .collect();
+        if !removed.is_empty() {
+            self.waiters.wake();
         }
-        released
-    }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// A process's access to the locks of its machine.
-pub(super) struct Locks {
-    table: Arc<Mutex<Table>>,
-    process: i32,
-    files_opened: Cell<u64>,
-}
-
-impl Locks {
-    /// Registers a process on its machine, which assigns its ID.
-    pub(super) fn of_new_process(runtime: &SimRuntime) -> Self {
-        let machine = (runtime.node().0, runtime.incarnation().0);
-        let table = lock(&runtime.shared_state::<Tables>())
-            .entry(machine)
-            .or_default()
-            .clone();
-        let ordinal = {
-            let mut table = lock(&table);
-            table.processes += 1;
-            table.processes
-        };
-        Self {
-            table,
-            // As on a real machine, a restarted program gets another ID.
-            process: ID_BASE + ordinal * ID_STEP + machine.1 as i32,
-            files_opened: Cell::new(0),
-        }
-    }
-
-    pub(super) const fn process(&self) -> i32 {
-        self.process
-    }
-
-    /// Returns the owner for the locks of a new open file.
-    pub(super) fn holder(&self) -> Holder {
-        self.files_opened.update(|count| count + 1);
-        let owner = Owner {
-            process: self.process,
-            open_file: Some(self.files_opened.get()),
-        };
-        Holder(self.table.clone(), owner)
-    }
-
-    /// Releases the process's record locks on a file, as closing any descriptor of it does.
-    pub(super) fn release_file(&self, inode: u64) {
-        lock(&self.table).release(|held| held.inode == inode && held.owner == self.owner());
-    }
-
-    pub(super) fn release_process(&self) {
-        lock(&self.table).release(|held| held.owner.process == self.process);
-    }
-
-    const fn owner(&self) -> Owner {
-        Owner {
-            process: self.process,
-            open_file: None,
-        }
+        removed
     }
 
     async fn acquire(&self, call: Call<'_>, new: Lock, waits: bool) -> Outcome {
         let attempt = |context: &mut Context<'_>| {
-            let mut table = lock(&self.table);
-            if table.conflict(&new).is_none() {
-                table.unlock(&new);
-                table.locks.push(new.clone());
+            if self.conflict(&new).is_none() {
+                self.unlock(&new);
+                self.held.borrow_mut().push(new.clone());
                 return Some(0);
             }
-            if waits
-                && !table
-                    .waiters
-                    .iter()
-                    .any(|known| known.will_wake(context.waker()))
-            {
-                table.waiters.push(context.waker().clone());
+            if waits {
+                self.waiters.add(context.waker());
             }
             None
         };
@@ -179,16 +110,16 @@ impl Locks {
 }
 
 /// The owner of an open file's locks. Dropping it releases them.
-pub(super) struct Holder(Arc<Mutex<Table>>, Owner);
+pub(super) struct Holder(Rc<Locks>, Owner);
 
 impl Drop for Holder {
     fn drop(&mut self) {
-        lock(&self.0).release(|held| held.owner == self.1);
+        self.0.release(self.1, None);
     }
 }
 
 pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: i32) -> Outcome {
-    let (locks, description) = (&call.kernel.locks, call.description(descriptor)?);
+    let (locks, description) = (&call.kernel.machine.locks, call.description(descriptor)?);
     let (file, kind) = (
         File::of(&description, Errno::EINVAL)?,
         operation & !libc::LOCK_NB,
@@ -204,7 +135,7 @@ pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: 
         is_exclusive: kind == libc::LOCK_EX,
     };
     // A conversion is not atomic.
-    lock(&locks.table).unlock(&new);
+    locks.unlock(&new);
     match kind {
         libc::LOCK_UN => Ok(0),
         _ => {
@@ -221,7 +152,7 @@ pub(super) async fn record_lock(
     command: i32,
     address: u64,
 ) -> Outcome {
-    let (locks, file) = (&call.kernel.locks, File::of(open, Errno::EBADF)?);
+    let (locks, file) = (&call.kernel.machine.locks, File::of(open, Errno::EBADF)?);
     let bytes = call.memory.read(address, size_of::<flock>())?;
     let kind = i32::from(i16::from_ne_bytes(field(&bytes, offset_of!(flock, l_type))));
     let new = Lock {
@@ -230,14 +161,14 @@ pub(super) async fn record_lock(
         owner: if command >= libc::F_OFD_GETLK {
             file.holder.1
         } else {
-            locks.owner()
+            Owner::Process(call.kernel.id)
         },
-        range: range(file, &bytes).ok_or(Errno::EINVAL)?,
+        range: range(open, &bytes).ok_or(Errno::EINVAL)?,
         is_exclusive: kind == libc::F_WRLCK,
     };
     match (command, kind) {
         (libc::F_GETLK | libc::F_OFD_GETLK, libc::F_RDLCK | libc::F_WRLCK) => {
-            let conflict = lock(&locks.table).conflict(&new).map(describe);
+            let conflict = locks.conflict(&new).as_ref().map(describe);
             let free = (libc::F_UNLCK as i16).to_ne_bytes();
             call.memory
                 .write(address, conflict.as_deref().unwrap_or(&free))?;
@@ -245,7 +176,7 @@ pub(super) async fn record_lock(
         }
         (libc::F_GETLK | libc::F_OFD_GETLK, _) => fail(Errno::EINVAL),
         (_, libc::F_UNLCK) => {
-            lock(&locks.table).unlock(&new);
+            locks.unlock(&new);
             Ok(0)
         }
         (_, libc::F_RDLCK) if !open.is_readable() => fail(Errno::EBADF),
@@ -259,11 +190,11 @@ pub(super) async fn record_lock(
 }
 
 /// Returns the range of a `struct flock`, if it is valid.
-fn range(file: &File, bytes: &[u8]) -> Option<Range<u64>> {
+fn range(open: &Description, bytes: &[u8]) -> Option<Range<u64>> {
     let base = match i16::from_ne_bytes(field(bytes, offset_of!(flock, l_whence))).into() {
         libc::SEEK_SET => 0,
-        libc::SEEK_CUR => file.offset(),
-        libc::SEEK_END => file.len(),
+        libc::SEEK_CUR => open.offset.get(),
+        libc::SEEK_END => open.len()?,
         _ => return None,
     };
     let number = |offset| i64::from_ne_bytes(field(bytes, offset));
@@ -284,7 +215,10 @@ fn describe(held: &Lock) -> Vec<u8> {
     };
     let Range { start, end } = held.range;
     let len = if end == u64::MAX { 0 } else { end - start };
-    let process = held.owner.open_file.map_or(held.owner.process, |_| -1);
+    let process = match held.owner {
+        Owner::Process(id) => id,
+        Owner::OpenFile(_) => -1,
+    };
     structure::<flock>(&[
         (offset_of!(flock, l_type), &(kind as i16).to_ne_bytes()),
         (offset_of!(flock, l_start), &start.to_ne_bytes()),

@@ -1,172 +1,214 @@
 //! The kernel of a process host: system calls implemented on the simulator.
 //!
-//! Each thread of the process is a task of its node. The task lets the thread run until its
-//! next system call, and then awaits the call's result. The seed therefore chooses the order of
-//! threads, and pauses and crashes apply as they do to any task.
+//! Each thread is a task of its node. The task lets the thread run until its next system call,
+//! and then awaits the call's result. The seed therefore chooses the order of threads, and pauses
+//! and crashes apply as they do to any task.
+//!
+//! A [`Program`] is one host or client with its descendants, each of which has a [`Kernel`]. The
+//! programs on one node share a [`Machine`].
 
 mod address;
 mod call;
 mod descriptor;
 mod device;
+mod directory;
 mod dispatch;
 mod epoll;
+mod family;
 mod file;
+mod frame;
 mod futex;
 mod identity;
+mod image;
+mod inotify;
 mod io;
+mod local;
 mod locks;
+mod machine;
+mod mapping;
+mod metadata;
+mod netlink;
 mod options;
 mod paths;
 mod pipe;
+mod program;
+mod report;
+mod resolver;
 mod signal;
 mod socket;
 mod tcp;
 mod thread;
 mod time;
+mod turn;
 mod udp;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::future::poll_fn;
+use std::fmt;
 use std::path::PathBuf;
-use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 
+use nix::libc;
+use nix::sys::signal::Signal;
 use steadfast::runtime::{Entropy as _, EntropyStream};
-use steadfast_sim::__host::{asked_to_end, is_alive, violate};
+use steadfast_sim::__host::{is_alive, violate};
 use steadfast_sim::SimRuntime;
 
-use self::descriptor::{Descriptors, Pollers};
-use self::device::Console;
-use self::futex::Futexes;
-use self::locks::Locks;
-use self::signal::Actions;
+use self::descriptor::{DESCRIPTORS_MAX, Descriptors, Pollers};
+use self::family::Family;
+use self::locks::Owner;
+use self::machine::Machine;
+use self::program::{Executable, Program};
+use self::signal::ProcessSignals;
 use self::thread::Thread;
-use super::child::Child;
-use crate::Process;
+use self::time::Timer;
+
+pub(crate) use self::program::run;
+
+/// The way in which a process has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Exit {
+    Code(u8),
+    Signal(i32),
+}
+
+impl Exit {
+    const KILLED: Self = Self::Signal(libc::SIGKILL);
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Code(code) => write!(f, "exit code {code}"),
+            Self::Signal(signal) => match Signal::try_from(signal) {
+                Ok(name) => write!(f, "killed by {name}"),
+                Err(_) => write!(f, "killed by signal {signal}"),
+            },
+        }
+    }
+}
 
 /// The state of one process.
 struct Kernel {
     runtime: SimRuntime,
-    name: &'static str,
-    /// The simulated process ID.
+    program: Rc<Program>,
+    machine: Rc<Machine>,
+    pollers: Rc<Pollers>,
+    /// The simulated process ID. The program never sees the real one.
     id: i32,
-    child: Child,
-    /// The threads by their slots in the mailbox.
-    threads: RefCell<BTreeMap<usize, Rc<Thread>>>,
+    family: Family,
+    executable: RefCell<Executable>,
+    /// The threads by their IDs. The first is the main thread.
+    threads: RefCell<BTreeMap<i32, Rc<Thread>>>,
     threads_started: Cell<i32>,
     descriptors: RefCell<Descriptors>,
-    pollers: Rc<Pollers>,
-    futexes: Futexes,
-    actions: Actions,
-    locks: Locks,
-    console: Console,
+    /// The soft and the hard limit on descriptors.
+    descriptor_limit: Cell<[u64; 2]>,
+    signals: ProcessSignals,
+    alarm: Timer,
     directory: RefCell<PathBuf>,
+    umask: Cell<u32>,
+    /// Whether any of its mappings may be shared with another process.
+    shares_memory: Cell<bool>,
+    /// The simulated CPU time, in nanoseconds.
+    cpu_time: Cell<u64>,
     random: RefCell<EntropyStream>,
     /// The location of the most recent panic.
     panic_place: RefCell<Option<String>>,
-    /// The result of the program, once it has ended.
-    exit: RefCell<Option<Result<(), String>>>,
+    exit: Cell<Option<Exit>>,
 }
 
 impl Kernel {
-    fn start(runtime: &SimRuntime, name: &'static str, process: &Process) -> Result<Self, String> {
-        for (path, contents) in &process.files {
-            let installed = runtime.files().install(path, contents.as_deref());
-            installed.map_err(|error| format!("cannot create {path:?}: {error}"))?;
-        }
-        let child = Child::start(name, process).map_err(|error| {
-            format!(
-                "{error}\nprocess hosts need seccomp filters, process_vm_readv, \
-                 process_vm_writev and a writable /proc/self/mem, which a container may forbid"
-            )
-        })?;
-        let (locks, pollers) = (Locks::of_new_process(runtime), Rc::<Pollers>::default());
-        let id = locks.process();
-        Ok(Self {
-            runtime: runtime.clone(),
-            name,
+    /// Registers a process without threads: a copy of `parent`, or the first of its program.
+    fn add(program: &Rc<Program>, parent: Option<&Self>) -> Rc<Self> {
+        let machine = program.machine.clone();
+        let id = machine.next_process_id();
+        let kernel = Self {
+            runtime: machine.runtime.clone(),
+            program: program.clone(),
+            pollers: machine.pollers.clone(),
             id,
-            child,
+            family: Family::new(id, parent),
+            executable: RefCell::default(),
             threads: RefCell::default(),
             threads_started: Cell::new(0),
-            descriptors: RefCell::new(Descriptors::standard(&pollers)),
-            pollers,
-            futexes: Futexes::default(),
-            actions: Actions::default(),
-            locks,
-            console: Console::default(),
+            descriptors: RefCell::new(Descriptors::standard(&machine.pollers)),
+            descriptor_limit: Cell::new([DESCRIPTORS_MAX as u64; 2]),
+            signals: parent
+                .map(|parent| parent.signals.inherited())
+                .unwrap_or_default(),
+            alarm: Timer::default(),
             directory: RefCell::new("/".into()),
-            random: RefCell::new(runtime.stream(&format!("process {id}"))),
+            umask: Cell::new(0o022),
+            shares_memory: Cell::new(false),
+            cpu_time: Cell::new(0),
+            random: RefCell::new(machine.runtime.stream(&format!("process {id}"))),
             panic_place: RefCell::default(),
-            exit: RefCell::default(),
-        })
+            exit: Cell::new(None),
+            machine,
+        };
+        if let Some(parent) = parent {
+            kernel
+                .executable
+                .replace(parent.executable.borrow().clone());
+            kernel
+                .descriptors
+                .replace(parent.descriptors.borrow().clone());
+            kernel.descriptor_limit.set(parent.descriptor_limit.get());
+            kernel.directory.replace(parent.directory.borrow().clone());
+            kernel.umask.set(parent.umask.get());
+            kernel.shares_memory.set(parent.shares_memory.get());
+        }
+        let kernel = Rc::new(kernel);
+        let mut processes = program.machine.processes.borrow_mut();
+        processes.insert(id, kernel.clone());
+        kernel
+    }
+
+    /// Records a note of the program in the trace.
+    fn note(&self, text: &str) {
+        self.program.console.note(self, text);
+    }
+
+    fn wake_main_thread(&self) {
+        if let Some(thread) = self.threads.borrow().get(&self.id) {
+            thread.wake();
+        }
     }
 
     fn has_ended(&self) -> bool {
-        self.exit.borrow().is_some() || !is_alive(&self.runtime)
+        self.exit.get().is_some() || !is_alive(&self.runtime)
     }
 
-    /// Kills the process and ends the tasks of its threads. Only the first result counts.
-    fn end(&self, result: Result<(), String>) {
-        if self.exit.borrow().is_some() {
+    /// Kills the process, releases its resources and notifies its parent. Only the first call
+    /// has an effect.
+    fn end(&self, exit: Exit) {
+        if self.exit.get().is_some() {
             return;
         }
-        self.child.kill();
-        self.console.flush(self);
-        let result = result.map_err(|error| self.console.with_last_errors(error));
-        self.exit.replace(Some(result));
-        self.threads
-            .borrow()
-            .values()
-            .for_each(|thread| thread.wake());
+        self.exit.set(Some(exit));
+        // Linux reports the end of the main thread only after that of the others.
+        for thread in self.threads.take().values().rev() {
+            thread.tracee.kill();
+            thread.wake();
+        }
+        self.machine.futexes.forget(self.id);
+        drop(self.descriptors.take());
+        self.machine.locks.release(Owner::Process(self.id), None);
+        self.machine.processes.borrow_mut().remove(&self.id);
+        family::announce(self, exit);
+        self.pollers.wake();
     }
 
     /// Fails the run, even if faults are active, and ends the process.
     fn fail(&self, invariant: &str, detail: &str) {
-        self.console.flush(self);
-        violate(&self.runtime, invariant, format!("{} {detail}", self.name));
-        self.end(Err("failed the run".to_owned()));
+        self.program.console.flush(self);
+        let name = self.program.name;
+        let subject = match self.executable.borrow().path.file_name() {
+            Some(file) if file != name => format!("{name} ({})", file.display()),
+            Some(_) | None => name.to_owned(),
+        };
+        violate(&self.runtime, invariant, format!("{subject} {detail}"));
+        self.end(Exit::KILLED);
     }
-}
-
-/// A guard that kills the process and releases its resources, also when its node crashes.
-struct Running(Rc<Kernel>);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.0.end(Err("was killed".to_owned()));
-        drop(self.0.descriptors.take());
-        self.0.locks.release_process();
-    }
-}
-
-/// Runs a process on the current node until it exits.
-pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(), String> {
-    let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
-    let kernel = Kernel::start(&runtime, name, &process).inspect_err(|error| {
-        violate(
-            &runtime,
-            "every process can be started",
-            format!("{name}: {error}"),
-        );
-    })?;
-    let running = Running(Rc::new(kernel));
-    let kernel = &running.0;
-    let mut main = pin!(thread::run_main(kernel));
-    let mut termination = Some(Box::pin(asked_to_end(&runtime)));
-    poll_fn(|context| {
-        // The simulator waits for the exit only of a program that listens for the signal.
-        if let Some(signal) = kernel.actions.termination_signal()
-            && termination
-                .take_if(|it| it.as_mut().poll(context).is_ready())
-                .is_some()
-        {
-            signal::send(kernel, signal);
-        }
-        main.as_mut().poll(context)
-    })
-    .await;
-    kernel.exit.borrow().clone().unwrap_or(Ok(()))
 }

@@ -7,25 +7,32 @@ use nix::errno::Errno;
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 
 use super::address::write_sized;
-use super::call::{Call, Outcome, fail, unsupported};
-use super::descriptor::Object;
+use super::call::{Call, Outcome, fail};
+use super::identity::USER;
 use super::socket::{Protocol, Socket};
 use crate::platform::memory::field;
 
 /// The level and the name of an option.
 type Name = (i32, i32);
 
-/// The options that have been set on a socket. Only `SO_REUSEADDR`, `SO_KEEPALIVE`, `SO_LINGER`
-/// and the timeouts have an effect; the others can be read back.
+/// The options that have been set on a socket. Only `SO_REUSEADDR`, `SO_REUSEPORT`,
+/// `SO_KEEPALIVE`, `SO_LINGER`, `IPV6_V6ONLY` and the timeouts have an effect; the others can be
+/// read back.
 #[derive(Default, Clone)]
 pub(super) struct Options(RefCell<BTreeMap<Name, Vec<u8>>>);
 
 impl Options {
     pub(super) fn is_on(&self, option: i32) -> bool {
+        self.is_set((SOL_SOCKET, option))
+    }
+
+    pub(super) fn is_only_v6(&self) -> bool {
+        self.is_set((IPPROTO_IPV6, libc::IPV6_V6ONLY))
+    }
+
+    fn is_set(&self, name: Name) -> bool {
         let options = self.0.borrow();
-        options
-            .get(&(SOL_SOCKET, option))
-            .is_some_and(|value| value[..4] != [0; 4])
+        options.get(&name).is_some_and(|value| value[..4] != [0; 4])
     }
 
     /// Returns whether `SO_LINGER` is on with a time of zero.
@@ -55,12 +62,18 @@ fn initial(name: Name) -> Outcome<Vec<u8>> {
         | (IPPROTO_TCP, libc::TCP_CORK | libc::TCP_NODELAY | libc::TCP_QUICKACK)
         | (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT | libc::TCP_USER_TIMEOUT)
         | (IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT | libc::IP_TOS)
+        | (IPPROTO_IP, libc::IP_MTU_DISCOVER | libc::IP_PKTINFO)
+        | (IPPROTO_IP, libc::IP_RECVERR | libc::IP_RECVTOS)
+        | (IPPROTO_IPV6, libc::IPV6_DONTFRAG | libc::IPV6_MTU_DISCOVER | libc::IPV6_RECVERR)
+        | (IPPROTO_IPV6, libc::IPV6_RECVPKTINFO | libc::IPV6_RECVTCLASS)
         | (IPPROTO_IPV6, libc::IPV6_TCLASS | libc::IPV6_V6ONLY) => 0,
+        (IPPROTO_TCP, libc::TCP_MAXSEG) => 1_448,
         (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7_200,
         (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
         (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,
         (IPPROTO_IP, libc::IP_TTL) | (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS) => 64,
-        (level, option) => return unsupported(format!("option {option} of level {level}")),
+        // As on a kernel without the option.
+        _ => return fail(Errno::ENOPROTOOPT),
     };
     Ok(number.to_ne_bytes().to_vec())
 }
@@ -81,18 +94,21 @@ pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len
 
 pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u64) -> Outcome {
     let description = call.description(descriptor)?;
-    let is_pair = matches!(&description.object, Object::Pipe(pipe) if pipe.is_socket());
-    if is_pair && name == (SOL_SOCKET, libc::SO_ERROR) {
-        return write_sized(call, &[0; 4], address, len);
-    }
     let socket = Socket::of(&description)?;
     let code = |error: Option<std::io::Error>| error.and_then(|it| it.raw_os_error()).unwrap_or(0);
     let number = match (name, &socket.protocol) {
         ((SOL_SOCKET, libc::SO_ERROR), Protocol::Tcp(tcp)) => code(tcp.take_error()),
         ((SOL_SOCKET, libc::SO_ERROR), Protocol::Udp(udp)) => code(udp.take_error()),
+        ((SOL_SOCKET, libc::SO_ERROR), _) => 0,
+        ((SOL_SOCKET, libc::SO_TYPE), Protocol::Local(local)) => local.kind,
         ((SOL_SOCKET, libc::SO_TYPE), Protocol::Tcp(_)) => libc::SOCK_STREAM,
         ((SOL_SOCKET, libc::SO_TYPE), Protocol::Udp(_)) => libc::SOCK_DGRAM,
         ((SOL_SOCKET, libc::SO_ACCEPTCONN), Protocol::Tcp(tcp)) => tcp.is_listening().into(),
+        ((SOL_SOCKET, libc::SO_ACCEPTCONN), Protocol::Local(local)) => local.is_listening().into(),
+        ((SOL_SOCKET, libc::SO_PEERCRED), Protocol::Local(local)) => {
+            let credentials = [local.peer()?.process as u32, USER, USER].map(u32::to_ne_bytes);
+            return write_sized(call, credentials.as_flattened(), address, len);
+        }
         ((SOL_SOCKET, libc::SO_DOMAIN), _) => socket.family,
         _ => {
             let value = socket.options.0.borrow().get(&name).cloned();

@@ -1,23 +1,17 @@
-//! The calls that take paths, and the metadata of files.
+//! The calls that look up, create and remove paths.
 
-use std::mem::offset_of;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::libc::{self, stat, statfs, statx};
-use steadfast_sim::files::{FileStatus, OpenFlags};
+use nix::libc;
+use steadfast_sim::files::OpenFlags;
 
-use super::call::{Call, Outcome, fail, unsupported};
-use super::descriptor::{Description, Object};
+use super::call::{Call, Outcome, fail};
+use super::descriptor::{self, Object};
 use super::device::Device;
-use super::file::File;
-use super::identity::USER;
-use crate::platform::memory::structure;
-
-const BLOCK: u64 = 4_096;
-
-/// The time of every file: the start of the simulated wall clocks.
-const FILE_TIME: u64 = 1_640_995_200;
+use super::file::{self, File};
+use super::image::{Installed, Node};
+use super::{Kernel, inotify, metadata};
 
 /// A path argument: the descriptor of the directory that it is relative to, and its address.
 #[derive(Debug, Clone, Copy)]
@@ -28,41 +22,150 @@ impl At {
         Self(libc::AT_FDCWD, address)
     }
 
-    /// Returns the absolute path. `/proc` and `/sys` do not exist, and are not worth a trace
-    /// record: the standard library and `malloc` look there for the machine's limits.
-    fn resolve(self, call: Call<'_>) -> nix::Result<PathBuf> {
+    /// Returns the absolute path without `.` and `..`.
+    pub(super) fn resolve(self, call: Call<'_>) -> nix::Result<PathBuf> {
         let path = PathBuf::from(call.memory.string(self.1)?);
-        if path.as_os_str().is_empty() || path.starts_with("/proc") || path.starts_with("/sys") {
-            return Err(Errno::ENOENT);
-        }
         if self.0 == libc::AT_FDCWD || path.is_absolute() {
-            return Ok(call.kernel.directory.borrow().join(path));
+            return normalize(call.kernel, &path);
         }
-        Ok(File::of(&*call.description(self.0)?, Errno::ENOTDIR)?
-            .path
-            .join(path))
+        let description = call.description(self.0)?;
+        let directory = description.path().ok_or(Errno::ENOTDIR)?;
+        normalize_from(call.kernel, directory.to_owned(), &path)
     }
 }
 
-pub(super) async fn open(call: Call<'_>, at: At, flags: i32) -> Outcome {
-    let (path, files) = (at.resolve(call)?, call.kernel.runtime.files());
-    let has = |flag: i32| flags & flag == flag;
-    if let Some(device) = Device::at(&path) {
-        return call.open(Object::Device(device), flags);
+/// Resolves a path from the working directory.
+pub(super) fn normalize(kernel: &Kernel, path: &Path) -> nix::Result<PathBuf> {
+    normalize_from(kernel, kernel.directory.borrow().clone(), path)
+}
+
+fn normalize_from(kernel: &Kernel, mut whole: PathBuf, path: &Path) -> nix::Result<PathBuf> {
+    let bytes = path.as_os_str().as_encoded_bytes();
+    if bytes.is_empty() {
+        return Err(Errno::ENOENT);
     }
-    let is_directory = files.peek(&path).map(|(_, status)| status.is_folder);
+    for component in path.components() {
+        if component == Component::ParentDir {
+            whole = canonical_directory(kernel, whole)?;
+            whole.pop();
+        } else if component != Component::CurDir {
+            whole.push(component);
+        }
+    }
+    let names_directory = bytes.ends_with(b"/") || bytes.ends_with(b"/.");
+    if names_directory && canonical_directory(kernel, whole.clone()) == Err(Errno::ENOTDIR) {
+        return Err(Errno::ENOTDIR);
+    }
+    Ok(whole)
+}
+
+/// Checks that a path is a directory, and resolves the links in an installed one.
+fn canonical_directory(kernel: &Kernel, path: PathBuf) -> nix::Result<PathBuf> {
+    match Place::of(kernel, &path, true) {
+        Place::Installed(Node::Real(real, status)) if status.is_dir() => Ok(real),
+        Place::Installed(Node::Directory) => Ok(path),
+        Place::Installed(_) | Place::Device(_) => Err(Errno::ENOTDIR),
+        Place::Absent => Err(Errno::ENOENT),
+        Place::Disk => match kernel.runtime.files().peek(&path) {
+            Some((_, status)) if status.is_folder => Ok(path),
+            Some(_) => Err(Errno::ENOTDIR),
+            None => Err(Errno::ENOENT),
+        },
+    }
+}
+
+/// The part of the file system that a path belongs to.
+pub(super) enum Place {
+    Device(Device),
+    Installed(Node),
+    /// It would be in a directory of the image. Looking for it does not involve the disk.
+    Absent,
+    /// It is on the simulated disk, or missing there.
+    Disk,
+}
+
+impl Place {
+    /// Locates a normalized path. `follows` applies to a link at its end.
+    pub(super) fn of(kernel: &Kernel, path: &Path, follows: bool) -> Self {
+        let files = kernel.runtime.files();
+        let image = &kernel.program.image;
+        if let Some(device) = Device::at(path) {
+            return Self::Device(device);
+        } else if files.peek(path).is_some() {
+            return Self::Disk;
+        } else if let Some(node) = image.find(kernel, path, follows) {
+            return Self::Installed(node);
+        }
+        // The standard library and `malloc` look there for the machine's limits.
+        let is_unsimulated = path.starts_with("/proc") || path.starts_with("/sys");
+        let parents = path.ancestors().skip(1);
+        let mut off_disk = parents.take_while(|parent| files.peek(parent).is_none());
+        if is_unsimulated || off_disk.any(|parent| image.find(kernel, parent, true).is_some()) {
+            return Self::Absent;
+        }
+        Self::Disk
+    }
+}
+
+/// Prepares the creation of a path on the disk. A parent in the image is created there too.
+pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
+    match (Place::of(kernel, path, false), path.parent()) {
+        (Place::Device(_) | Place::Installed(_), _) => fail(Errno::EEXIST),
+        (Place::Absent, Some(parent)) => {
+            canonical_directory(kernel, parent.to_owned())?;
+            Ok(kernel.runtime.files().install(parent, None)?)
+        }
+        (Place::Absent | Place::Disk, _) => Ok(()),
+    }
+}
+
+/// Checks that a path can be changed, and returns its inode if it exists.
+pub(super) fn changeable(kernel: &Kernel, path: &Path) -> Outcome<Option<u64>> {
+    match Place::of(kernel, path, false) {
+        Place::Device(_) | Place::Installed(_) => fail(Errno::EROFS),
+        Place::Absent => fail(Errno::ENOENT),
+        Place::Disk => Ok(kernel.runtime.files().peek(path).map(|(inode, _)| inode)),
+    }
+}
+
+pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outcome {
+    let kernel = call.kernel;
+    let path = at.resolve(call)?;
+    let has = |flag: i32| flags & flag == flag;
     if has(libc::O_TMPFILE) {
         return fail(Errno::EOPNOTSUPP);
-    } else if has(libc::O_DIRECTORY) && is_directory == Some(false) {
+    }
+    let object = match Place::of(kernel, &path, !has(libc::O_NOFOLLOW)) {
+        Place::Device(device) => Object::Device(device),
+        Place::Installed(node) => Object::Installed(Installed::open(kernel, path, node, flags)?),
+        Place::Absent if !has(libc::O_CREAT) => return fail(Errno::ENOENT),
+        Place::Absent => {
+            prepare_creation(kernel, &path)?;
+            Object::File(open_on_disk(kernel, path, flags, mode).await?)
+        }
+        Place::Disk => Object::File(open_on_disk(kernel, path, flags, mode).await?),
+    };
+    call.open(object, flags)
+}
+
+/// Opens a file of the simulated disk. `mode` has the permissions and the type of a new one.
+pub(super) async fn open_on_disk(
+    kernel: &Kernel,
+    path: PathBuf,
+    flags: i32,
+    mode: u32,
+) -> Outcome<File> {
+    let files = kernel.runtime.files();
+    let has = |flag: i32| flags & flag == flag;
+    let is_directory = files.peek(&path).map(|(_, status)| status.is_folder);
+    if has(libc::O_DIRECTORY) && is_directory == Some(false) {
         return fail(Errno::ENOTDIR);
     }
     // The description enforces the access mode, because Linux accepts more combinations than
     // these flags do.
-    let (mut how, writes) = (
-        OpenFlags::default(),
-        flags & libc::O_ACCMODE != libc::O_RDONLY,
-    );
+    let writes = flags & libc::O_ACCMODE != libc::O_RDONLY;
     let truncates = has(libc::O_TRUNC) && writes;
+    let mut how = OpenFlags::default();
     how.read = true;
     how.create = has(libc::O_CREAT) && is_directory.is_none();
     how.create_new = has(libc::O_CREAT | libc::O_EXCL);
@@ -73,173 +176,79 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32) -> Outcome {
     if truncates && how.append {
         file.set_len(0).await?;
     }
-    let holder = call.kernel.locks.holder();
-    call.open(Object::File(File::new(file, path, holder)), flags)
-}
-
-/// The metadata that distinguishes files.
-#[derive(Clone, Copy)]
-struct Metadata {
-    inode: u64,
-    mode: u32,
-    len: u64,
-}
-
-impl Metadata {
-    const fn special(kind: u32) -> Self {
-        Self {
-            inode: 1,
-            mode: kind | 0o666,
-            len: 0,
-        }
+    if how.create {
+        metadata::created(kernel, &path, mode);
+    } else if truncates {
+        metadata::changed(kernel, &path, file.inode(), libc::IN_MODIFY);
     }
-
-    const fn on_disk(inode: u64, status: FileStatus) -> Self {
-        let (mode, len) = match status.is_folder {
-            true => (libc::S_IFDIR | 0o755, BLOCK),
-            false => (libc::S_IFREG | 0o644, status.len),
-        };
-        Self { inode, mode, len }
-    }
-
-    fn of(description: &Description) -> Self {
-        match &description.object {
-            Object::File(file) => Self::on_disk(file.inode(), file.file.status()),
-            Object::Device(_) => Self::special(libc::S_IFCHR),
-            Object::Pipe(pipe) if !pipe.is_socket() => Self::special(libc::S_IFIFO),
-            Object::Pipe(_) | Object::Socket(_) => Self::special(libc::S_IFSOCK),
-            Object::Counter(_) | Object::Timer(_) | Object::Epoll(_) => Self::special(0),
-        }
-    }
-
-    /// Looks up a path or, with `AT_EMPTY_PATH`, a descriptor.
-    async fn at(call: Call<'_>, at: At, flags: i32) -> Outcome<Self> {
-        if flags & libc::AT_EMPTY_PATH != 0 && (at.1 == 0 || call.memory.read(at.1, 1)? == [0]) {
-            return Ok(Self::of(&*call.description(at.0)?));
-        }
-        let (path, files) = (at.resolve(call)?, call.kernel.runtime.files());
-        if Device::at(&path).is_some() {
-            return Ok(Self::special(libc::S_IFCHR));
-        }
-        let inode = files.peek(&path).map_or(0, |(inode, _)| inode);
-        Ok(Self::on_disk(inode, files.status(&path).await?))
-    }
+    Ok(File::new(file, path, kernel.machine.locks.holder()))
 }
 
-pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
-    let Metadata { inode, mode, len } = Metadata::at(call, at, flags).await?;
-    let bytes = structure::<stat>(&[
-        (offset_of!(stat, st_dev), &[1]),
-        (offset_of!(stat, st_ino), &inode.to_ne_bytes()),
-        (offset_of!(stat, st_nlink), &[1]),
-        (offset_of!(stat, st_mode), &mode.to_ne_bytes()),
-        (offset_of!(stat, st_uid), &USER.to_ne_bytes()),
-        (offset_of!(stat, st_gid), &USER.to_ne_bytes()),
-        (offset_of!(stat, st_size), &len.to_ne_bytes()),
-        (offset_of!(stat, st_blksize), &BLOCK.to_ne_bytes()),
-        (
-            offset_of!(stat, st_blocks),
-            &len.div_ceil(512).to_ne_bytes(),
-        ),
-        (offset_of!(stat, st_atime), &FILE_TIME.to_ne_bytes()),
-        (offset_of!(stat, st_mtime), &FILE_TIME.to_ne_bytes()),
-        (offset_of!(stat, st_ctime), &FILE_TIME.to_ne_bytes()),
-    ]);
-    call.memory.write(address, &bytes)?;
-    Ok(0)
+pub(super) async fn truncate(call: Call<'_>, at: At, len: i64) -> Outcome {
+    let opened = open(call, at, libc::O_WRONLY, 0).await? as i32;
+    let truncated = file::truncate(call, opened, len).await;
+    descriptor::close(call, opened).and(truncated)
 }
 
-pub(super) async fn extended_status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
-    let Metadata { inode, mode, len } = Metadata::at(call, at, flags).await?;
-    let bytes = structure::<statx>(&[
-        (
-            offset_of!(statx, stx_mask),
-            &libc::STATX_BASIC_STATS.to_ne_bytes(),
-        ),
-        (offset_of!(statx, stx_dev_minor), &[1]),
-        (offset_of!(statx, stx_ino), &inode.to_ne_bytes()),
-        (offset_of!(statx, stx_nlink), &[1]),
-        (offset_of!(statx, stx_mode), &(mode as u16).to_ne_bytes()),
-        (offset_of!(statx, stx_uid), &USER.to_ne_bytes()),
-        (offset_of!(statx, stx_gid), &USER.to_ne_bytes()),
-        (offset_of!(statx, stx_size), &len.to_ne_bytes()),
-        (
-            offset_of!(statx, stx_blksize),
-            &(BLOCK as u32).to_ne_bytes(),
-        ),
-        (
-            offset_of!(statx, stx_blocks),
-            &len.div_ceil(512).to_ne_bytes(),
-        ),
-        (offset_of!(statx, stx_atime), &FILE_TIME.to_ne_bytes()),
-        (offset_of!(statx, stx_mtime), &FILE_TIME.to_ne_bytes()),
-        (offset_of!(statx, stx_ctime), &FILE_TIME.to_ne_bytes()),
-    ]);
-    call.memory.write(address, &bytes)?;
-    Ok(0)
-}
-
-/// Describes an empty ext4 file system of 64 GiB.
-pub(super) async fn file_system(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
-    exists(call, at, flags).await?;
-    let blocks = ((64 << 30) / BLOCK).to_ne_bytes();
-    let bytes = structure::<statfs>(&[
-        (
-            offset_of!(statfs, f_type),
-            &libc::EXT4_SUPER_MAGIC.to_ne_bytes(),
-        ),
-        (offset_of!(statfs, f_bsize), &BLOCK.to_ne_bytes()),
-        (offset_of!(statfs, f_frsize), &BLOCK.to_ne_bytes()),
-        (offset_of!(statfs, f_blocks), &blocks),
-        (offset_of!(statfs, f_bfree), &blocks),
-        (offset_of!(statfs, f_bavail), &blocks),
-        (offset_of!(statfs, f_namelen), &[255]),
-    ]);
-    call.memory.write(address, &bytes)?;
-    Ok(0)
-}
-
-/// Implements the calls on permissions, owners and times, none of which are stored.
-pub(super) async fn exists(call: Call<'_>, at: At, flags: i32) -> Outcome {
-    Metadata::at(call, at, flags).await.map(|_| 0)
-}
-
-pub(super) async fn create_directory(call: Call<'_>, at: At) -> Outcome {
-    let files = call.kernel.runtime.files();
-    files.create_folder(&at.resolve(call)?, false).await?;
+pub(super) async fn create_directory(call: Call<'_>, at: At, mode: u32) -> Outcome {
+    let path = at.resolve(call)?;
+    prepare_creation(call.kernel, &path)?;
+    call.kernel
+        .runtime
+        .files()
+        .create_folder(&path, false)
+        .await?;
+    metadata::created(call.kernel, &path, mode & 0o7777);
     Ok(0)
 }
 
 pub(super) async fn remove(call: Call<'_>, at: At, flags: i32) -> Outcome {
-    let (path, files) = (at.resolve(call)?, call.kernel.runtime.files());
-    match flags & libc::AT_REMOVEDIR {
-        0 => files.remove_file(&path).await?,
-        _ => files.remove_folder(&path, false).await?,
+    let kernel = call.kernel;
+    let path = at.resolve(call)?;
+    let inode = changeable(kernel, &path)?;
+    if flags & libc::AT_REMOVEDIR == 0 {
+        kernel.runtime.files().remove_file(&path).await?;
+        metadata::entry_changed(kernel, &path, libc::IN_DELETE, 0);
+    } else {
+        kernel.runtime.files().remove_folder(&path, false).await?;
+        metadata::entry_changed(kernel, &path, libc::IN_DELETE | libc::IN_ISDIR, 0);
     }
+    inotify::removed(kernel, inode);
     Ok(0)
 }
 
 pub(super) async fn rename(call: Call<'_>, from: At, to: At, flags: u32) -> Outcome {
-    let (from, to, files) = (
-        from.resolve(call)?,
-        to.resolve(call)?,
-        call.kernel.runtime.files(),
-    );
+    let kernel = call.kernel;
+    let files = kernel.runtime.files();
+    let from = from.resolve(call)?;
+    let to = to.resolve(call)?;
+    let moved = changeable(kernel, &from)?;
+    prepare_creation(kernel, &to)
+        .map_err(|failure| failure.replace(Errno::EEXIST, Errno::EROFS))?;
+    let replaced = changeable(kernel, &to)?;
     match flags {
-        libc::RENAME_NOREPLACE if files.peek(&to).is_some() => return fail(Errno::EEXIST),
+        libc::RENAME_NOREPLACE if replaced.is_some() => return fail(Errno::EEXIST),
         0 | libc::RENAME_NOREPLACE => files.rename(&from, &to).await?,
-        _ => return unsupported(format!("the flags {flags:#x}")),
+        // As on a file system that cannot exchange two entries.
+        _ => return fail(Errno::EINVAL),
     }
+    let is_directory = files.peek(&to).is_some_and(|(_, status)| status.is_folder);
+    let kind = if is_directory { libc::IN_ISDIR } else { 0 };
+    let cookie = kernel.machine.watchers.next_cookie();
+    metadata::entry_changed(kernel, &from, libc::IN_MOVED_FROM | kind, cookie);
+    metadata::entry_changed(kernel, &to, libc::IN_MOVED_TO | kind, cookie);
+    inotify::moved(kernel, moved);
+    inotify::removed(kernel, replaced.filter(|_| replaced != moved));
     Ok(0)
 }
 
-/// Implements `readlink`. The only link is the one to the executable.
+/// Implements `readlink`. Only the image has links.
 pub(super) async fn read_link(call: Call<'_>, at: At, buffer: u64, room: u64) -> Outcome {
-    if call.memory.string(at.1)? != "/proc/self/exe" {
-        exists(call, at, 0).await?;
+    let Place::Installed(Node::Link(target)) = Place::of(call.kernel, &at.resolve(call)?, false)
+    else {
+        metadata::access(call, at, libc::F_OK, 0).await?;
         return fail(Errno::EINVAL);
-    }
-    let target = Path::new("/usr/bin").join(call.kernel.name);
+    };
     let target = target.as_os_str().as_encoded_bytes();
     let len = target.len().min(room as usize);
     call.memory.write(buffer, &target[..len])?;
@@ -247,28 +256,24 @@ pub(super) async fn read_link(call: Call<'_>, at: At, buffer: u64, room: u64) ->
 }
 
 pub(super) async fn change_directory(call: Call<'_>, at: At) -> Outcome {
-    let files = call.kernel.runtime.files();
-    let path = files.canonicalize(&at.resolve(call)?).await?;
-    if files
-        .peek(&path)
-        .is_some_and(|(_, status)| !status.is_folder)
-    {
-        return fail(Errno::ENOTDIR);
-    }
+    metadata::access(call, at, libc::F_OK, 0).await?;
+    let path = canonical_directory(call.kernel, at.resolve(call)?)?;
     call.kernel.directory.replace(path);
     Ok(0)
 }
 
+pub(super) fn change_to_open_directory(call: Call<'_>, descriptor: i32) -> Outcome {
+    let description = call.description(descriptor)?;
+    let path = description.path().ok_or(Errno::ENOTDIR)?.to_owned();
+    call.kernel
+        .directory
+        .replace(canonical_directory(call.kernel, path)?);
+    Ok(0)
+}
+
 pub(super) fn current_directory(call: Call<'_>, buffer: u64, room: u64) -> Outcome {
-    let path = [
-        call.kernel
-            .directory
-            .borrow()
-            .as_os_str()
-            .as_encoded_bytes(),
-        &[0],
-    ]
-    .concat();
+    let directory = call.kernel.directory.borrow();
+    let path = [directory.as_os_str().as_encoded_bytes(), &[0]].concat();
     if path.len() as u64 > room {
         return fail(Errno::ERANGE);
     }

@@ -1,4 +1,4 @@
-//! Channels within a process: pipes, socket pairs and event counters.
+//! Channels within a machine: pipes, the connections of Unix sockets, and event counters.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -8,20 +8,37 @@ use std::task::Poll;
 use nix::errno::Errno;
 use nix::libc;
 
-use super::call::{Call, Outcome, fail, unsupported};
+use super::Kernel;
+use super::call::{Call, Outcome, fail};
 use super::descriptor::{Events, Object};
 
 /// The capacity of a pipe, in bytes.
-const CAPACITY: usize = 64 * 1024;
+pub(super) const CAPACITY: usize = 64 * 1024;
 
 /// One direction of a pipe or socket pair.
 #[derive(Default)]
 struct Buffer {
     bytes: VecDeque<u8>,
+    /// The lengths of the messages in `bytes`, unless it is a stream.
+    messages: Option<VecDeque<usize>>,
     writes: u64,
     reads: u64,
     /// Whether either end has been closed or shut down.
     is_closed: bool,
+}
+
+impl Buffer {
+    /// Returns the number of bytes that a read can take, or `None` if there is nothing to read.
+    fn readable(&self) -> Option<usize> {
+        match &self.messages {
+            Some(messages) => messages.front().copied(),
+            None => Some(self.bytes.len()).filter(|len| *len > 0),
+        }
+    }
+
+    fn room(&self) -> usize {
+        CAPACITY.saturating_sub(self.bytes.len() + self.messages.as_ref().map_or(0, VecDeque::len))
+    }
 }
 
 /// One end of a pipe, or of a socket pair if it has both directions.
@@ -31,14 +48,25 @@ pub(super) struct Pipe {
 }
 
 impl Pipe {
-    pub(super) const fn is_socket(&self) -> bool {
+    /// Creates both ends of a socket pair.
+    pub(super) fn duplex(has_messages: bool) -> [Self; 2] {
+        let [one, other] = [(); 2].map(|()| {
+            Some(Rc::new(RefCell::new(Buffer {
+                messages: has_messages.then(VecDeque::new),
+                ..Buffer::default()
+            })))
+        });
+        [(one.clone(), other.clone()), (other, one)].map(|(input, output)| Self { input, output })
+    }
+
+    const fn is_socket(&self) -> bool {
         self.input.is_some() && self.output.is_some()
     }
 
     pub(super) fn available(&self) -> usize {
         self.input
             .as_ref()
-            .map_or(0, |input| input.borrow().bytes.len())
+            .map_or(0, |input| input.borrow().readable().unwrap_or(0))
     }
 
     pub(super) fn events(&self) -> Events {
@@ -48,13 +76,13 @@ impl Pipe {
                 true => libc::EPOLLIN | libc::EPOLLRDHUP,
                 false => libc::EPOLLHUP,
             };
-            events = events.with(libc::EPOLLIN, !input.bytes.is_empty());
+            events = events.with(libc::EPOLLIN, input.readable().is_some());
             events = events.with(end, input.is_closed);
             closed += u64::from(input.is_closed);
             events.input = input.writes;
         }
         if let Some(output) = self.output.as_ref().map(|it| it.borrow()) {
-            let has_room = output.bytes.len() + libc::PIPE_BUF <= CAPACITY;
+            let has_room = output.room() >= libc::PIPE_BUF;
             events = events.with(libc::EPOLLOUT, has_room || output.is_closed);
             events = events.with(libc::EPOLLERR, output.is_closed && !self.is_socket());
             closed += u64::from(output.is_closed);
@@ -64,31 +92,45 @@ impl Pipe {
         events.with(libc::EPOLLHUP, closed == 2)
     }
 
-    pub(super) fn read(&self, max: usize, peeks: bool) -> Poll<Outcome<Vec<u8>>> {
+    /// Reads up to `max` bytes of a stream, or a whole message.
+    pub(super) fn read(&self, kernel: &Kernel, max: usize, peeks: bool) -> Poll<Outcome<Vec<u8>>> {
         let mut input = self.input.as_ref().ok_or(Errno::EBADF)?.borrow_mut();
-        if input.bytes.is_empty() && !input.is_closed && max > 0 {
-            return Poll::Pending;
-        }
-        let bytes: Vec<u8> = input.bytes.iter().take(max).copied().collect();
+        let len = match input.readable() {
+            None if input.is_closed || max == 0 => 0,
+            None => return Poll::Pending,
+            Some(len) if input.messages.is_some() => len,
+            Some(len) => len.min(max),
+        };
+        let bytes: Vec<u8> = input.bytes.iter().take(len).copied().collect();
         if !peeks {
-            input.bytes.drain(..bytes.len());
-            input.reads += 1;
+            // Linux notifies the writer of a pipe only if it was full.
+            input.reads += u64::from(self.is_socket() || input.room() < libc::PIPE_BUF);
+            input.bytes.drain(..len);
+            input.messages.as_mut().map(VecDeque::pop_front);
+            kernel.pollers.wake();
         }
         Poll::Ready(Ok(bytes))
     }
 
-    pub(super) fn write(&self, bytes: &[u8]) -> Poll<Outcome<usize>> {
+    pub(super) fn write(&self, kernel: &Kernel, bytes: &[u8]) -> Poll<Outcome<usize>> {
         let mut output = self.output.as_ref().ok_or(Errno::EBADF)?.borrow_mut();
-        if output.is_closed {
-            return Poll::Ready(fail(Errno::EPIPE));
-        }
-        let len = bytes.len().min(CAPACITY - output.bytes.len());
-        // A small write is atomic.
-        if len < bytes.len().min(libc::PIPE_BUF) {
+        // A message and a small write are atomic.
+        let needed = match output.messages {
+            _ if output.is_closed => return Poll::Ready(fail(Errno::EPIPE)),
+            Some(_) if bytes.len() >= CAPACITY => return Poll::Ready(fail(Errno::EMSGSIZE)),
+            Some(_) => bytes.len() + 1,
+            None => bytes.len().min(libc::PIPE_BUF),
+        };
+        if output.room() < needed {
             return Poll::Pending;
         }
+        let len = bytes.len().min(output.room());
         output.bytes.extend(&bytes[..len]);
+        if let Some(messages) = &mut output.messages {
+            messages.push_back(len);
+        }
         output.writes += 1;
+        kernel.pollers.wake();
         Poll::Ready(Ok(len))
     }
 
@@ -112,32 +154,11 @@ pub(super) fn pipe(call: Call<'_>, address: u64, flags: i32) -> Outcome {
         (buffer.clone(), None, libc::O_RDONLY),
         (None, buffer, libc::O_WRONLY),
     ];
-    open_both(call, ends, flags, address)
-}
-
-pub(super) fn socketpair(call: Call<'_>, family: i32, kind: i32, address: u64) -> Outcome {
-    let flags = kind & (libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC);
-    if (family, kind & !flags) != (libc::AF_UNIX, libc::SOCK_STREAM) {
-        return unsupported("pairs of sockets other than Unix streams, or child processes");
-    }
-    let (one, other) = (Some(Rc::default()), Some(Rc::default()));
-    let ends = [
-        (one.clone(), other.clone(), libc::O_RDWR),
-        (other, one, libc::O_RDWR),
-    ];
-    open_both(call, ends, flags, address)
-}
-
-/// The input, output and access mode of a new end.
-type End = (
-    Option<Rc<RefCell<Buffer>>>,
-    Option<Rc<RefCell<Buffer>>>,
-    i32,
-);
-
-fn open_both(call: Call<'_>, ends: [End; 2], flags: i32, address: u64) -> Outcome {
     for ((input, output, access), offset) in ends.into_iter().zip([0, 4]) {
-        let descriptor = call.open(Object::Pipe(Pipe { input, output }), flags | access)? as i32;
+        let descriptor = call.open(
+            Object::Pipe(Pipe { input, output }),
+            flags & !libc::O_DIRECT | access,
+        )? as i32;
         call.memory
             .write(address + offset, &descriptor.to_ne_bytes())?;
     }

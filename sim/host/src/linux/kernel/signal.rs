@@ -1,16 +1,18 @@
-//! Signals. They exist only in the simulator: a thread runs a handler when a call returns.
+//! Signals. They exist only in the simulator: a thread enters a handler at the end of a turn.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::task::{Context, Poll};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::signal::Signal;
 
-use super::Kernel;
-use super::call::{Call, Failure, Outcome, fail, unsupported};
+use super::call::{Call, Failure, Outcome, fail, never_restarted, unsupported};
+use super::descriptor::{Events, Object};
+use super::frame::{self, Handler, RED_ZONE};
+use super::identity::USER;
 use super::thread::Thread;
-use crate::platform::mailbox::Reply;
+use super::{Exit, Kernel, report, time};
 
 const DEFAULT: u64 = libc::SIG_DFL as u64;
 const IGNORE: u64 = libc::SIG_IGN as u64;
@@ -18,156 +20,511 @@ const IGNORE: u64 = libc::SIG_IGN as u64;
 /// The signals whose default action does not end the process.
 const HARMLESS: [i32; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
 
-/// The signal actions of a process, in the kernel's layout: handler, flags, restorer and mask.
-#[derive(Default)]
-pub(super) struct Actions(RefCell<BTreeMap<i32, [u64; 4]>>);
+const UNBLOCKABLE: u64 = bit(libc::SIGKILL) | bit(libc::SIGSTOP);
 
-impl Actions {
-    fn of(&self, signal: i32) -> [u64; 4] {
-        self.0.borrow().get(&signal).copied().unwrap_or_default()
-    }
-
-    /// Returns the signal with which the program can be asked to exit, if it handles one.
-    pub(super) fn termination_signal(&self) -> Option<i32> {
-        let signals = [libc::SIGTERM, libc::SIGINT];
-        signals
-            .into_iter()
-            .find(|signal| self.of(*signal)[0] > IGNORE)
-    }
-
-    fn ignores(&self, signal: i32) -> bool {
-        let handler = self.of(signal)[0];
-        handler == IGNORE || handler == DEFAULT && HARMLESS.contains(&signal)
-    }
-}
-
-/// The blocked and the pending signals of a thread, as bit sets.
-#[derive(Default)]
-pub(super) struct ThreadSignals {
-    blocked: Cell<u64>,
-    pending: Cell<u64>,
-}
-
-impl ThreadSignals {
-    pub(super) fn inherited(&self) -> Self {
-        Self {
-            blocked: self.blocked.clone(),
-            pending: Cell::new(0),
-        }
-    }
-
-    pub(super) fn is_interrupted(&self) -> bool {
-        self.deliverable() != 0
-    }
-
-    fn deliverable(&self) -> u64 {
-        self.pending.get() & !self.blocked.get()
-    }
-}
+/// The length of the `syscall` instruction.
+const CALL_LEN: u64 = 2;
 
 const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-/// Sends a signal to the first thread of the process that does not block it.
-pub(super) fn send(kernel: &Kernel, signal: i32) {
-    let threads = kernel.threads.borrow();
-    let accepts = |thread: &&std::rc::Rc<Thread>| thread.signals.blocked.get() & bit(signal) == 0;
-    if let Some(thread) = threads.values().find(accepts).or(threads.get(&0)) {
-        send_to(kernel, thread, signal);
-    }
+/// A signal and its origin.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Info {
+    pub(super) signal: i32,
+    pub(super) code: i32,
+    /// The sender, or the child that has ended.
+    pub(super) process: i32,
+    /// The child's exit code or signal.
+    pub(super) status: i32,
 }
 
-fn send_to(kernel: &Kernel, thread: &Thread, signal: i32) {
-    if !kernel.actions.ignores(signal) {
-        thread
-            .signals
-            .pending
-            .update(|pending| pending | bit(signal));
-        thread.wake();
-    }
-}
-
-/// Returns the reply to a call, which includes a pending signal. `result` is `None` if a signal
-/// has interrupted the call.
-pub(super) fn reply(call: Call<'_>, result: Option<i64>) -> Outcome<Reply> {
-    let (signals, actions) = (&call.thread.signals, &call.kernel.actions);
-    let interrupted = -i64::from(libc::EINTR);
-    while signals.is_interrupted() {
-        let signal = signals.deliverable().trailing_zeros() as i32 + 1;
-        signals.pending.update(|pending| pending & !bit(signal));
-        let [handler, flags, ..] = actions.of(signal);
-        if actions.ignores(signal) {
-            continue;
-        }
-        if handler == DEFAULT {
-            let name = Signal::try_from(signal).map_or("a signal", Signal::as_str);
-            call.kernel.end(Err(format!("killed by {name}")));
-            return Err(Failure::Ended);
-        }
-        if flags as i32 & libc::SA_RESETHAND != 0 {
-            actions.0.borrow_mut().remove(&signal);
-        }
-        let restarts = flags as i32 & libc::SA_RESTART != 0;
-        return Ok(Reply::Signal {
+impl Info {
+    /// Creates a signal that the kernel sends.
+    pub(super) const fn of(signal: i32) -> Self {
+        Self {
             signal,
-            handler,
-            result: result.or((!restarts).then_some(interrupted)),
-        });
+            code: libc::SI_KERNEL,
+            process: 0,
+            status: 0,
+        }
     }
-    Ok(Reply::Return(result.unwrap_or(interrupted)))
+
+    /// Returns the `siginfo_t`.
+    pub(super) fn bytes(self) -> [u8; 128] {
+        padded(&[
+            self.signal,
+            0,
+            self.code,
+            0,
+            self.process,
+            USER as i32,
+            self.status,
+        ])
+    }
+}
+
+fn padded(fields: &[i32]) -> [u8; 128] {
+    let mut bytes = fields.iter().flat_map(|field| field.to_ne_bytes());
+    std::array::from_fn(|_| bytes.next().unwrap_or(0))
+}
+
+/// The signals that wait for delivery. Each is pending at most once.
+#[derive(Default)]
+struct Pending(RefCell<BTreeMap<i32, Info>>);
+
+impl Pending {
+    fn add(&self, info: Info) {
+        self.0.borrow_mut().entry(info.signal).or_insert(info);
+    }
+
+    fn mask(&self) -> u64 {
+        self.0.borrow().keys().map(|signal| bit(*signal)).sum()
+    }
+
+    /// Takes the lowest signal in `mask`.
+    fn take(&self, mask: u64) -> Option<Info> {
+        let signal = (self.mask() & mask).trailing_zeros() as i32 + 1;
+        self.0.borrow_mut().remove(&signal)
+    }
+}
+
+/// The signal state that the threads of a process share.
+#[derive(Default)]
+pub(super) struct ProcessSignals {
+    /// The actions in the kernel's layout: handler, flags, restorer and mask.
+    actions: RefCell<BTreeMap<i32, [u64; 4]>>,
+    /// The signals that every thread blocked when they were sent.
+    pending: Pending,
+    /// The signals that the process has ever waited for without a handler.
+    awaited: Cell<u64>,
+    sent: Cell<u64>,
+}
+
+impl ProcessSignals {
+    pub(super) fn inherited(&self) -> Self {
+        Self {
+            actions: self.actions.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the children of the process leave no exit status.
+    pub(super) fn discards_children(&self) -> bool {
+        let [handler, flags, ..] = self.action(libc::SIGCHLD);
+        handler == IGNORE || flags as i32 & libc::SA_NOCLDWAIT != 0
+    }
+
+    fn action(&self, signal: i32) -> [u64; 4] {
+        self.actions
+            .borrow()
+            .get(&signal)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    fn handles(&self, signal: i32) -> bool {
+        self.action(signal)[0] > IGNORE
+    }
+
+    fn ignores(&self, signal: i32) -> bool {
+        let [handler, ..] = self.action(signal);
+        handler == IGNORE || handler == DEFAULT && HARMLESS.contains(&signal)
+    }
+}
+
+/// The signal state of a thread.
+#[derive(Default)]
+pub(super) struct ThreadSignals {
+    blocked: Cell<u64>,
+    pending: Pending,
+    /// The mask to restore after a call that waits with another one.
+    saved: Cell<Option<u64>>,
+    /// The start and the length of the alternate stack.
+    stack: Cell<[u64; 2]>,
+}
+
+impl ThreadSignals {
+    /// Returns the state of a new thread, or of the thread of a new process.
+    pub(super) fn inherited(&self, is_process: bool) -> Self {
+        Self {
+            blocked: self.blocked.clone(),
+            stack: Cell::new(if is_process { self.stack.get() } else { [0; 2] }),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.pending.mask() & !self.blocked.get() != 0
+    }
+
+    fn blocks(&self, signal: i32) -> bool {
+        self.blocked.get() & bit(signal) != 0
+    }
+
+    /// Returns the `stack_t` of the alternate stack, as seen from a stack pointer.
+    fn stack_at(&self, pointer: u64) -> [u64; 3] {
+        let [start, len] = self.stack.get();
+        let is_active = pointer.wrapping_sub(start) < len;
+        let flags = if len == 0 {
+            libc::SS_DISABLE
+        } else {
+            is_active.into()
+        };
+        [start, flags as u64, len]
+    }
+}
+
+/// Returns the signal with which the program can be asked to exit, if it listens for one.
+pub(super) fn termination_signal(kernel: &Kernel) -> Option<i32> {
+    let signals = &kernel.signals;
+    let listens =
+        |signal: &i32| signals.handles(*signal) || signals.awaited.get() & bit(*signal) != 0;
+    let mut candidates = [libc::SIGTERM, libc::SIGINT];
+    if kernel.program.process.stops_on_interrupt {
+        candidates.reverse();
+    }
+    candidates.into_iter().find(listens)
+}
+
+/// Sends a signal to the first thread of a process that does not block it.
+pub(super) fn send(kernel: &Kernel, info: Info) {
+    let threads = kernel.threads.borrow();
+    let thread = threads
+        .values()
+        .find(|thread| !thread.signals.blocks(info.signal));
+    let thread = thread.cloned();
+    drop(threads);
+    send_to(kernel, thread.as_deref(), info);
+}
+
+pub(super) fn send_to(kernel: &Kernel, thread: Option<&Thread>, info: Info) {
+    match thread {
+        _ if info.signal == libc::SIGKILL => return kernel.end(Exit::KILLED),
+        Some(thread) if !thread.signals.blocks(info.signal) => {
+            if !kernel.signals.ignores(info.signal) {
+                thread.signals.pending.add(info);
+                thread.wake();
+            }
+            return;
+        }
+        Some(thread) => thread.signals.pending.add(info),
+        None => kernel.signals.pending.add(info),
+    }
+    // A blocked signal stays pending even if it is ignored, because a thread may wait for it.
+    kernel.signals.sent.update(|sent| sent + 1);
+    kernel.pollers.wake();
+}
+
+/// Changes the thread's mask, and moves the process's signals that it now accepts to it.
+fn set_mask(call: Call<'_>, mask: u64) {
+    let signals = &call.thread.signals;
+    signals.blocked.set(mask & !UNBLOCKABLE);
+    while let Some(info) = call.kernel.signals.pending.take(!mask) {
+        send_to(call.kernel, Some(call.thread), info);
+    }
+}
+
+/// The way in which a thread's turn is completed.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Completion {
+    /// Its call has this result.
+    Returned(i64),
+    /// A signal has interrupted the call with this number, which may be repeated.
+    Interrupted(i64),
+    /// It was not in a call.
+    Preempted,
+}
+
+/// Sets the registers with which the thread resumes, in the handlers of its pending signals.
+pub(super) fn finish(call: Call<'_>, completion: Completion) -> Outcome<()> {
+    let process = &call.kernel.signals;
+    let signals = &call.thread.signals;
+    let next = || {
+        let mut deliverable = std::iter::from_fn(|| signals.pending.take(!signals.blocked.get()));
+        deliverable.find(|info| !process.ignores(info.signal))
+    };
+    let mut info = next();
+    let restarts = |info: Info| process.action(info.signal)[1] as i32 & libc::SA_RESTART != 0;
+    let mut registers = call.thread.registers.get();
+    match completion {
+        Completion::Returned(result) => registers.rax = result as u64,
+        Completion::Interrupted(number) if info.is_none_or(restarts) => {
+            registers.rax = number as u64;
+            registers.rip -= CALL_LEN;
+        }
+        Completion::Interrupted(_) => registers.rax = -i64::from(libc::EINTR) as u64,
+        Completion::Preempted => {}
+    }
+    call.thread.registers.set(registers);
+    loop {
+        if let Some(info) = info {
+            deliver(call, info)?;
+        } else if let Some(saved) = signals.saved.take() {
+            set_mask(call, saved);
+        } else {
+            return Ok(());
+        }
+        info = next();
+    }
+}
+
+fn deliver(call: Call<'_>, info: Info) -> Outcome<()> {
+    if !call.kernel.signals.handles(info.signal) {
+        if info.signal == libc::SIGABRT {
+            report::leave_core_file(call);
+        }
+        call.kernel.end(Exit::Signal(info.signal));
+        return Err(Failure::Ended);
+    }
+    if enter_handler(call, info.signal, &info.bytes()).is_err() {
+        return report::fault(call, nix::sys::signal::Signal::SIGSEGV);
+    }
+    Ok(())
+}
+
+/// Enters the handler of a signal that the CPU has raised. Returns `false` if that is impossible.
+pub(super) fn handle_fault(call: Call<'_>, signal: i32, information: &[u8; 128]) -> bool {
+    call.kernel.signals.handles(signal)
+        && !call.thread.signals.blocks(signal)
+        && enter_handler(call, signal, information).is_ok()
+}
+
+fn enter_handler(call: Call<'_>, signal: i32, information: &[u8; 128]) -> nix::Result<()> {
+    let signals = &call.thread.signals;
+    let [function, flags, restorer, mask] = call.kernel.signals.action(signal);
+    let has = |flag: i32| flags as i32 & flag != 0;
+    let pointer = call.thread.registers.get().rsp;
+    let stack = signals.stack_at(pointer);
+    let top = match stack {
+        [start, 0, len] if has(libc::SA_ONSTACK) => start.wrapping_add(len),
+        _ => pointer.wrapping_sub(RED_ZONE),
+    };
+    let blocked = signals.blocked.get();
+    let handler = Handler {
+        function,
+        restorer,
+        information,
+        top,
+        stack,
+        mask: signals.saved.take().unwrap_or(blocked),
+    };
+    frame::enter(call, &handler)?;
+    let own = if has(libc::SA_NODEFER) {
+        0
+    } else {
+        bit(signal)
+    };
+    set_mask(call, blocked | mask | own);
+    if has(libc::SA_RESETHAND) {
+        call.kernel.signals.actions.borrow_mut().remove(&signal);
+    }
+    Ok(())
+}
+
+pub(super) fn sigreturn(call: Call<'_>) -> Outcome {
+    set_mask(call, frame::leave(call)?);
+    Ok(call.thread.registers.get().rax as i64)
+}
+
+/// Resets the handlers and the alternate stack, as `execve` does.
+pub(super) fn reset(call: Call<'_>) {
+    let mut actions = call.kernel.signals.actions.borrow_mut();
+    actions.retain(|_, action| action[0] == IGNORE);
+    call.kernel.signals.awaited.take();
+    call.thread.signals.stack.take();
 }
 
 pub(super) fn sigaction(call: Call<'_>, signal: i32, new: u64, old: u64) -> Outcome {
-    let is_fixed = new != 0 && matches!(signal, libc::SIGKILL | libc::SIGSTOP);
-    if !(1..=64).contains(&signal) || is_fixed {
+    let signals = &call.kernel.signals;
+    if !(1..=64).contains(&signal) || new != 0 && bit(signal) & UNBLOCKABLE != 0 {
         return fail(Errno::EINVAL);
     }
-    let before = call.kernel.actions.of(signal);
+    let before = signals.action(signal);
     if new != 0 {
-        let action = call.memory.words(new)?;
-        call.kernel.actions.0.borrow_mut().insert(signal, action);
-        // The main thread's task listens for the request to terminate.
-        call.kernel.threads.borrow()[&0].wake();
+        signals
+            .actions
+            .borrow_mut()
+            .insert(signal, call.memory.words(new)?);
+        if signals.ignores(signal) {
+            while take_pending(call.kernel, bit(signal)).is_some() {}
+        }
+        // Its task checks whether the program listens for a request to terminate.
+        call.kernel.wake_main_thread();
     }
     call.memory.write_optional(old, &before)?;
     Ok(0)
 }
 
 pub(super) fn sigprocmask(call: Call<'_>, how: i32, new: u64, old: u64) -> Outcome {
-    let blocked = &call.thread.signals.blocked;
-    let before = blocked.get();
+    let before = call.thread.signals.blocked.get();
     if new != 0 {
         let [set] = call.memory.words(new)?;
-        let set = set & !bit(libc::SIGKILL) & !bit(libc::SIGSTOP);
-        blocked.set(match how {
+        let mask = match how {
             libc::SIG_BLOCK => before | set,
             libc::SIG_UNBLOCK => before & !set,
             libc::SIG_SETMASK => set,
             _ => return fail(Errno::EINVAL),
-        });
+        };
+        set_mask(call, mask);
     }
     call.memory.write_optional(old, &[before])?;
     Ok(0)
 }
 
-/// Implements `kill` and, with a `thread`, `tgkill`.
-pub(super) fn kill(call: Call<'_>, process: i32, thread: Option<i32>, signal: i32) -> Outcome {
-    let kernel = call.kernel;
+pub(super) fn sigpending(call: Call<'_>, address: u64) -> Outcome {
+    let mask = call.thread.signals.pending.mask() | call.kernel.signals.pending.mask();
+    call.memory.write_optional(address, &[mask])?;
+    Ok(0)
+}
+
+pub(super) fn sigaltstack(call: Call<'_>, new: u64, old: u64) -> Outcome {
+    let signals = &call.thread.signals;
+    let before = signals.stack_at(call.thread.registers.get().rsp);
+    if new != 0 {
+        let [start, flags, len] = call.memory.words(new)?;
+        let is_disabled = flags as i32 & libc::SS_DISABLE != 0;
+        signals
+            .stack
+            .set(if is_disabled { [0; 2] } else { [start, len] });
+    }
+    call.memory.write_optional(old, &before)?;
+    Ok(0)
+}
+
+/// Replaces the mask until the end of the call, as `ppoll` does, unless `address` is null.
+pub(super) fn mask_during_call(call: Call<'_>, address: u64) -> Outcome<()> {
+    if address != 0 {
+        let [mask] = call.memory.words(address)?;
+        let signals = &call.thread.signals;
+        signals.saved.set(Some(signals.blocked.get()));
+        set_mask(call, mask);
+    }
+    Ok(())
+}
+
+/// Implements `pause` and `sigsuspend`.
+pub(super) async fn suspend(call: Call<'_>, mask: u64) -> Outcome {
+    mask_during_call(call, mask)?;
+    let waited = call.wait(None, |_| None::<()>).await;
+    waited.map(|_| 0).map_err(never_restarted)
+}
+
+/// Reads the set of signals that the process is about to wait for.
+fn awaited(call: Call<'_>, address: u64) -> nix::Result<u64> {
+    let [mask] = call.memory.words(address)?;
+    call.kernel.signals.awaited.update(|awaited| awaited | mask);
+    call.kernel.wake_main_thread();
+    Ok(mask)
+}
+
+pub(super) async fn sigtimedwait(call: Call<'_>, set: u64, address: u64, timeout: u64) -> Outcome {
+    let mask = awaited(call, set)?;
+    let deadline = time::after_timespec(call, timeout)?;
+    let queues = [&call.thread.signals.pending, &call.kernel.signals.pending];
+    let take = |_: &mut Context<'_>| queues.iter().find_map(|pending| pending.take(mask));
+    let info = call.wait_for_files(deadline, take).await;
+    let info = info.map_err(never_restarted)?.ok_or(Errno::EAGAIN)?;
+    if address != 0 {
+        call.memory.write(address, &info.bytes())?;
+    }
+    Ok(info.signal.into())
+}
+
+/// Takes a pending signal of the process or of any of its threads.
+fn take_pending(kernel: &Kernel, mask: u64) -> Option<Info> {
     let threads = kernel.threads.borrow();
-    let target = thread.map(|id| {
-        threads
-            .values()
-            .find(|it| it.has_id(id))
-            .ok_or(Errno::ESRCH)
+    let queues = threads.values().map(|thread| &thread.signals.pending);
+    let mut queues = queues.chain([&kernel.signals.pending]);
+    queues.find_map(|pending| pending.take(mask))
+}
+
+/// A `signalfd` with its mask. It reads the signals of the process that uses it.
+pub(super) struct SignalReader(Cell<u64>);
+
+impl SignalReader {
+    pub(super) fn events(&self, kernel: &Kernel) -> Events {
+        let threads = kernel.threads.borrow();
+        let masks = threads.values().map(|thread| thread.signals.pending.mask());
+        let pending = masks.fold(kernel.signals.pending.mask(), |all, mask| all | mask);
+        Events::new(kernel.signals.sent.get(), 0).with(libc::EPOLLIN, pending & self.0.get() != 0)
+    }
+
+    /// Takes one signal, as a `signalfd_siginfo`.
+    pub(super) fn read(&self, kernel: &Kernel) -> Poll<Vec<u8>> {
+        let Some(info) = take_pending(kernel, self.0.get()) else {
+            return Poll::Pending;
+        };
+        let mut fields = [0; 11];
+        fields[..5].copy_from_slice(&[info.signal, 0, info.code, info.process, USER as i32]);
+        fields[10] = info.status;
+        Poll::Ready(padded(&fields).to_vec())
+    }
+}
+
+pub(super) fn signalfd(call: Call<'_>, descriptor: i32, set: u64, flags: i32) -> Outcome {
+    let mask = awaited(call, set)?;
+    if descriptor == -1 {
+        let reader = SignalReader(Cell::new(mask));
+        return call.open(Object::Signals(reader), flags | libc::O_RDWR);
+    }
+    let Object::Signals(reader) = &call.description(descriptor)?.object else {
+        return fail(Errno::EINVAL);
+    };
+    reader.0.set(mask);
+    call.kernel.pollers.wake();
+    Ok(descriptor.into())
+}
+
+/// Implements `kill` and, with a `thread`, `tgkill`.
+pub(super) fn kill(call: Call<'_>, target: i32, thread: Option<i32>, signal: i32) -> Outcome {
+    match signal {
+        ..0 | 65.. => return fail(Errno::EINVAL),
+        libc::SIGSTOP..=libc::SIGTTOU => return unsupported("job control"),
+        _ => {}
+    }
+    let sender = call.kernel;
+    let receivers = sender.machine.select(|other| match target {
+        0 => other.family.group.get() == sender.family.group.get(),
+        -1 => other.id != sender.id,
+        ..-1 => -other.family.group.get() == target,
+        1.. => other.id == target,
     });
-    match (signal, target.transpose()?) {
-        _ if process != kernel.id && process != 0 => return fail(Errno::ESRCH),
-        (..0 | 65.., _) => return fail(Errno::EINVAL),
-        (libc::SIGSTOP, _) => return unsupported("job control"),
-        (0, _) => {}
-        (_, Some(thread)) => send_to(kernel, thread, signal),
-        (_, None) => send(kernel, signal),
+    let is_zombie = || {
+        sender
+            .machine
+            .zombies
+            .borrow()
+            .iter()
+            .any(|zombie| zombie.id == target)
+    };
+    if receivers.is_empty() && !is_zombie() {
+        return fail(Errno::ESRCH);
+    }
+    let info = Info {
+        code: if thread.is_some() {
+            libc::SI_TKILL
+        } else {
+            libc::SI_USER
+        },
+        process: sender.id,
+        ..Info::of(signal)
+    };
+    for receiver in &receivers {
+        let find = |id| {
+            receiver
+                .threads
+                .borrow()
+                .get(&id)
+                .cloned()
+                .ok_or(Errno::ESRCH)
+        };
+        match thread.map(find).transpose()? {
+            _ if signal == 0 => {}
+            Some(thread) => send_to(receiver, Some(&thread), info),
+            None => send(receiver, info),
+        }
     }
     Ok(0)
 }

@@ -1,7 +1,9 @@
 //! The states of a TCP socket, on top of the simulator's listeners and streams.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use nix::errno::Errno;
@@ -12,18 +14,28 @@ use super::Kernel;
 use super::call::{Outcome, fail};
 use super::descriptor::Events;
 use super::options::Options;
-use super::socket::explained;
+use super::socket::{check_route, explained};
 
-/// The default of `net.core.somaxconn`.
-const BACKLOG_MAX: u32 = 4_096;
+/// The addresses of a machine that are bound with `SO_REUSEPORT`.
+#[derive(Default)]
+pub(super) struct SharedPorts(RefCell<BTreeMap<SocketAddr, Weak<Port>>>);
+
+/// A bound address. The sockets that share it accept from one queue.
+struct Port {
+    address: SocketAddr,
+    reservation: RefCell<Option<PortReservation>>,
+    listener: RefCell<Weak<TcpListener>>,
+}
 
 /// A TCP socket.
 #[derive(Default)]
 pub(super) struct Tcp {
     state: RefCell<State>,
-    reservation: RefCell<Option<PortReservation>>,
+    port: RefCell<Option<Rc<Port>>>,
     /// Whether the handshake is known to have completed.
     is_established: Cell<bool>,
+    /// Whether `connect` or `accept` has returned that to the program.
+    is_reported: Cell<bool>,
     is_input_shut: Cell<bool>,
     /// The number of reads that the simulator cut short. On Linux, a short read means that the
     /// buffer is empty, and tokio waits for the next edge. The rest counts as a new arrival.
@@ -36,7 +48,7 @@ pub(super) struct Tcp {
 enum State {
     #[default]
     Unconnected,
-    Listening(TcpListener),
+    Listening(Rc<TcpListener>),
     Stream(TcpStream),
 }
 
@@ -45,26 +57,45 @@ impl Tcp {
         if self.local().is_some() {
             return fail(Errno::EINVAL);
         }
+        let is_shared = options.is_on(libc::SO_REUSEPORT);
+        let mut shared = kernel.machine.ports.0.borrow_mut();
+        shared.retain(|_, port| port.strong_count() > 0);
+        if let Some(port) = shared.get(&address).filter(|_| is_shared) {
+            self.port.replace(port.upgrade());
+            return Ok(0);
+        }
         let reuses = options.is_on(libc::SO_REUSEADDR);
         let reservation = PortReservation::bind(&kernel.runtime, address, reuses)?;
-        self.reservation.replace(Some(reservation));
+        let port = Rc::new(Port {
+            address: reservation.local_addr(),
+            reservation: RefCell::new(Some(reservation)),
+            listener: RefCell::default(),
+        });
+        if is_shared {
+            shared.insert(port.address, Rc::downgrade(&port));
+        }
+        self.port.replace(Some(port));
         Ok(0)
     }
 
-    pub(super) fn listen(&self, kernel: &Kernel, unspecified: SocketAddr, backlog: i32) -> Outcome {
+    pub(super) fn listen(&self, kernel: &Kernel, unspecified: SocketAddr, backlog: u32) -> Outcome {
         match &*self.state.borrow() {
             State::Unconnected => {}
             State::Listening(_) => return Ok(0),
             State::Stream(_) => return fail(Errno::EINVAL),
         }
-        // The listener would conflict with its own reservation.
-        let address = self
-            .reservation
-            .take()
-            .map_or(unspecified, |it| it.local_addr());
-        // Linux queues one connection more than requested.
-        let backlog = (backlog as u32).min(BACKLOG_MAX) + 1;
-        let listener = TcpListener::bind(&kernel.runtime, address, backlog)?;
+        let bind = |address| TcpListener::bind(&kernel.runtime, address, backlog).map(Rc::new);
+        let listener = match &*self.port.borrow() {
+            None => bind(unspecified)?,
+            Some(port) => {
+                // The listener would conflict with its own reservation.
+                drop(port.reservation.take());
+                let known = port.listener.borrow().upgrade();
+                let listener = known.map_or_else(|| bind(port.address), Ok)?;
+                port.listener.replace(Rc::downgrade(&listener));
+                listener
+            }
+        };
         self.state.replace(State::Listening(listener));
         kernel.pollers.wake();
         Ok(0)
@@ -78,6 +109,7 @@ impl Tcp {
         let accepted = Self {
             state: RefCell::new(State::Stream(stream)),
             is_established: Cell::new(true),
+            is_reported: Cell::new(true),
             ..Self::default()
         };
         Poll::Ready(Ok((accepted, peer)))
@@ -87,9 +119,10 @@ impl Tcp {
     pub(super) fn connect(&self, kernel: &Kernel, to: SocketAddr) -> Outcome<bool> {
         match &*self.state.borrow() {
             State::Unconnected => {}
-            State::Stream(_) if !self.is_established.get() => return Ok(false),
+            State::Stream(_) if !self.is_reported.get() => return Ok(false),
             State::Stream(_) | State::Listening(_) => return fail(Errno::EISCONN),
         }
+        check_route(kernel, self.local(), to)?;
         let stream = explained(
             kernel,
             TcpStream::connect(&kernel.runtime, self.local(), to),
@@ -107,6 +140,7 @@ impl Tcp {
             State::Unconnected | State::Listening(_) => Err(Errno::ECONNABORTED.into()),
         };
         self.is_established.set(connected.is_ok());
+        self.is_reported.set(connected.is_ok());
         if connected.is_err() {
             self.state.take();
         }
@@ -225,11 +259,7 @@ impl Tcp {
 
     pub(super) fn local(&self) -> Option<SocketAddr> {
         match &*self.state.borrow() {
-            State::Unconnected => self
-                .reservation
-                .borrow()
-                .as_ref()
-                .map(PortReservation::local_addr),
+            State::Unconnected => self.port.borrow().as_ref().map(|port| port.address),
             State::Listening(listener) => Some(listener.local_addr()),
             State::Stream(stream) => stream.local_addr().ok(),
         }

@@ -1,13 +1,16 @@
 //! Files and directories.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{IsTerminal as _, Read as _, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::thread;
+use std::time::SystemTime;
 
 use nix::errno::Errno;
+use nix::sys::inotify::{AddWatchFlags as Event, InitFlags, Inotify};
 
 use super::errno;
+use crate::linux::MILLISECOND;
 
 on_both_kernels! {
     fn duplicates_share_an_offset_that_positioned_calls_leave_alone(directory: &Path) {
@@ -102,5 +105,43 @@ on_both_kernels! {
         let (mut random, mut bytes) = (File::open("/dev/urandom")?, [[0; 16]; 2]);
         random.read_exact(bytes.as_flattened_mut())?;
         assert!(bytes[0] != bytes[1] && fs::read("/dev/null")?.is_empty() && !random.is_terminal());
+    }
+
+    fn times_links_and_permissions_follow_changes(directory: &Path) {
+        let path = directory.join("file");
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        let before = file.metadata()?;
+        thread::sleep(20 * MILLISECOND);
+        file.write_all(b"x")?;
+        let after = file.metadata()?;
+        assert!(after.modified()? > before.modified()? && after.created().ok() == before.created().ok());
+        assert!(after.modified()?.elapsed()? < 60_000 * MILLISECOND);
+        file.set_modified(SystemTime::UNIX_EPOCH + MILLISECOND * 5_000)?;
+        file.set_permissions(Permissions::from_mode(0o751))?;
+        fs::remove_file(&path)?;
+        let last = file.metadata()?;
+        assert_eq!((before.mode(), before.nlink()), (0o100_600, 1));
+        assert_eq!((last.mode(), last.nlink(), last.mtime()), (0o100_751, 0, 5));
+    }
+
+    fn every_component_of_a_path_must_be_a_directory(directory: &Path) {
+        File::create(directory.join("file"))?;
+        assert_eq!(errno(File::open(directory.join("missing/../file"))), Errno::ENOENT);
+        for path in ["file/", "file/.", "file/../file"] {
+            assert_eq!(errno(File::open(directory.join(path))), Errno::ENOTDIR);
+        }
+    }
+
+    fn watcher_receives_the_changes_of_a_directory(directory: &Path) {
+        let watcher = Inotify::init(InitFlags::IN_NONBLOCK)?;
+        let wanted = [Event::IN_CREATE, Event::IN_MODIFY, Event::IN_CLOSE_WRITE, Event::IN_MOVED_FROM, Event::IN_MOVED_TO, Event::IN_DELETE];
+        watcher.add_watch(directory, wanted.into_iter().collect())?;
+        assert_eq!(watcher.read_events().unwrap_err(), Errno::EAGAIN);
+        fs::write(directory.join("old"), "text")?;
+        fs::rename(directory.join("old"), directory.join("new"))?;
+        fs::remove_file(directory.join("new"))?;
+        let events = watcher.read_events()?;
+        assert_eq!(events.iter().map(|event| event.mask).collect::<Vec<_>>(), wanted);
+        assert_eq!((events[3].cookie, &events[4].name), (events[4].cookie, &Some("new".into())));
     }
 }

@@ -20,7 +20,10 @@ macro_rules! on_both_kernels {
 
 mod datagrams;
 mod files;
+mod local;
 mod locks;
+mod processes;
+pub(super) mod raw;
 mod readiness;
 mod streams;
 mod threads;

@@ -10,6 +10,8 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::eventfd::{EfdFlags, EventFd};
+use nix::sys::select::{FdSet, select};
+use nix::sys::time::TimeVal;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
 use super::{connection, errno};
@@ -163,5 +165,28 @@ on_both_kernels! {
         timer.wait()?;
         timer.unset()?;
         assert_eq!((events(&epoll, 5_u8.into()), timer.get()?), (NONE, None));
+    }
+
+    fn pipe_that_was_not_full_has_no_output_edge() {
+        let (mut reader, mut writer) = pipe()?;
+        let epoll = watching(&writer, EpollFlags::EPOLLWRNORM | EDGE);
+        assert_eq!(now(&epoll), EpollFlags::EPOLLWRNORM);
+        writer.write_all(b"x")?;
+        reader.read_exact(&mut [0])?;
+        assert_eq!(now(&epoll), NONE);
+    }
+
+    fn select_reports_the_ready_descriptors_or_uses_up_its_timeout() {
+        let (reader, mut writer) = pipe()?;
+        let ready = || {
+            let mut set = FdSet::new();
+            set.insert(reader.as_fd());
+            let mut timeout = TimeVal::new(0, 2_000);
+            let count = select(None, &mut set, None, None, &mut timeout).unwrap();
+            (count, set.contains(reader.as_fd()), count == 0 && timeout.tv_usec() == 0)
+        };
+        assert_eq!(ready(), (0, false, true));
+        writer.write_all(b"x")?;
+        assert_eq!(ready(), (1, true, false));
     }
 }

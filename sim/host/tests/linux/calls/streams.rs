@@ -121,4 +121,51 @@ on_both_kernels! {
             (0..70).try_for_each(|_| TcpStream::connect(address).map(drop))
         })?;
     }
+
+    fn port_is_shared_between_families_and_with_reuseport() {
+        let listen = |address: SocketAddr| {
+            let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+            socket.set_reuse_port(true)?;
+            socket.bind(&address.into())?;
+            socket.listen(1).map(|()| TcpListener::from(socket))
+        };
+        let first = listen(([127, 0, 0, 1], 0).into())?;
+        let address = first.local_addr()?;
+        let second = listen(address)?;
+        drop(first);
+        TcpStream::connect(address)?;
+        second.accept()?;
+        // The real machine may lack IPv6.
+        if let Ok(only_v6) = Socket::new(Domain::IPV6, Type::STREAM, None) {
+            let wildcard = SocketAddr::from(([0_u16; 8], address.port()));
+            only_v6.set_only_v6(true)?;
+            only_v6.bind(&wildcard.into())?;
+            only_v6.listen(1)?;
+            assert_eq!(only_v6.local_addr()?.as_socket(), Some(wildcard));
+        }
+    }
+
+    fn second_connect_reports_the_handshake_and_the_third_fails() {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let address = listener.local_addr()?.into();
+        let socket = Socket::new(Domain::IPV4, Type::STREAM.nonblocking(), None)?;
+        assert_eq!(errno(socket.connect(&address)), Errno::EINPROGRESS);
+        let _server = listener.accept()?;
+        socket.peer_addr()?;
+        socket.connect(&address)?;
+        assert_eq!(errno(socket.connect(&address)), Errno::EISCONN);
+    }
+
+    fn peek_can_wait_for_all_bytes() {
+        let (mut client, server) = connection()?;
+        client.write_all(b"a")?;
+        let writer = thread::spawn(move || {
+            thread::sleep(5 * MILLISECOND);
+            client.write_all(b"b")
+        });
+        let flags = nix::libc::MSG_PEEK | nix::libc::MSG_WAITALL;
+        let buffer = &mut [std::mem::MaybeUninit::uninit(); 2];
+        assert_eq!(SockRef::from(&server).recv_with_flags(buffer, flags)?, 2);
+        writer.join().unwrap()?;
+    }
 }

@@ -93,12 +93,7 @@ fn synced_commits_survive_crashes() {
 
 #[test]
 fn synced_commits_in_a_write_ahead_log_survive_crashes() {
-    crashing(&[
-        "locking_mode = EXCLUSIVE",
-        "journal_mode = WAL",
-        "synchronous = FULL",
-    ])
-    .run_programs();
+    crashing(&["journal_mode = WAL", "synchronous = FULL"]).run_programs();
 }
 
 #[test]

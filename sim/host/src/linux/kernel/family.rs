@@ -1,0 +1,363 @@
+//! New threads and processes: `clone`, `execve`, `wait4` and process groups.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::unistd::Pid;
+use steadfast_sim::__host::spawn_thread;
+
+use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
+use super::paths::{At, Place};
+use super::signal::{self, Info};
+use super::thread::{THREADS_MAX, Thread};
+use super::{Exit, Kernel, descriptor, metadata, program, turn};
+use crate::platform::tracer::{Registers, Tracee, start_ticks};
+
+/// The ID of the parent of a first process and of orphans.
+const INIT: i32 = 1;
+
+/// The maximum number of processes on a machine, including those that await their parents.
+const PROCESSES_MAX: usize = 1_000;
+
+/// The flags of `clone` that the real kernel sees. It writes no IDs and suspends no thread.
+const REAL_FLAGS: i32 = libc::CLONE_VM
+    | libc::CLONE_FS
+    | libc::CLONE_FILES
+    | libc::CLONE_SIGHAND
+    | libc::CLONE_THREAD
+    | libc::CLONE_SYSVSEM
+    | libc::CLONE_SETTLS;
+
+const SIMULATED_FLAGS: i32 = libc::CSIGNAL
+    | libc::CLONE_PARENT_SETTID
+    | libc::CLONE_CHILD_SETTID
+    | libc::CLONE_CHILD_CLEARTID
+    | libc::CLONE_VFORK;
+
+/// The relations of a process to others.
+pub(super) struct Family {
+    pub(super) parent: Cell<i32>,
+    pub(super) group: Cell<i32>,
+    pub(super) session: Cell<i32>,
+    /// The signal that it receives when its parent ends, or 0.
+    pub(super) death_signal: Cell<i32>,
+    /// Whether it is the child of a `vfork` and still uses its parent's memory.
+    is_borrowing: Cell<bool>,
+}
+
+impl Family {
+    pub(super) fn new(id: i32, parent: Option<&Kernel>) -> Self {
+        Self {
+            parent: Cell::new(parent.map_or(INIT, |parent| parent.id)),
+            group: Cell::new(parent.map_or(id, |parent| parent.family.group.get())),
+            session: Cell::new(parent.map_or(id, |parent| parent.family.session.get())),
+            death_signal: Cell::new(0),
+            is_borrowing: Cell::new(false),
+        }
+    }
+}
+
+/// A process that has ended, and for which its parent has not waited.
+#[derive(Clone, Copy)]
+pub(super) struct Zombie {
+    pub(super) id: i32,
+    parent: i32,
+    group: i32,
+    exit: Exit,
+}
+
+impl Zombie {
+    const fn info(self) -> Info {
+        let (code, status) = match self.exit {
+            Exit::Code(code) => (libc::CLD_EXITED, code as i32),
+            Exit::Signal(signal) => (libc::CLD_KILLED, signal),
+        };
+        Info {
+            signal: libc::SIGCHLD,
+            code,
+            process: self.id,
+            status,
+        }
+    }
+}
+
+/// Notifies the parent and the children of a process that has ended.
+pub(super) fn announce(kernel: &Kernel, exit: Exit) {
+    let machine = &kernel.machine;
+    kernel.family.is_borrowing.set(false);
+    machine
+        .zombies
+        .borrow_mut()
+        .retain(|zombie| zombie.parent != kernel.id);
+    for child in machine.select(|other| other.family.parent.get() == kernel.id) {
+        child.family.parent.set(INIT);
+        if let signal @ 1.. = child.family.death_signal.get() {
+            signal::send(&child, Info::of(signal));
+        }
+    }
+    if let Some(parent) = machine.process(kernel.family.parent.get()) {
+        let zombie = Zombie {
+            id: kernel.id,
+            parent: parent.id,
+            group: kernel.family.group.get(),
+            exit,
+        };
+        if !parent.signals.discards_children() {
+            machine.zombies.borrow_mut().push(zombie);
+        }
+        signal::send(&parent, zombie.info());
+    }
+}
+
+/// Implements `clone`, `fork` and `vfork`.
+pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
+    let [flags, stack, parent_word, child_word, storage, _] = arguments;
+    let kernel = call.kernel;
+    let has = |flag: i32| flags as i32 & flag != 0;
+    let is_thread = has(libc::CLONE_THREAD);
+    let processes = kernel.machine.processes.borrow().len() + kernel.machine.zombies.borrow().len();
+    if has(!(REAL_FLAGS | SIMULATED_FLAGS)) {
+        // As on a kernel without namespaces and process descriptors.
+        return fail(Errno::EINVAL);
+    } else if is_thread && kernel.threads.borrow().len() >= THREADS_MAX {
+        return unsupported(format!("more than {THREADS_MAX} threads"));
+    } else if !is_thread && processes >= PROCESSES_MAX {
+        return unsupported(format!("more than {PROCESSES_MAX} processes"));
+    } else if !is_thread && has(libc::CLONE_FS | libc::CLONE_FILES | libc::CLONE_SIGHAND) {
+        return unsupported("processes that share descriptors, directories or signal handlers");
+    }
+    // Every process is a child of the simulator, which reaps it.
+    let real_flags = flags as i32 & REAL_FLAGS | if is_thread { 0 } else { libc::CLONE_PARENT };
+    let (tracee, registers) = match clone_real(call, real_flags, stack, storage) {
+        Ok(started) => started,
+        Err(error) => {
+            kernel.fail(
+                "every thread can be started",
+                &format!("cannot start a thread: {error}"),
+            );
+            return Err(Failure::Ended);
+        }
+    };
+    let owner = if is_thread {
+        kernel.clone()
+    } else {
+        Kernel::add(&kernel.program, Some(kernel))
+    };
+    let thread = Thread::add(
+        &owner,
+        tracee,
+        registers,
+        call.thread.signals.inherited(!is_thread),
+    );
+    let id = thread.id;
+    // Linux ignores invalid addresses here.
+    if has(libc::CLONE_PARENT_SETTID) {
+        call.memory
+            .write(parent_word, &id.to_ne_bytes())
+            .unwrap_or_default();
+    }
+    if has(libc::CLONE_CHILD_SETTID) {
+        thread
+            .tracee
+            .memory()
+            .write(child_word, &id.to_ne_bytes())
+            .unwrap_or_default();
+    }
+    if has(libc::CLONE_CHILD_CLEARTID) {
+        thread.exit_word.set(child_word);
+    }
+    let name = match id - owner.id {
+        0 => format!("{} process {id}", kernel.program.name),
+        ordinal => format!("{} thread {ordinal}", kernel.program.name),
+    };
+    spawn_thread(&kernel.runtime, name, turn::run(owner.clone(), thread));
+    if has(libc::CLONE_VFORK) && !is_thread {
+        lend_memory(&owner).await;
+    }
+    Ok(id.into())
+}
+
+/// Creates the real thread or process, and returns it with its first registers.
+fn clone_real(
+    call: Call<'_>,
+    flags: i32,
+    stack: u64,
+    storage: u64,
+) -> Result<(Tracee, Registers), Box<dyn std::error::Error>> {
+    let caller = &call.thread.tracee;
+    let is_thread = flags & libc::CLONE_THREAD != 0;
+    let flags = if is_thread {
+        flags
+    } else {
+        flags | libc::SIGCHLD
+    };
+    let id = caller.call(libc::SYS_clone, [flags as u64, stack, 0, 0, storage, 0])?;
+    let tracee = Tracee::adopt(
+        Pid::from_raw(id as i32),
+        is_thread.then(|| caller.process()),
+    )?;
+    let real = tracee.registers()?;
+    let registers = Registers {
+        rax: 0,
+        rsp: real.rsp,
+        fs_base: real.fs_base,
+        ..call.thread.registers.get()
+    };
+    if !is_thread {
+        start_ticks(&tracee, &call.kernel.program.pages)?;
+    }
+    Ok((tracee, registers))
+}
+
+/// Waits until the child of a `vfork` executes a program or ends. No signal interrupts that.
+async fn lend_memory(child: &Kernel) {
+    child.family.is_borrowing.set(true);
+    poll_fn(|context| {
+        if !child.family.is_borrowing.get() {
+            return Poll::Ready(());
+        }
+        child.pollers.add(context.waker());
+        Poll::Pending
+    })
+    .await;
+}
+
+pub(super) fn execute(call: Call<'_>, path: u64, arguments: u64, environment: u64) -> Outcome {
+    let Call { kernel, thread, .. } = call;
+    let path = At::cwd(path).resolve(call)?;
+    let file = match Place::of(kernel, &path, true) {
+        Place::Installed(node) => kernel.program.image.executable(&path, &node)?,
+        Place::Absent => return fail(Errno::ENOENT),
+        Place::Device(_) => return fail(Errno::EACCES),
+        Place::Disk => {
+            metadata::check_executable(kernel, &path)?;
+            return unsupported("executing a file on the simulated disk");
+        }
+    };
+    if kernel.threads.borrow().len() > 1 {
+        return unsupported("`execve` in a process with several threads");
+    }
+    let name = kernel
+        .program
+        .pages
+        .argument(file.real.as_os_str().as_encoded_bytes())?;
+    thread
+        .tracee
+        .call(libc::SYS_execve, [name, arguments, environment, 0, 0, 0])?;
+    match program::enter(kernel, &thread.tracee, file.path) {
+        Ok(registers) => thread.registers.set(registers),
+        Err(error) => {
+            kernel.fail("every process can be started", &error.to_string());
+            return Err(Failure::Ended);
+        }
+    }
+    thread.exit_word.set(0);
+    signal::reset(call);
+    descriptor::close_for_execution(call);
+    kernel.shares_memory.set(false);
+    kernel.family.is_borrowing.set(false);
+    kernel.pollers.wake();
+    Ok(0)
+}
+
+/// Waits for a child that `target` selects, as in `wait4`. Returns `None` with `WNOHANG` if all
+/// are running.
+async fn wait(call: Call<'_>, target: i32, options: i32) -> Outcome<Option<Zombie>> {
+    let Kernel {
+        machine, family, ..
+    } = &**call.kernel;
+    let is_meant = |id: i32, parent: i32, group: i32| {
+        parent == call.kernel.id
+            && match target {
+                0 => group == family.group.get(),
+                -1 => true,
+                ..-1 => -group == target,
+                1.. => id == target,
+            }
+    };
+    let reap = |_: &mut Context<'_>| {
+        let mut zombies = machine.zombies.borrow_mut();
+        let mut candidates = zombies.iter();
+        match candidates.position(|zombie| is_meant(zombie.id, zombie.parent, zombie.group)) {
+            Some(index) if options & libc::WNOWAIT != 0 => return Some(Ok(zombies[index])),
+            Some(index) => return Some(Ok(zombies.remove(index))),
+            None => {}
+        }
+        let is_child = |other: &Kernel| {
+            is_meant(
+                other.id,
+                other.family.parent.get(),
+                other.family.group.get(),
+            )
+        };
+        machine
+            .select(is_child)
+            .is_empty()
+            .then_some(Err(Errno::ECHILD))
+    };
+    let deadline = (options & libc::WNOHANG != 0).then_some(NOW);
+    Ok(call.wait_for_files(deadline, reap).await?.transpose()?)
+}
+
+pub(super) async fn wait4(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
+    let [target, address, options, usage, ..] = arguments;
+    let Some(zombie) = wait(call, target as i32, options as i32).await? else {
+        return Ok(0);
+    };
+    let status = match zombie.exit {
+        Exit::Code(code) => i32::from(code) << 8,
+        Exit::Signal(signal) => signal,
+    };
+    if address != 0 {
+        call.memory.write(address, &status.to_ne_bytes())?;
+    }
+    call.memory
+        .write_optional(usage, &[0; size_of::<libc::rusage>() / 8])?;
+    Ok(zombie.id.into())
+}
+
+pub(super) async fn waitid(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
+    let [kind, id, address, options, ..] = arguments;
+    let target = match (kind as u32, id as i32) {
+        _ if options as i32 & libc::WEXITED == 0 => return unsupported("job control"),
+        (libc::P_ALL, _) => -1,
+        (libc::P_PID, id @ 1..) => id,
+        (libc::P_PGID, id @ 0..) => -id,
+        _ => return fail(Errno::EINVAL),
+    };
+    let zombie = wait(call, target, options as i32).await?;
+    if address != 0 {
+        let bytes = zombie.map_or([0; 128], |zombie| zombie.info().bytes());
+        call.memory.write(address, &bytes)?;
+    }
+    Ok(0)
+}
+
+/// Returns the process with an ID, where 0 means the caller.
+pub(super) fn process(call: Call<'_>, id: i32) -> nix::Result<Rc<Kernel>> {
+    let id = if id == 0 { call.kernel.id } else { id };
+    call.kernel.machine.process(id).ok_or(Errno::ESRCH)
+}
+
+pub(super) fn set_group(call: Call<'_>, id: i32, group: i32) -> Outcome {
+    let process = process(call, id)?;
+    match group {
+        ..0 => return fail(Errno::EINVAL),
+        0 => process.family.group.set(process.id),
+        1.. => process.family.group.set(group),
+    }
+    Ok(0)
+}
+
+pub(super) fn start_session(kernel: &Kernel) -> Outcome {
+    if kernel.family.group.get() == kernel.id {
+        return fail(Errno::EPERM);
+    }
+    kernel.family.group.set(kernel.id);
+    kernel.family.session.set(kernel.id);
+    Ok(kernel.id.into())
+}

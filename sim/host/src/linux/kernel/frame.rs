@@ -1,0 +1,134 @@
+//! The stack frames of signal handlers, in the layout of Linux, which Go and unwinders rely on.
+
+use nix::libc;
+
+use super::call::{Call, Outcome};
+use crate::platform::tracer::{Registers, SIGNAL_RETURN};
+
+/// The memory below the stack pointer that a function may use, in bytes.
+pub(super) const RED_ZONE: u64 = 128;
+
+/// The positions of fields in the kernel's `ucontext`, in words. The length of the `xsave` area
+/// is kept in a reserved word.
+const STACK: usize = 2;
+const REGISTERS: usize = 5;
+const FLOATS: usize = 28;
+const FLOATS_LEN: usize = 29;
+const MASK: usize = 37;
+const CONTEXT_WORDS: usize = 38;
+
+/// An upper bound for the length of the `xsave` area, which the program can overwrite.
+const FLOATS_MAX: u64 = 1 << 16;
+
+const DIRECTION_FLAG: u64 = 0x400;
+
+/// A signal handler that is about to run.
+pub(super) struct Handler<'a> {
+    pub(super) function: u64,
+    /// The code that the function returns to.
+    pub(super) restorer: u64,
+    /// The `siginfo_t`, which starts with the signal's number.
+    pub(super) information: &'a [u8; 128],
+    /// The address below which the frame is built.
+    pub(super) top: u64,
+    /// The `stack_t` of the alternate stack.
+    pub(super) stack: [u64; 3],
+    /// The signal mask to restore.
+    pub(super) mask: u64,
+}
+
+/// Returns the registers in the order of `mcontext_t`.
+const fn in_context(all: &mut Registers) -> [&mut u64; 18] {
+    [
+        &mut all.r8,
+        &mut all.r9,
+        &mut all.r10,
+        &mut all.r11,
+        &mut all.r12,
+        &mut all.r13,
+        &mut all.r14,
+        &mut all.r15,
+        &mut all.rdi,
+        &mut all.rsi,
+        &mut all.rbp,
+        &mut all.rbx,
+        &mut all.rdx,
+        &mut all.rax,
+        &mut all.rcx,
+        &mut all.rsp,
+        &mut all.rip,
+        &mut all.eflags,
+    ]
+}
+
+/// Saves the thread's registers on a stack, and makes it resume in a handler.
+pub(super) fn enter(call: Call<'_>, handler: &Handler<'_>) -> nix::Result<()> {
+    let mut registers = call.thread.registers.get();
+    let floats = call.thread.tracee.float_registers()?;
+    let floats_at = handler.top.wrapping_sub(floats.len() as u64) & !63;
+    let context_len = 8 * CONTEXT_WORDS as u64;
+    let context_at = floats_at.wrapping_sub(context_len + 128) & !15;
+    let mut context = [0; CONTEXT_WORDS];
+    context[STACK..REGISTERS].copy_from_slice(&handler.stack);
+    context[REGISTERS..][..18].copy_from_slice(&in_context(&mut registers).map(|word| *word));
+    context[FLOATS] = floats_at;
+    context[FLOATS_LEN] = floats.len() as u64;
+    context[MASK] = handler.mask;
+    let words = [handler.restorer].into_iter().chain(context);
+    let mut bytes: Vec<u8> = words.flat_map(u64::to_ne_bytes).collect();
+    bytes.extend(handler.information);
+    registers.rsp = context_at.wrapping_sub(8);
+    bytes.resize(floats_at.wrapping_sub(registers.rsp) as usize, 0);
+    bytes.extend(floats);
+    call.memory.write(registers.rsp, &bytes)?;
+    registers.rip = handler.function;
+    registers.rax = 0;
+    registers.rdi = handler.information[0].into();
+    registers.rsi = context_at + context_len;
+    registers.rdx = context_at;
+    registers.eflags &= !DIRECTION_FLAG;
+    call.thread.registers.set(registers);
+    Ok(())
+}
+
+/// Restores the registers that a handler returns to, and returns the saved signal mask. Go's
+/// handlers change the registers to preempt a goroutine.
+pub(super) fn leave(call: Call<'_>) -> nix::Result<u64> {
+    let mut registers = call.thread.registers.get();
+    let context: [u64; CONTEXT_WORDS] = call.memory.words(registers.rsp)?;
+    for (register, saved) in in_context(&mut registers)
+        .into_iter()
+        .zip(&context[REGISTERS..])
+    {
+        *register = *saved;
+    }
+    let len = context[FLOATS_LEN].min(FLOATS_MAX) as usize;
+    let mut floats = call.memory.read(context[FLOATS], len)?;
+    call.thread.tracee.set_float_registers(&mut floats)?;
+    call.thread.registers.set(registers);
+    Ok(context[MASK])
+}
+
+/// Makes the thread resume in a function of the simulator's choice, as if a signal had arrived.
+pub(super) fn interrupt(call: Call<'_>, function: u64, top: u64) -> nix::Result<()> {
+    let handler = Handler {
+        function,
+        restorer: SIGNAL_RETURN,
+        information: &[0; 128],
+        top,
+        stack: [0, libc::SS_DISABLE as u64, 0],
+        mask: 0,
+    };
+    enter(call, &handler)
+}
+
+/// Makes the thread resume in a function that never returns, with which backtraces end.
+pub(super) fn call_function(call: Call<'_>, function: u64, arguments: [u64; 2]) -> Outcome<()> {
+    let mut registers = call.thread.registers.get();
+    registers.rsp = ((registers.rsp - RED_ZONE) & !15) - 8;
+    call.memory.write(registers.rsp, &[0; 8])?;
+    registers.rip = function;
+    [registers.rdi, registers.rsi] = arguments;
+    call.thread.registers.set(registers);
+    Ok(())
+}

@@ -1,0 +1,318 @@
+//! The read-only part of a host's file system: the software that is installed on the real
+//! machine, and the files that describe the simulated one.
+//!
+//! The simulated disk lies on top. Its files hide those of the image, and new files go to it.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs::{File, Metadata};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::libc;
+use steadfast_sim::__host::{build_directory, depend_on, unmonitored};
+
+use super::call::{Outcome, fail};
+use super::identity::USER;
+use super::{Kernel, resolver};
+use crate::Process;
+use crate::process::Source;
+
+/// The link to the executable of the process that follows it.
+pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
+
+/// The real files and directories that every program can read.
+const ROOTS: [&str; 15] = [
+    "/bin",
+    "/etc/alternatives",
+    "/etc/ca-certificates",
+    "/etc/ld.so.cache",
+    "/etc/pki",
+    "/etc/protocols",
+    "/etc/services",
+    "/etc/ssl/cert.pem",
+    "/etc/ssl/certs",
+    "/etc/ssl/openssl.cnf",
+    "/lib",
+    "/lib64",
+    "/nix/store",
+    "/sbin",
+    "/usr",
+];
+
+/// The directories that a program in `PREFIX/bin` can read in `PREFIX`.
+const BESIDE_EXECUTABLE: [&str; 5] = ["bin", "lib", "lib64", "libexec", "share"];
+
+const DIRECTORIES: [&str; 2] = ["/dev/shm", "/home/user"];
+
+type Generator = fn(&Kernel) -> String;
+
+const GENERATED: [(&str, Generator); 8] = [
+    ("/etc/group", |_| format!("user:x:{USER}:\n")),
+    ("/etc/hostname", |kernel| {
+        format!("{}\n", kernel.program.name)
+    }),
+    ("/etc/hosts", resolver::hosts_file),
+    ("/etc/nsswitch.conf", |_| {
+        "passwd: files\ngroup: files\nhosts: files dns\n".to_owned()
+    }),
+    ("/etc/passwd", |_| {
+        format!("user:x:{USER}:{USER}::/home/user:/bin/sh\n")
+    }),
+    ("/etc/resolv.conf", |_| {
+        format!("nameserver {}\n", resolver::ADDRESS.ip())
+    }),
+    ("/sys/devices/system/cpu/online", cpu_list),
+    ("/sys/devices/system/cpu/possible", cpu_list),
+];
+
+fn cpu_list(kernel: &Kernel) -> String {
+    format!("0-{}\n", kernel.program.process.cpus - 1)
+}
+
+/// An entry of the image.
+#[derive(Clone)]
+pub(super) enum Node {
+    /// A real file or directory, by its canonical path.
+    Real(PathBuf, Metadata),
+    Link(PathBuf),
+    Generated(Vec<u8>),
+    /// A directory that leads to other entries.
+    Directory,
+}
+
+impl Node {
+    pub(super) fn is_directory(&self) -> bool {
+        match self {
+            Self::Real(_, status) => status.is_dir(),
+            Self::Link(_) | Self::Generated(_) => false,
+            Self::Directory => true,
+        }
+    }
+}
+
+/// A file to execute.
+pub(super) struct ExecutableFile {
+    /// The path to give to the real kernel.
+    pub(super) real: PathBuf,
+    /// The path that the process sees.
+    pub(super) path: PathBuf,
+}
+
+/// The image of one program.
+pub(super) struct Image {
+    roots: Vec<PathBuf>,
+    /// The executable that the program starts with, as it sees it.
+    executable: PathBuf,
+    /// Whether that path stands for the test's own executable.
+    is_linked: bool,
+    /// The real files that the program has opened.
+    dependencies: RefCell<BTreeSet<PathBuf>>,
+}
+
+impl Image {
+    pub(super) fn new(name: &str, process: &Process, libraries: &[PathBuf]) -> Self {
+        let mut roots: Vec<PathBuf> = ROOTS.map(PathBuf::from).into();
+        roots.extend(libraries.iter().chain(&process.visible).cloned());
+        let executable = match &process.source {
+            Source::Linked(_) => Path::new("/usr/bin").join(name),
+            Source::Command(path) => {
+                let real = path.canonicalize().unwrap_or_else(|_| path.clone());
+                let directory = real.parent().filter(|directory| directory.ends_with("bin"));
+                if let Some(prefix) = directory.and_then(Path::parent) {
+                    roots.extend(BESIDE_EXECUTABLE.map(|name| prefix.join(name)));
+                }
+                roots.push(path.clone());
+                real
+            }
+        };
+        let targets: Vec<PathBuf> = roots.iter().flat_map(|root| root.canonicalize()).collect();
+        roots.retain(|root| root.exists());
+        roots.extend(targets);
+        let image = Self {
+            roots,
+            executable,
+            is_linked: matches!(process.source, Source::Linked(_)),
+            dependencies: RefCell::default(),
+        };
+        if !image.is_linked {
+            image.depend_on(&image.executable);
+        }
+        image
+    }
+
+    pub(super) fn first_executable(&self) -> PathBuf {
+        self.executable.clone()
+    }
+
+    pub(super) fn is_own_executable(&self, path: &Path) -> bool {
+        self.is_linked && path == self.executable
+    }
+
+    /// Looks up a normalized path. `follows` applies to a link at its end.
+    pub(super) fn find(&self, kernel: &Kernel, path: &Path, follows: bool) -> Option<Node> {
+        if let Some((_, generate)) = GENERATED.iter().find(|(known, _)| path == *known) {
+            return Some(Node::Generated(generate(kernel).into()));
+        }
+        if path == OWN_EXECUTABLE {
+            let target = kernel.executable.borrow().path.clone();
+            return if follows {
+                self.find(kernel, &target, true)
+            } else {
+                Some(Node::Link(target))
+            };
+        }
+        if self.is_own_executable(path) {
+            let status = unmonitored(|| Path::new(OWN_EXECUTABLE).metadata()).ok()?;
+            return Some(Node::Real(OWN_EXECUTABLE.into(), status));
+        }
+        if self.contains(path) {
+            return unmonitored(|| self.find_real(path, follows));
+        }
+        let mut leaves = self.leaves();
+        leaves
+            .any(|leaf| leaf.starts_with(path))
+            .then_some(Node::Directory)
+    }
+
+    fn find_real(&self, path: &Path, follows: bool) -> Option<Node> {
+        // Links can lead out of the image, for example to private keys.
+        let real = path
+            .canonicalize()
+            .ok()
+            .filter(|real| self.contains(real))?;
+        if !follows && let Ok(target) = path.read_link() {
+            return Some(Node::Link(target));
+        }
+        let status = real.metadata().ok()?;
+        (status.is_file() || status.is_dir()).then_some(Node::Real(real, status))
+    }
+
+    fn contains(&self, path: &Path) -> bool {
+        self.roots.iter().any(|root| path.starts_with(root))
+    }
+
+    /// Returns the paths whose ancestors exist only to lead to them.
+    fn leaves(&self) -> impl Iterator<Item = &Path> {
+        let generated = GENERATED.iter().map(|(path, _)| *path);
+        let fixed = generated.chain(DIRECTORIES).map(Path::new);
+        fixed.chain(self.roots.iter().map(PathBuf::as_path))
+    }
+
+    /// Returns the names in a directory.
+    pub(super) fn list(&self, path: &Path) -> BTreeSet<OsString> {
+        if self.contains(path) {
+            let entries = unmonitored(|| path.read_dir()).into_iter().flatten();
+            return entries.flatten().map(|entry| entry.file_name()).collect();
+        }
+        // A linked program starts in the root, which it may use as its own directory.
+        if self.is_linked && path.parent().is_none() {
+            return BTreeSet::new();
+        }
+        let below = self.leaves().flat_map(|leaf| leaf.strip_prefix(path));
+        below
+            .filter_map(|rest| Some(rest.iter().next()?.to_owned()))
+            .collect()
+    }
+
+    /// Prepares the execution of the entry at `path`.
+    pub(super) fn executable(&self, path: &Path, node: &Node) -> Outcome<ExecutableFile> {
+        match node {
+            Node::Real(real, _) if real == OWN_EXECUTABLE => Ok(ExecutableFile {
+                real: std::env::current_exe()?,
+                path: self.executable.clone(),
+            }),
+            Node::Real(real, _) => {
+                self.depend_on(real);
+                // A script sees the name by which it was executed.
+                let name = if self.contains(path) { path } else { real };
+                Ok(ExecutableFile {
+                    real: name.to_owned(),
+                    path: real.clone(),
+                })
+            }
+            Node::Link(_) | Node::Generated(_) | Node::Directory => fail(Errno::EACCES),
+        }
+    }
+
+    /// Notes that the run depends on the contents of a real file.
+    pub(super) fn depend_on(&self, real: &Path) {
+        self.dependencies.borrow_mut().insert(real.to_owned());
+    }
+
+    /// Passes those files on for a capsule, except for cargo's output, which changes with every fix.
+    pub(super) fn report_dependencies(&self) {
+        let executable = std::env::current_exe().unwrap_or_default();
+        let output = unmonitored(|| build_directory(&executable));
+        let mut paths = self.dependencies.take();
+        paths.retain(|path| {
+            output
+                .as_ref()
+                .is_none_or(|output| !path.starts_with(output))
+        });
+        paths.remove(Path::new(OWN_EXECUTABLE));
+        depend_on(&paths);
+    }
+}
+
+/// An open file or directory of the image.
+pub(super) struct Installed {
+    pub(super) path: PathBuf,
+    pub(super) node: Node,
+    file: Option<File>,
+}
+
+impl Installed {
+    pub(super) fn open(kernel: &Kernel, path: PathBuf, node: Node, flags: i32) -> Outcome<Self> {
+        let has = |flag: i32| flags & flag == flag;
+        let writes = flags & (libc::O_ACCMODE | libc::O_TRUNC) != 0;
+        let file = match &node {
+            _ if has(libc::O_CREAT | libc::O_EXCL) => return fail(Errno::EEXIST),
+            Node::Link(_) => return fail(Errno::ELOOP),
+            _ if writes && node.is_directory() => return fail(Errno::EISDIR),
+            _ if writes => return fail(Errno::EROFS),
+            _ if has(libc::O_DIRECTORY) && !node.is_directory() => return fail(Errno::ENOTDIR),
+            // A file that only its owner can read is not part of the installed software.
+            Node::Real(real, status) if status.mode() & 0o004 == 0 && real.starts_with("/etc") => {
+                return fail(Errno::EACCES);
+            }
+            Node::Real(real, status) if status.is_file() => {
+                if !kernel.executable.borrow().is_loading() {
+                    kernel.program.image.depend_on(real);
+                }
+                Some(unmonitored(|| File::open(real))?)
+            }
+            Node::Real(..) | Node::Generated(_) | Node::Directory => None,
+        };
+        Ok(Self { path, node, file })
+    }
+
+    /// Returns the real file, for a mapping.
+    pub(super) fn real(&self) -> nix::Result<&File> {
+        self.file.as_ref().ok_or(Errno::ENODEV)
+    }
+
+    pub(super) fn len(&self) -> u64 {
+        match &self.node {
+            Node::Real(_, status) if status.is_file() => status.len(),
+            Node::Generated(bytes) => bytes.len() as u64,
+            Node::Real(..) | Node::Link(_) | Node::Directory => 0,
+        }
+    }
+
+    pub(super) fn read_at(&self, at: u64, max: usize) -> Outcome<Vec<u8>> {
+        let start = at.min(self.len());
+        let len = max.min((self.len() - start) as usize);
+        if let Node::Generated(bytes) = &self.node {
+            return Ok(bytes[start as usize..][..len].to_vec());
+        }
+        let mut bytes = vec![0; len];
+        self.file
+            .as_ref()
+            .ok_or(Errno::EISDIR)?
+            .read_exact_at(&mut bytes, start)?;
+        Ok(bytes)
+    }
+}

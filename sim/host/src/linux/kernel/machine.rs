@@ -1,0 +1,117 @@
+//! The state that the processes on one node share until it crashes or its program ends.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use steadfast::runtime::Identity as _;
+use steadfast_sim::SimRuntime;
+
+use super::Kernel;
+use super::descriptor::Pollers;
+use super::family::Zombie;
+use super::futex::Futexes;
+use super::inotify::Watchers;
+use super::local::Names;
+use super::locks::Locks;
+use super::mapping::SharedMemory;
+use super::metadata::Inodes;
+use super::tcp::SharedPorts;
+
+/// The base of simulated IDs. It exceeds every real ID.
+const ID_BASE: i32 = 5_000_000;
+
+/// The distance between the IDs of processes, which leaves room for the IDs of their threads.
+const ID_STEP: i32 = 1_000;
+
+/// A node and its incarnation.
+type Boot = (u32, u32);
+
+thread_local! {
+    /// The machines of the run on this thread. All clients use the same one.
+    static MACHINES: RefCell<BTreeMap<Boot, Weak<Machine>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// The state of a run that outlasts its machines.
+#[derive(Default)]
+pub(super) struct Lasting {
+    processes_started: BTreeMap<Boot, i32>,
+    /// The attributes of files, by node.
+    pub(super) inodes: BTreeMap<u32, Inodes>,
+}
+
+/// One incarnation of a node.
+pub(super) struct Machine {
+    pub(super) runtime: SimRuntime,
+    lasting: Arc<Mutex<Lasting>>,
+    /// The running processes by their IDs.
+    pub(super) processes: RefCell<BTreeMap<i32, Rc<Kernel>>>,
+    pub(super) zombies: RefCell<Vec<Zombie>>,
+    pub(super) pollers: Rc<Pollers>,
+    pub(super) futexes: Futexes,
+    pub(super) locks: Rc<Locks>,
+    pub(super) memory: SharedMemory,
+    pub(super) ports: SharedPorts,
+    pub(super) socket_names: Names,
+    pub(super) watchers: Watchers,
+}
+
+impl Machine {
+    /// Returns the machine of a node, which exists while a program runs on it.
+    pub(super) fn of(runtime: &SimRuntime) -> Rc<Self> {
+        MACHINES.with_borrow_mut(|machines| {
+            machines.retain(|_, machine| machine.strong_count() > 0);
+            let known = machines.entry(boot(runtime)).or_default();
+            known.upgrade().unwrap_or_else(|| {
+                let machine = Rc::new(Self::new(runtime));
+                *known = Rc::downgrade(&machine);
+                machine
+            })
+        })
+    }
+
+    fn new(runtime: &SimRuntime) -> Self {
+        Self {
+            runtime: runtime.clone(),
+            lasting: runtime.shared_state(),
+            processes: RefCell::default(),
+            zombies: RefCell::default(),
+            pollers: Rc::default(),
+            futexes: Futexes::default(),
+            locks: Rc::default(),
+            memory: SharedMemory::default(),
+            ports: SharedPorts::default(),
+            socket_names: Names::default(),
+            watchers: Watchers::default(),
+        }
+    }
+
+    pub(super) fn lasting(&self) -> MutexGuard<'_, Lasting> {
+        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn next_process_id(&self) -> i32 {
+        let boot = boot(&self.runtime);
+        let mut lasting = self.lasting();
+        let started = lasting.processes_started.entry(boot).or_default();
+        *started += 1;
+        // As on a real machine, a restarted program gets another ID.
+        ID_BASE + *started * ID_STEP + boot.1 as i32
+    }
+
+    pub(super) fn process(&self, id: i32) -> Option<Rc<Kernel>> {
+        self.processes.borrow().get(&id).cloned()
+    }
+
+    /// Returns the running processes that `is_meant` selects.
+    pub(super) fn select(&self, is_meant: impl Fn(&Kernel) -> bool) -> Vec<Rc<Kernel>> {
+        let processes = self.processes.borrow();
+        let selected = processes.values().filter(|kernel| is_meant(kernel));
+        selected.cloned().collect()
+    }
+}
+
+fn boot(runtime: &SimRuntime) -> Boot {
+    (runtime.node().0, runtime.incarnation().0)
+}

@@ -1,0 +1,375 @@
+//! The metadata of files. Permissions are stored but not enforced, and a crash undoes no change
+//! to permissions or times.
+
+use std::collections::BTreeMap;
+use std::mem::offset_of;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::libc::{self, stat, statfs, statx};
+use steadfast::runtime::Identity as _;
+use steadfast_sim::files::FileStatus;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::call::{Call, Outcome, fail};
+use super::descriptor::{Description, Object};
+use super::identity::USER;
+use super::image::Node;
+use super::paths::{At, Place};
+use super::time::{self, SECOND, WALL, timespec};
+use super::{Kernel, inotify};
+use crate::platform::memory::structure;
+
+const BLOCK: u64 = 4_096;
+
+/// The device numbers of the simulated disk and of the image.
+const DISK: u8 = 1;
+const IMAGE: u8 = 2;
+
+/// The attributes of the files on one disk. Inodes are never reused.
+#[derive(Default)]
+pub(super) struct Inodes(BTreeMap<u64, Attributes>);
+
+/// The stored attributes of a file. Times are in nanoseconds since the Unix epoch.
+#[derive(Clone, Copy, Default)]
+struct Attributes {
+    /// The permissions, and the type of a socket. `None` stands for the usual ones.
+    mode: Option<u32>,
+    created: u64,
+    modified: u64,
+    changed: u64,
+}
+
+/// Applies `change` to the attributes of an inode, with the current time. A file that no process
+/// has created dates from its first use.
+fn update<T>(kernel: &Kernel, inode: u64, change: impl FnOnce(&mut Attributes, u64) -> T) -> T {
+    let now = time::readings(kernel)[WALL];
+    let mut lasting = kernel.machine.lasting();
+    let inodes = lasting.inodes.entry(kernel.runtime.node().0).or_default();
+    let attributes = inodes.0.entry(inode).or_insert(Attributes {
+        mode: None,
+        created: now,
+        modified: now,
+        changed: now,
+    });
+    change(attributes, now)
+}
+
+/// Sets the permissions of a new file, and returns whether it is a directory.
+pub(super) fn initialize(kernel: &Kernel, path: &Path, mode: u32) -> bool {
+    let Some((inode, status)) = kernel.runtime.files().peek(path) else {
+        return false;
+    };
+    update(kernel, inode, |attributes, _| attributes.mode = Some(mode));
+    status.is_folder
+}
+
+/// Records that a process has created a file or directory.
+pub(super) fn created(kernel: &Kernel, path: &Path, mode: u32) {
+    let is_directory = initialize(kernel, path, mode & !kernel.umask.get());
+    let kind = if is_directory { libc::IN_ISDIR } else { 0 };
+    entry_changed(kernel, path, libc::IN_CREATE | kind, 0);
+}
+
+/// Records a change to an entry of a directory, which `event` describes as for `inotify`.
+pub(super) fn entry_changed(kernel: &Kernel, path: &Path, event: u32, cookie: u32) {
+    if let Some((parent, _)) = path
+        .parent()
+        .and_then(|parent| kernel.runtime.files().peek(parent))
+    {
+        update(kernel, parent, |attributes, now| {
+            [attributes.modified, attributes.changed] = [now; 2]
+        });
+    }
+    inotify::announce(kernel, path, None, event, cookie);
+}
+
+/// Records a change to the contents or the attributes of a file.
+pub(super) fn changed(kernel: &Kernel, path: &Path, inode: u64, event: u32) {
+    update(kernel, inode, |attributes, now| {
+        attributes.changed = now;
+        if event == libc::IN_MODIFY {
+            attributes.modified = now;
+        }
+    });
+    inotify::announce(kernel, path, Some(inode), event, 0);
+}
+
+/// The metadata that a process sees.
+pub(super) struct Metadata {
+    device: u8,
+    pub(super) inode: u64,
+    pub(super) mode: u32,
+    len: u64,
+    is_linked: bool,
+    times: Attributes,
+}
+
+impl Metadata {
+    fn special(kind: u32) -> Self {
+        Self {
+            device: 0,
+            inode: 1,
+            mode: kind | 0o666,
+            len: 0,
+            is_linked: true,
+            times: Attributes::default(),
+        }
+    }
+
+    fn on_disk(kernel: &Kernel, inode: u64, status: FileStatus) -> Self {
+        let times = update(kernel, inode, |attributes, _| *attributes);
+        let mode = match times.mode {
+            mode if status.is_folder => libc::S_IFDIR | mode.unwrap_or(0o755),
+            Some(mode) if mode & libc::S_IFMT != 0 => mode,
+            mode => libc::S_IFREG | mode.unwrap_or(0o644),
+        };
+        Self {
+            device: DISK,
+            inode,
+            mode,
+            len: if status.is_folder { BLOCK } else { status.len },
+            is_linked: true,
+            times,
+        }
+    }
+
+    fn installed(path: &Path, node: &Node) -> Self {
+        let mut times = Attributes::default();
+        let (path, mode, len) = match node {
+            // Python compares the time with that in its compiled files.
+            Node::Real(real, status) if status.is_file() => {
+                times.modified = (status.mtime() as u64).saturating_mul(SECOND);
+                (real.as_path(), status.mode(), status.len())
+            }
+            Node::Real(real, _) => (real.as_path(), libc::S_IFDIR | 0o755, BLOCK),
+            Node::Link(target) => (path, libc::S_IFLNK | 0o777, target.as_os_str().len() as u64),
+            Node::Generated(bytes) => (path, libc::S_IFREG | 0o644, bytes.len() as u64),
+            Node::Directory => (path, libc::S_IFDIR | 0o755, BLOCK),
+        };
+        Self {
+            device: IMAGE,
+            // The dynamic loader tells libraries apart by their inodes.
+            inode: xxh3_64(path.as_os_str().as_encoded_bytes()) >> 8,
+            mode,
+            len,
+            is_linked: true,
+            times,
+        }
+    }
+
+    fn of(kernel: &Kernel, description: &Description) -> Self {
+        match &description.object {
+            Object::File(file) => Self {
+                is_linked: file.file.is_linked(),
+                ..Self::on_disk(kernel, file.inode(), file.file.status())
+            },
+            Object::Installed(file) => Self::installed(&file.path, &file.node),
+            Object::Device(_) => Self::special(libc::S_IFCHR),
+            Object::Pipe(_) => Self::special(libc::S_IFIFO),
+            Object::Socket(_) => Self::special(libc::S_IFSOCK),
+            Object::Counter(_)
+            | Object::Epoll(_)
+            | Object::Signals(_)
+            | Object::Timer(_)
+            | Object::Watcher(_) => Self::special(0),
+        }
+    }
+
+    /// Looks up a normalized path without using the disk.
+    pub(super) fn peek(kernel: &Kernel, path: &Path, follows: bool) -> Option<Self> {
+        match Place::of(kernel, path, follows) {
+            Place::Device(_) => Some(Self::special(libc::S_IFCHR)),
+            Place::Installed(node) => Some(Self::installed(path, &node)),
+            Place::Absent => None,
+            Place::Disk => {
+                let (inode, status) = kernel.runtime.files().peek(path)?;
+                Some(Self::on_disk(kernel, inode, status))
+            }
+        }
+    }
+
+    /// Looks up a path or, with `AT_EMPTY_PATH`, a descriptor. Also returns the path.
+    async fn at(call: Call<'_>, at: At, flags: i32) -> Outcome<(Self, PathBuf)> {
+        let kernel = call.kernel;
+        let is_empty =
+            flags & libc::AT_EMPTY_PATH != 0 && (at.1 == 0 || call.memory.read(at.1, 1)? == [0]);
+        if is_empty && at.0 != libc::AT_FDCWD {
+            let description = call.description(at.0)?;
+            let path = description.path().map(Path::to_owned);
+            return Ok((Self::of(kernel, &description), path.unwrap_or_default()));
+        }
+        let path = if is_empty {
+            kernel.directory.borrow().clone()
+        } else {
+            at.resolve(call)?
+        };
+        let found = Self::peek(kernel, &path, flags & libc::AT_SYMLINK_NOFOLLOW == 0);
+        let uses_disk = match &found {
+            Some(found) => found.device == DISK,
+            None => matches!(Place::of(kernel, &path, false), Place::Disk),
+        };
+        if uses_disk {
+            kernel.runtime.files().status(&path).await?;
+        }
+        Ok((found.ok_or(Errno::ENOENT)?, path))
+    }
+
+    const fn owner(&self) -> u32 {
+        if self.device == IMAGE { 0 } else { USER }
+    }
+}
+
+fn time_bytes(time: u64) -> Vec<u8> {
+    timespec(time).map(u64::to_ne_bytes).concat()
+}
+
+pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
+    let (file, _) = Metadata::at(call, at, flags).await?;
+    let bytes = structure::<stat>(&[
+        (offset_of!(stat, st_dev), &[file.device]),
+        (offset_of!(stat, st_ino), &file.inode.to_ne_bytes()),
+        (offset_of!(stat, st_nlink), &[file.is_linked.into()]),
+        (offset_of!(stat, st_mode), &file.mode.to_ne_bytes()),
+        (offset_of!(stat, st_uid), &file.owner().to_ne_bytes()),
+        (offset_of!(stat, st_gid), &file.owner().to_ne_bytes()),
+        (offset_of!(stat, st_size), &file.len.to_ne_bytes()),
+        (offset_of!(stat, st_blksize), &BLOCK.to_ne_bytes()),
+        (
+            offset_of!(stat, st_blocks),
+            &file.len.div_ceil(512).to_ne_bytes(),
+        ),
+        (offset_of!(stat, st_atime), &time_bytes(file.times.modified)),
+        (offset_of!(stat, st_mtime), &time_bytes(file.times.modified)),
+        (offset_of!(stat, st_ctime), &time_bytes(file.times.changed)),
+    ]);
+    call.memory.write(address, &bytes)?;
+    Ok(0)
+}
+
+pub(super) async fn extended_status(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
+    let (file, _) = Metadata::at(call, at, flags).await?;
+    let mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
+    let bytes = structure::<statx>(&[
+        (offset_of!(statx, stx_mask), &mask.to_ne_bytes()),
+        (offset_of!(statx, stx_dev_minor), &[file.device]),
+        (offset_of!(statx, stx_ino), &file.inode.to_ne_bytes()),
+        (offset_of!(statx, stx_nlink), &[file.is_linked.into()]),
+        (
+            offset_of!(statx, stx_mode),
+            &(file.mode as u16).to_ne_bytes(),
+        ),
+        (offset_of!(statx, stx_uid), &file.owner().to_ne_bytes()),
+        (offset_of!(statx, stx_gid), &file.owner().to_ne_bytes()),
+        (offset_of!(statx, stx_size), &file.len.to_ne_bytes()),
+        (
+            offset_of!(statx, stx_blksize),
+            &(BLOCK as u32).to_ne_bytes(),
+        ),
+        (
+            offset_of!(statx, stx_blocks),
+            &file.len.div_ceil(512).to_ne_bytes(),
+        ),
+        (
+            offset_of!(statx, stx_atime),
+            &time_bytes(file.times.modified),
+        ),
+        (
+            offset_of!(statx, stx_btime),
+            &time_bytes(file.times.created),
+        ),
+        (
+            offset_of!(statx, stx_mtime),
+            &time_bytes(file.times.modified),
+        ),
+        (
+            offset_of!(statx, stx_ctime),
+            &time_bytes(file.times.changed),
+        ),
+    ]);
+    call.memory.write(address, &bytes)?;
+    Ok(0)
+}
+
+/// Describes an empty ext4 file system of 64 GiB.
+pub(super) async fn file_system(call: Call<'_>, at: At, flags: i32, address: u64) -> Outcome {
+    Metadata::at(call, at, flags).await?;
+    let blocks = ((64 << 30) / BLOCK).to_ne_bytes();
+    let bytes = structure::<statfs>(&[
+        (
+            offset_of!(statfs, f_type),
+            &libc::EXT4_SUPER_MAGIC.to_ne_bytes(),
+        ),
+        (offset_of!(statfs, f_bsize), &BLOCK.to_ne_bytes()),
+        (offset_of!(statfs, f_frsize), &BLOCK.to_ne_bytes()),
+        (offset_of!(statfs, f_blocks), &blocks),
+        (offset_of!(statfs, f_bfree), &blocks),
+        (offset_of!(statfs, f_bavail), &blocks),
+        (offset_of!(statfs, f_namelen), &[255]),
+    ]);
+    call.memory.write(address, &bytes)?;
+    Ok(0)
+}
+
+/// Implements `access`, and with `F_OK` the calls that only need the file to exist.
+pub(super) async fn access(call: Call<'_>, at: At, wanted: i32, flags: i32) -> Outcome {
+    let (file, _) = Metadata::at(call, at, flags).await?;
+    let is_read_only = file.device == IMAGE && file.mode & libc::S_IFMT != libc::S_IFDIR;
+    if wanted & libc::W_OK != 0 && is_read_only {
+        fail(Errno::EROFS)
+    } else if wanted & libc::X_OK != 0 && file.mode & 0o111 == 0 {
+        fail(Errno::EACCES)
+    } else {
+        Ok(0)
+    }
+}
+
+pub(super) fn check_executable(kernel: &Kernel, path: &Path) -> nix::Result<()> {
+    let file = Metadata::peek(kernel, path, true).ok_or(Errno::ENOENT)?;
+    let is_executable = file.mode & libc::S_IFMT == libc::S_IFREG && file.mode & 0o111 != 0;
+    is_executable.then_some(()).ok_or(Errno::EACCES)
+}
+
+async fn change(
+    call: Call<'_>,
+    at: At,
+    flags: i32,
+    change: impl FnOnce(&mut Attributes, &Metadata, u64),
+) -> Outcome {
+    let (file, path) = Metadata::at(call, at, flags).await?;
+    if file.device == IMAGE {
+        return fail(Errno::EROFS);
+    } else if file.device == DISK {
+        update(call.kernel, file.inode, |attributes, now| {
+            change(attributes, &file, now)
+        });
+        changed(call.kernel, &path, file.inode, libc::IN_ATTRIB);
+    }
+    Ok(0)
+}
+
+pub(super) async fn set_mode(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outcome {
+    let set = |attributes: &mut Attributes, file: &Metadata, _| {
+        attributes.mode = Some(file.mode & libc::S_IFMT | mode & 0o7777);
+    };
+    change(call, at, flags, set).await
+}
+
+/// Implements `utimensat`. The time of the last access is not stored.
+pub(super) async fn set_times(call: Call<'_>, at: At, times: u64) -> Outcome {
+    let modified = match times {
+        0 => [0, libc::UTIME_NOW as u64],
+        _ => call.memory.words(times + 16)?,
+    };
+    let set = |attributes: &mut Attributes, _: &Metadata, now| match modified[1] as i64 {
+        libc::UTIME_OMIT => {}
+        libc::UTIME_NOW => attributes.modified = now,
+        _ => {
+            attributes.modified = modified[0]
+                .saturating_mul(SECOND)
+                .saturating_add(modified[1])
+        }
+    };
+    change(call, at, libc::AT_EMPTY_PATH, set).await
+}

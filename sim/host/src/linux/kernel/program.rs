@@ -1,0 +1,279 @@
+//! The start and the end of a host's or a client's program.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsString;
+use std::future::poll_fn;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::process::Command;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use nix::unistd::Pid;
+use steadfast::runtime::{Entropy as _, EntropyStream};
+use steadfast_sim::__host::{asked_to_end, unmonitored, violate};
+use steadfast_sim::SimRuntime;
+
+use super::device::Console;
+use super::identity::USER;
+use super::image::{Image, OWN_EXECUTABLE};
+use super::machine::Machine;
+use super::signal::{Info, ThreadSignals};
+use super::thread::Thread;
+use super::{Exit, Kernel, metadata, signal, turn};
+use crate::Process;
+use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
+use crate::platform::tracer::{self, Pages, Registers, Startup, Tracee, mappings};
+use crate::process::Source;
+
+/// Hides `rdrand` and `rdseed` from OpenSSL, BoringSSL and aws-lc. A process cannot trap them.
+const NO_HARDWARE_RANDOMNESS: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
+
+const SEARCH_PATH: (&str, &str) = ("PATH", "/usr/local/bin:/usr/bin:/bin");
+
+/// The reason why a program could not be started.
+#[derive(Debug, thiserror::Error)]
+enum StartError {
+    #[error("cannot create {0:?}: {1}")]
+    File(PathBuf, io::Error),
+    #[error("cannot create shared memory: {0}")]
+    Memory(io::Error),
+    #[error(transparent)]
+    Process(#[from] tracer::StartError),
+}
+
+/// A host or a client: its first process and all descendants.
+pub(super) struct Program {
+    pub(super) name: &'static str,
+    pub(super) process: Arc<Process>,
+    pub(super) machine: Rc<Machine>,
+    pub(super) image: Image,
+    pub(super) pages: Pages,
+    pub(super) console: Console,
+    /// The last reading of the time stamp counter.
+    pub(super) time_stamp: Cell<u64>,
+    /// The randomness that does not come from a system call.
+    pub(super) noise: RefCell<EntropyStream>,
+}
+
+/// The file that a process is executing.
+#[derive(Clone, Default)]
+pub(super) struct Executable {
+    /// Its path, as the process sees it.
+    pub(super) path: PathBuf,
+    /// Whether it is the test's own.
+    pub(super) is_linked: bool,
+    /// The address of the function that sends a backtrace, once a linked program is loaded.
+    pub(super) backtrace: Option<u64>,
+    /// The address of the function that replaces the test harness, until it is called.
+    pub(super) diversion: Option<u64>,
+}
+
+impl Executable {
+    /// Returns whether the dynamic loader is still starting a linked program. Its calls take no
+    /// simulated time, so that the run does not depend on the machine's C library.
+    pub(super) const fn is_loading(&self) -> bool {
+        self.is_linked && self.backtrace.is_none()
+    }
+}
+
+/// Takes control of a process that has just executed `path`, and returns its first registers.
+pub(super) fn enter(
+    kernel: &Kernel,
+    tracee: &Tracee,
+    path: PathBuf,
+) -> Result<Registers, tracer::StartError> {
+    let program = &kernel.program;
+    let is_linked = program.image.is_own_executable(&path);
+    let words = [(); 2].map(|()| program.noise.borrow_mut().next_u64());
+    let startup = Startup {
+        random: (u128::from(words[0]) << 64 | u128::from(words[1])).to_le_bytes(),
+        user: USER,
+        flags: if is_linked { MARKER } else { 0 },
+    };
+    kernel.executable.replace(Executable {
+        path,
+        is_linked,
+        ..Executable::default()
+    });
+    tracer::prepare(tracee, &startup)
+}
+
+/// A guard that kills all processes of a program, also when its node crashes.
+struct Running(Rc<Kernel>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let Kernel {
+            program, machine, ..
+        } = &*self.0;
+        for kernel in machine.select(|kernel| Rc::ptr_eq(&kernel.program, program)) {
+            kernel.end(Exit::KILLED);
+        }
+        program.console.flush(&self.0);
+        program.image.report_dependencies();
+    }
+}
+
+fn start(
+    runtime: &SimRuntime,
+    name: &'static str,
+    process: Arc<Process>,
+) -> Result<(Running, Rc<Thread>), StartError> {
+    let libraries = match process.source {
+        Source::Linked(_) => library_directories(),
+        Source::Command(_) => Vec::new(),
+    };
+    let program = Rc::new(Program {
+        name,
+        machine: Machine::of(runtime),
+        image: Image::new(name, &process, &libraries),
+        pages: Pages::new().map_err(StartError::Memory)?,
+        console: Console::default(),
+        time_stamp: Cell::new(0),
+        noise: RefCell::new(runtime.stream(&format!("noise of {name}"))),
+        process,
+    });
+    let running = Running(Kernel::add(&program, None));
+    let kernel = &running.0;
+    provide_files(kernel)?;
+    let tracee = tracer::spawn(command(&program, &libraries), &program.pages)?;
+    let registers = enter(kernel, &tracee, program.image.first_executable())?;
+    tracer::confine(&tracee, &program.pages)?;
+    let thread = Thread::add(kernel, tracee, registers, ThreadSignals::default());
+    Ok((running, thread))
+}
+
+/// Returns the directories of the shared libraries that the test has loaded.
+fn library_directories() -> Vec<PathBuf> {
+    let mappings = mappings(Pid::this()).unwrap_or_default();
+    let is_library = |path: &&PathBuf| path.to_string_lossy().contains(".so");
+    let paths = mappings.iter().map(|mapping| &mapping.path);
+    let directories = paths.filter(is_library).filter_map(|path| path.parent());
+    let mut directories: Vec<PathBuf> = directories.map(Path::to_owned).collect();
+    directories.sort();
+    directories.dedup();
+    directories
+}
+
+fn command(program: &Program, libraries: &[PathBuf]) -> Command {
+    let mut defaults = BTreeMap::<OsString, OsString>::new();
+    let mut add = |(name, value): (&str, &str)| defaults.insert(name.into(), value.into());
+    add(NO_HARDWARE_RANDOMNESS);
+    let mut command = match &program.process.source {
+        Source::Command(path) => {
+            add(SEARCH_PATH);
+            Command::new(path)
+        }
+        Source::Linked(_) => {
+            // The search path shifts the process's addresses, so it is passed on only if needed.
+            let search_path = env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
+            let is_used = |path: &PathBuf| {
+                path.canonicalize()
+                    .is_ok_and(|real| libraries.contains(&real))
+            };
+            let used = env::join_paths(env::split_paths(&search_path).filter(is_used));
+            if let Some(used) = used.ok().filter(|used| !used.is_empty()) {
+                defaults.insert("LD_LIBRARY_PATH".into(), used);
+            }
+            defaults.retain(|name, _| !program.process.environment.contains_key(name));
+            let hidden: Vec<OsString> = defaults.keys().cloned().collect();
+            defaults.insert(HIDDEN_VARIABLES.into(), hidden.join(" ".as_ref()));
+            let mut command = Command::new(OWN_EXECUTABLE);
+            command.arg0(program.name);
+            command
+        }
+    };
+    command.args(&program.process.arguments).env_clear();
+    command.envs(defaults).envs(&program.process.environment);
+    command
+}
+
+fn provide_files(kernel: &Kernel) -> Result<(), StartError> {
+    let process = &kernel.program.process;
+    let files = kernel.runtime.files();
+    files.serve_processes();
+    if let Some(file_system) = process.file_system {
+        files.set_file_system(file_system);
+    }
+    for (real, path) in &process.copies {
+        if files.peek(path).is_none() {
+            copy(kernel, real, path).map_err(|error| StartError::File(path.clone(), error))?;
+        }
+    }
+    for (path, contents) in &process.files {
+        let installed = files.install(path, contents.as_deref());
+        installed.map_err(|error| StartError::File(path.clone(), error))?;
+    }
+    Ok(())
+}
+
+/// Copies a real file or directory to the simulated disk, with its permissions.
+fn copy(kernel: &Kernel, real: &Path, path: &Path) -> io::Result<()> {
+    let files = kernel.runtime.files();
+    let explain = |error: io::Error| io::Error::other(format!("cannot read {real:?}: {error}"));
+    let status = real.metadata().map_err(explain)?;
+    if status.is_dir() {
+        files.install(path, None)?;
+        let entries = real.read_dir().map_err(explain)?;
+        let names = entries.map(|entry| Ok(entry?.file_name()));
+        let mut names = names.collect::<io::Result<Vec<_>>>().map_err(explain)?;
+        names.sort();
+        for name in names {
+            copy(kernel, &real.join(&name), &path.join(&name))?;
+        }
+    } else if status.is_file() {
+        files.install(path, Some(&std::fs::read(real).map_err(explain)?))?;
+        kernel.program.image.depend_on(real);
+    }
+    metadata::initialize(kernel, path, status.mode());
+    Ok(())
+}
+
+/// Runs a program on the current node until its first process exits.
+pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(), String> {
+    let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
+    let started = unmonitored(|| start(&runtime, name, process));
+    let (running, thread) = started.map_err(|error| {
+        let invariant = "every process can be started";
+        violate(&runtime, invariant, format!("{name}: {error}"));
+        error.to_string()
+    })?;
+    let kernel = &running.0;
+    let mut main = pin!(turn::run(kernel.clone(), thread));
+    let mut request = pin!(asked_to_end(&runtime));
+    let mut sent = None;
+    poll_fn(|context| {
+        // The simulator waits for the exit only of a program that listens for the signal.
+        if sent.is_none()
+            && let Some(signal) = signal::termination_signal(kernel)
+            && request.as_mut().poll(context).is_ready()
+        {
+            sent = Some(Exit::Signal(signal));
+            // A shell waits for its command, which must receive the signal too.
+            let group = kernel.family.group.get();
+            for member in kernel
+                .machine
+                .select(|other| other.family.group.get() == group)
+            {
+                signal::send(&member, Info::of(signal));
+            }
+        }
+        main.as_mut().poll(context)
+    })
+    .await;
+    let console = &kernel.program.console;
+    console.flush(kernel);
+    // Go programs raise the signal again after their shutdown.
+    match kernel.exit.get() {
+        Some(exit) if exit != Exit::Code(0) && Some(exit) != sent => {
+            Err(console.with_last_errors(exit.to_string()))
+        }
+        Some(_) | None => Ok(()),
+    }
+}

@@ -1,0 +1,259 @@
+//! The task of a thread, which alternates between the thread's code and its system calls.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Poll;
+use std::time::Duration;
+
+use nix::libc;
+use steadfast::runtime::Clock as _;
+use steadfast_sim::__host::during_turn;
+
+use super::call::{Call, Failure, Outcome, Request};
+use super::dispatch::dispatch;
+use super::signal::{self, Completion, Info};
+use super::thread::Thread;
+use super::time::{self, MONOTONIC, WALL};
+use super::{Kernel, frame, report};
+use crate::platform::linked::request;
+use crate::platform::tracer::{Cycle, READINGS_MAX, Stop};
+use crate::process::Source;
+
+/// The number of calls after which a thread sleeps. Timers fire and packets arrive only while
+/// every task waits, so a busy thread would otherwise stop the world.
+const BURST: u32 = 64;
+
+/// The shortest sleep after a burst and after `sched_yield`. It doubles until the thread blocks.
+const BURST_PAUSE: Duration = Duration::from_micros(50);
+const YIELD_PAUSE: Duration = Duration::from_micros(1);
+const PAUSE_MAX: Duration = Duration::from_millis(1);
+
+/// The CPU time that a turn counts as, in nanoseconds.
+const TURN_TIME: u64 = 1_000;
+
+/// The most by which the time stamp counter advances between two readings in a turn. Generators
+/// of jitter entropy refuse a counter that does not vary.
+const JITTER_MAX: u64 = 256;
+
+/// The reason why a thread's turn has ended.
+pub(super) enum Turn {
+    Call(Request),
+    /// It has read the time stamp counter many times.
+    Yield,
+    Cycle(Cycle),
+}
+
+/// Runs a thread until it or its process ends.
+pub(super) async fn run(kernel: Rc<Kernel>, thread: Rc<Thread>) {
+    let mut serving = pin!(serve(Call {
+        kernel: &kernel,
+        thread: &thread,
+        memory: thread.tracee.memory(),
+    }));
+    poll_fn(|context| {
+        if kernel.has_ended() {
+            return Poll::Ready(());
+        }
+        thread.waker.borrow_mut().clone_from(context.waker());
+        while thread.id == kernel.id && kernel.alarm.read(&kernel, context).is_ready() {
+            signal::send(&kernel, Info::of(libc::SIGALRM));
+        }
+        serving.as_mut().poll(context).map(drop)
+    })
+    .await;
+}
+
+async fn serve(call: Call<'_>) -> Outcome<()> {
+    let mut pace = Pace::default();
+    loop {
+        let completion = match resume(call)? {
+            Turn::Call(request) if divert(call, request)? => continue,
+            Turn::Call(request) => perform(call, request, &mut pace).await?,
+            Turn::Yield => {
+                pace.wait(call, libc::SYS_sched_yield, false).await;
+                Completion::Preempted
+            }
+            Turn::Cycle(cycle) => {
+                wait_in_cycle(call, &cycle).await?;
+                Completion::Preempted
+            }
+        };
+        signal::finish(call, completion)?;
+    }
+}
+
+/// Sends a linked program to its `main` instead of the test harness, if this is the moment.
+fn divert(call: Call<'_>, request: Request) -> Outcome<bool> {
+    let mut executable = call.kernel.executable.borrow_mut();
+    let diversion = executable
+        .diversion
+        .take_if(|_| request.number == libc::SYS_poll);
+    let (Some(function), Source::Linked(entry)) = (diversion, &call.kernel.program.process.source)
+    else {
+        return Ok(false);
+    };
+    frame::call_function(call, function, entry.0.map(|offset| offset as u64))?;
+    Ok(true)
+}
+
+async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<Completion> {
+    // No other thread can observe these calls, so they need not end the turn.
+    let is_private = call.kernel.executable.borrow().is_loading()
+        || [
+            libc::SYS_rt_sigreturn,
+            libc::SYS_sigaltstack,
+            request::DIVERT,
+        ]
+        .contains(&request.number);
+    let mut polls = 0;
+    let mut serving = pin!(dispatch(call, request));
+    let outcome = poll_fn(|context| {
+        polls += 1;
+        serving.as_mut().poll(context)
+    });
+    let completion = match outcome.await {
+        Ok(result) => Completion::Returned(result),
+        Err(Failure::Errno(error)) => Completion::Returned(-(error as i64)),
+        Err(Failure::Restartable) => Completion::Interrupted(request.number),
+        Err(Failure::Unsupported(feature)) => return report::unsupported(call, request, &feature),
+        Err(Failure::Ended) => return Err(Failure::Ended),
+    };
+    if call.kernel.has_ended() {
+        return Err(Failure::Ended);
+    }
+    if !is_private {
+        pace.wait(call, request.number, polls > 1).await;
+    }
+    Ok(completion)
+}
+
+/// Lets time pass until another thread ends the thread's loop, or a signal arrives.
+async fn wait_in_cycle(call: Call<'_>, cycle: &Cycle) -> Outcome<()> {
+    let limit = call.kernel.program.process.spin_limit;
+    let mut pause = BURST_PAUSE;
+    let mut waited = Duration::ZERO;
+    while cycle.persists(call.memory) && !call.thread.signals.is_interrupted() {
+        if waited >= limit {
+            return report::spinning(call);
+        }
+        call.kernel.runtime.sleep(pause).await;
+        waited += pause;
+        // The pauses grow with the wait, which bounds their number.
+        pause = pause.max(waited / 8);
+    }
+    if waited.is_zero() {
+        call.kernel.runtime.sleep(pause).await;
+    }
+    Ok(())
+}
+
+/// Lets the thread run until its turn ends.
+fn resume(call: Call<'_>) -> Outcome<Turn> {
+    let Call { kernel, thread, .. } = call;
+    let clocks = kernel.program.pages.clocks();
+    for (clock, reading) in clocks.times.iter().zip(time::readings(kernel)) {
+        clock.store(reading, Relaxed);
+    }
+    clocks.readings.store(0, Relaxed);
+    thread.cpu_time.update(|time| time + TURN_TIME);
+    kernel.cpu_time.update(|time| time + TURN_TIME);
+    let turn = loop {
+        match run_until_stop(call, kernel.program.process.spin_limit) {
+            Ok(Stop::Call) => break Turn::Call(Request::of(thread)),
+            Ok(Stop::Cycle(cycle)) => break Turn::Cycle(cycle),
+            Ok(Stop::TimeStamp) => {
+                read_time_stamp(call);
+                if clocks.readings.fetch_add(1, Relaxed) >= READINGS_MAX {
+                    break Turn::Yield;
+                }
+            }
+            Ok(Stop::Fault(signal, information)) => {
+                if !signal::handle_fault(call, signal as i32, &information) {
+                    return report::fault(call, signal);
+                }
+            }
+            Ok(Stop::Timeout) => return report::spinning(call),
+            Err(_) => {
+                kernel.fail("no process dies", "was killed from outside the simulation");
+                return Err(Failure::Ended);
+            }
+        }
+    };
+    // Reading a clock makes its faults effective.
+    if clocks.was_read[MONOTONIC].swap(false, Relaxed) {
+        kernel.runtime.now();
+    }
+    if clocks.was_read[WALL].swap(false, Relaxed) {
+        kernel.runtime.unix_time();
+    }
+    Ok(turn)
+}
+
+pub(super) fn run_until_stop(call: Call<'_>, limit: Duration) -> nix::Result<Stop> {
+    let mut registers = call.thread.registers.get();
+    let stop = during_turn(|| call.thread.tracee.resume(&mut registers, limit));
+    call.thread.registers.set(registers);
+    stop
+}
+
+/// Completes `rdtsc`. The counter follows the monotonic clock at 1 GHz.
+fn read_time_stamp(call: Call<'_>) {
+    let program = &call.kernel.program;
+    let jitter = 1 + program.noise.borrow_mut().next_u64() % JITTER_MAX;
+    let stamp = program.time_stamp.get().max(call.kernel.runtime.now().0) + jitter;
+    program.time_stamp.set(stamp);
+    let mut registers = call.thread.registers.get();
+    registers.rax = stamp & u64::from(u32::MAX);
+    registers.rdx = stamp >> 32;
+    call.thread.registers.set(registers);
+}
+
+/// Decides when a thread that does not block must let simulated time pass.
+#[derive(Default)]
+struct Pace {
+    calls: u32,
+    /// The number of pauses since the thread last blocked.
+    pauses: u32,
+}
+
+impl Pace {
+    /// Lets other tasks run after a call.
+    async fn wait(&mut self, call: Call<'_>, number: i64, has_blocked: bool) {
+        match self.pause(number, has_blocked) {
+            Some(pause) => call.kernel.runtime.sleep(pause).await,
+            None if has_blocked => {}
+            None => yield_now().await,
+        }
+    }
+
+    fn pause(&mut self, number: i64, has_blocked: bool) -> Option<Duration> {
+        // Blocked calls count too: two threads may wake each other without any time passing.
+        self.calls = (self.calls + 1) % BURST;
+        if has_blocked {
+            self.pauses = 0;
+        }
+        let shortest = match (number, self.calls) {
+            (_, 0) => BURST_PAUSE,
+            (libc::SYS_sched_yield, _) => YIELD_PAUSE,
+            _ => return None,
+        };
+        let pause = shortest * (1 << self.pauses);
+        self.pauses = (self.pauses + 1).min(10);
+        Some(pause.min(PAUSE_MAX))
+    }
+}
+
+/// Lets the scheduler choose again among the runnable tasks.
+async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,222 @@
+//! Deterministic preemption of a thread that waits in a loop without system calls.
+//!
+//! A timer interrupts the thread at an arbitrary instruction. If single steps then lead back to
+//! the same registers *and* the same memory, the thread would repeat that cycle until another
+//! thread changes something, so the number of repetitions cannot matter. The thread is stepped to
+//! a point that depends only on the cycle, and gives up its turn there.
+//!
+//! A loop that counts, in a register or in memory, has no such cycle and is never preempted.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Registers, Tracee};
+use crate::platform::memory::{Memory, field};
+
+/// The unit in which memory is compared, in bytes.
+const LINE: u64 = 64;
+
+/// An upper bound for the size of an operand, plus that of an immediate after its displacement.
+const OPERAND_MAX: u64 = 112;
+
+/// The bytes of the `xsave` format that hold no register.
+const XSAVE_HEADER: Range<usize> = 464..576;
+
+/// The memory that a waiting thread accesses, by line. Unmapped lines have no contents.
+#[derive(Default)]
+pub(in crate::platform) struct Cycle(BTreeMap<u64, Option<Vec<u8>>>);
+
+impl Cycle {
+    /// Searches for a cycle of at most `steps` instructions, and stops the thread at its fixed
+    /// point. Otherwise the thread has merely advanced.
+    pub(super) fn search(tracee: &Tracee, steps: u32) -> nix::Result<Option<Self>> {
+        let memory = tracee.memory();
+        let mut registers = tracee.registers()?;
+        let first = state(&registers);
+        let floats = float_state(tracee)?;
+        let mut cycle = Self::default();
+        let mut instructions = BTreeMap::new();
+        let mut hashes = Vec::new();
+        for _ in 0..steps {
+            let code = instructions.entry(registers.rip);
+            let code = code.or_insert_with(|| memory.read(registers.rip, 16).unwrap_or_default());
+            let Some(addresses) = operands(code, &registers) else {
+                break;
+            };
+            for address in addresses {
+                cycle.watch(memory, address);
+            }
+            hashes.push(xxh3_64(
+                state(&registers).map(u64::to_ne_bytes).as_flattened(),
+            ));
+            if !tracee.step()? {
+                break;
+            }
+            registers = tracee.registers()?;
+            if state(&registers) == first
+                && cycle.persists(memory)
+                && float_state(tracee)? == floats
+            {
+                let Some(distance) = fixed_point(&hashes) else {
+                    break;
+                };
+                (0..distance).try_for_each(|_| tracee.step().map(drop))?;
+                for (line, contents) in &mut cycle.0 {
+                    *contents = read_line(memory, *line);
+                }
+                return Ok(Some(cycle));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether the memory is unchanged, in which case the thread would go on waiting.
+    pub(in crate::platform) fn persists(&self, memory: Memory) -> bool {
+        let mut lines = self.0.iter();
+        lines.all(|(line, contents)| read_line(memory, *line) == *contents)
+    }
+
+    fn watch(&mut self, memory: Memory, address: u64) {
+        let lines = address / LINE..=address.saturating_add(OPERAND_MAX) / LINE;
+        for line in lines {
+            self.0
+                .entry(line)
+                .or_insert_with(|| read_line(memory, line));
+        }
+    }
+}
+
+fn read_line(memory: Memory, line: u64) -> Option<Vec<u8>> {
+    memory.read(line * LINE, LINE as usize).ok()
+}
+
+/// Returns the general registers by their numbers, followed by `rip` and the flags.
+const fn state(all: &Registers) -> [u64; 18] {
+    [
+        all.rax, all.rcx, all.rdx, all.rbx, all.rsp, all.rbp, all.rsi, all.rdi, all.r8, all.r9,
+        all.r10, all.r11, all.r12, all.r13, all.r14, all.r15, all.rip, all.eflags,
+    ]
+}
+
+fn float_state(tracee: &Tracee) -> nix::Result<Vec<u8>> {
+    let mut bytes = tracee.float_registers()?;
+    bytes.drain(XSAVE_HEADER);
+    Ok(bytes)
+}
+
+/// Returns the position of the smallest hash that occurs once in a cycle. Unlike any other choice
+/// among equal registers, it is the same state wherever the cycle was entered.
+fn fixed_point(hashes: &[u64]) -> Option<usize> {
+    let mut sorted = hashes.to_vec();
+    sorted.sort_unstable();
+    let unique = sorted.chunk_by(u64::eq).find(|equal| equal.len() == 1)?;
+    hashes.iter().position(|hash| *hash == unique[0])
+}
+
+/// The prefixes and the opcode of an instruction.
+#[derive(Default)]
+struct Opcode {
+    /// The opcode map in the high byte: none, `0F`, `0F38` or `0F3A`.
+    number: u16,
+    /// The offset of the byte after the opcode.
+    end: usize,
+    /// The high bits of the base and the index register, as in a REX prefix.
+    extension: u8,
+    segment: u64,
+    has_short_addresses: bool,
+    has_scaled_displacement: bool,
+}
+
+impl Opcode {
+    fn decode(code: &[u8], registers: &Registers) -> Option<Self> {
+        let mut opcode = Self::default();
+        loop {
+            let (map, len) = match *code.get(opcode.end..)? {
+                [
+                    prefix @ (0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf0..=0xf3),
+                    ..,
+                ] => {
+                    match prefix {
+                        0x40..=0x4f => opcode.extension = prefix,
+                        0x64 => opcode.segment = registers.fs_base,
+                        0x65 => opcode.segment = registers.gs_base,
+                        0x67 => opcode.has_short_addresses = true,
+                        _ => {}
+                    }
+                    opcode.end += 1;
+                    continue;
+                }
+                [0x0f, 0x38, ..] => (2, 2),
+                [0x0f, 0x3a, ..] => (3, 2),
+                [0x0f, ..] => (1, 1),
+                [0xc5, ..] => (1, 2),
+                [escape @ (0xc4 | 0x62), bits, ..] => {
+                    opcode.extension = !bits >> 5;
+                    opcode.has_scaled_displacement = escape == 0x62;
+                    (bits & 7, if escape == 0x62 { 4 } else { 3 })
+                }
+                _ => (0, 0),
+            };
+            opcode.number = u16::from_be_bytes([map, *code.get(opcode.end + len)?]);
+            opcode.end += len + 1;
+            return Some(opcode);
+        }
+    }
+}
+
+/// Returns a superset of the addresses at which an instruction accesses memory, or `None` if it
+/// must not be single-stepped or has effects that cannot be compared.
+///
+/// The byte after the opcode is taken for a ModRM byte even if the instruction has none, which
+/// only adds an address.
+fn operands(code: &[u8], registers: &Registers) -> Option<Vec<u64>> {
+    let opcode = Opcode::decode(code, registers)?;
+    let &[mode, sib] = code.get(opcode.end..)?.first_chunk()?;
+    let is_memory = mode < 0xc0;
+    let mut addresses = vec![registers.rsp.wrapping_sub(8)];
+    match opcode.number {
+        // `pushf`, `popf`, absolute addresses, traps, `xlat`, APX, `syscall`, gather and scatter
+        0x9c | 0x9d | 0xa0..=0xa3 | 0xcc | 0xcd | 0xd5 | 0xd7 | 0x105 => return None,
+        0x290..=0x293 | 0x2a0..=0x2a3 => return None,
+        // Bit strings, and the instructions that save all registers
+        0x1a3 | 0x1ab | 0x1ae | 0x1b3 | 0x1bb if is_memory => return None,
+        0x1c7 if mode & 0x38 != 0x08 => return None,
+        // Strings, `maskmov` and `leave`
+        0xa4..=0xa7 | 0xaa..=0xaf | 0x1f7 => addresses.extend([registers.rdi, registers.rsi]),
+        0xc9 => addresses.push(registers.rbp),
+        _ => {}
+    }
+    if !is_memory {
+        return Some(addresses);
+    }
+    let register = |low: u8, high: u8| state(registers)[usize::from(low & 7 | (high & 1) << 3)];
+    let has_sib = mode & 7 == 4;
+    let start = opcode.end + 1 + usize::from(has_sib);
+    let base = if has_sib { sib } else { mode };
+    let has_base = mode >> 6 != 0 || base & 7 != 5;
+    let mut address = match (has_base, has_sib) {
+        (true, _) => register(base, opcode.extension),
+        (false, true) => 0,
+        (false, false) => registers.rip + start as u64 + 4,
+    };
+    if has_sib && (sib >> 3 & 7 != 4 || opcode.extension & 2 != 0) {
+        address = address.wrapping_add(register(sib >> 3, opcode.extension >> 1) << (sib >> 6));
+    }
+    let bytes = code.get(start..start + 4)?;
+    let (displacement, scales) = match mode >> 6 {
+        0 if has_base => (0, 0..1),
+        1 if opcode.has_scaled_displacement => (i64::from(bytes[0] as i8), 0..7),
+        1 => (i64::from(bytes[0] as i8), 0..1),
+        _ => (i32::from_ne_bytes(field(bytes, 0)).into(), 0..1),
+    };
+    let mask = if opcode.has_short_addresses {
+        u32::MAX.into()
+    } else {
+        u64::MAX
+    };
+    let offsets = scales.map(|scale| address.wrapping_add_signed(displacement << scale) & mask);
+    addresses.extend(offsets.map(|offset| opcode.segment.wrapping_add(offset)));
+    Some(addresses)
+}

@@ -1,0 +1,253 @@
+//! The threads of a host, as the simulator controls them with ptrace.
+//!
+//! A seccomp filter stops a thread at every system call except those for private memory. The
+//! simulator keeps the registers of a stopped thread, so it can return from the call, enter a
+//! signal handler, or make the thread perform a real call in between. No real signal reaches
+//! the program.
+//!
+//! A signal handler inside the process would be faster, but misses static executables and the
+//! dynamic loader, and cannot run on Go's stacks. seccomp's user notifications give no access to
+//! the registers.
+
+mod core_file;
+mod cycle;
+mod filter;
+mod maps;
+mod pages;
+mod start;
+mod sys;
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::ptrace;
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+
+pub(super) use self::core_file::write_core_file;
+pub(super) use self::cycle::Cycle;
+pub(super) use self::maps::{Mapping, mappings};
+pub(super) use self::pages::{Pages, READINGS_MAX, SIGNAL_RETURN, memory_file};
+pub(super) use self::start::{StartError, Startup, confine, prepare, spawn, start_ticks};
+use super::memory::Memory;
+
+pub(super) type Registers = libc::user_regs_struct;
+
+/// The size limit of the main thread's stack.
+pub(super) const STACK_LIMIT: u64 = 8 << 20;
+
+/// The trap and resume flags, which depend on how the thread was stopped.
+const DEBUG_FLAGS: u64 = 0x1_0100;
+
+/// The number of instructions that a search for a cycle may take for each tick of a turn.
+const STEPS_PER_TICK: u32 = 250;
+
+/// The signals that the CPU raises.
+const FAULTS: [Signal; 5] = [
+    Signal::SIGBUS,
+    Signal::SIGFPE,
+    Signal::SIGILL,
+    Signal::SIGSEGV,
+    Signal::SIGTRAP,
+];
+
+/// The reason why a running thread has stopped.
+pub(super) enum Stop {
+    /// It is about to make a system call.
+    Call,
+    /// It has read the time stamp counter, and expects the result in `rax` and `rdx`.
+    TimeStamp,
+    /// The CPU has raised a signal, with this `siginfo_t`.
+    Fault(Signal, [u8; 128]),
+    /// It is in a loop that only another thread can end.
+    Cycle(Cycle),
+    /// It has used up its CPU time.
+    Timeout,
+}
+
+/// An event of a traced thread.
+enum Event {
+    Call,
+    Signal(Signal),
+    Other,
+}
+
+/// A traced thread. It is stopped, except inside these methods, which fail with `ESRCH` once it
+/// has ended. Dropping it kills its process.
+pub(super) struct Tracee {
+    id: Pid,
+    process: Pid,
+    /// Whether it has been reaped, after which its ID can come to mean another thread.
+    is_reaped: Cell<bool>,
+}
+
+impl Tracee {
+    /// Takes over a new thread of `process`, or a new process, and waits for its first stop.
+    pub(super) fn adopt(id: Pid, process: Option<Pid>) -> nix::Result<Self> {
+        let tracee = Self {
+            id,
+            process: process.unwrap_or(id),
+            is_reaped: Cell::new(false),
+        };
+        tracee.wait()?;
+        Ok(tracee)
+    }
+
+    /// Returns the real ID of its process.
+    pub(super) const fn process(&self) -> Pid {
+        self.process
+    }
+
+    pub(super) const fn memory(&self) -> Memory {
+        Memory::of(self.id)
+    }
+
+    /// Lets the thread run from `registers` for at most `limit` of CPU time, and updates them.
+    pub(super) fn resume(&self, registers: &mut Registers, limit: Duration) -> nix::Result<Stop> {
+        // Without a number, the kernel skips the call at which the thread has stopped.
+        registers.orig_rax = u64::MAX;
+        ptrace::setregs(self.id, *registers)?;
+        let mut ticks = 0_u32;
+        let mut cpu_start = None;
+        let stop = loop {
+            match self.run()? {
+                Event::Call => break Stop::Call,
+                Event::Signal(signal) if FAULTS.contains(&signal) => {
+                    *registers = self.registers()?;
+                    return self.fault(signal, registers);
+                }
+                Event::Signal(Signal::SIGVTALRM) => {
+                    ticks += 1;
+                    // The searches get longer and rarer: at 2, 8, 32, … ticks.
+                    if ticks.is_power_of_two()
+                        && ticks.ilog2() % 2 == 1
+                        && let Some(cycle) = Cycle::search(self, STEPS_PER_TICK * ticks)?
+                    {
+                        break Stop::Cycle(cycle);
+                    }
+                    let cpu = sys::cpu_time(self.process);
+                    if cpu.saturating_sub(*cpu_start.get_or_insert(cpu)) > limit {
+                        break Stop::Timeout;
+                    }
+                }
+                Event::Signal(_) | Event::Other => {}
+            }
+        };
+        *registers = self.registers()?;
+        Ok(stop)
+    }
+
+    /// Tells the instructions that read the time stamp counter from other faults.
+    fn fault(&self, signal: Signal, registers: &mut Registers) -> nix::Result<Stop> {
+        let code = self.memory().read(registers.rip, 3).unwrap_or_default();
+        match (signal, &code[..]) {
+            (Signal::SIGSEGV, [0x0f, 0x31, _]) => registers.rip += 2,
+            (Signal::SIGSEGV, [0x0f, 0x01, 0xf9]) => {
+                registers.rip += 3;
+                registers.rcx = 0;
+            }
+            _ => return Ok(Stop::Fault(signal, sys::signal_information(self.id)?)),
+        }
+        Ok(Stop::TimeStamp)
+    }
+
+    /// Makes the thread perform a real system call.
+    pub(super) fn call(&self, number: i64, arguments: [u64; 6]) -> nix::Result<u64> {
+        self.call_at(pages::CODE, number, arguments)
+    }
+
+    /// Runs a `syscall` instruction at `address`, which `int3` must follow.
+    fn call_at(&self, address: u64, number: i64, arguments: [u64; 6]) -> nix::Result<u64> {
+        let [rdi, rsi, rdx, r10, r8, r9] = arguments;
+        let registers = Registers {
+            rip: address,
+            rax: number as u64,
+            orig_rax: u64::MAX,
+            rdi,
+            rsi,
+            rdx,
+            r10,
+            r8,
+            r9,
+            ..self.registers()?
+        };
+        ptrace::setregs(self.id, registers)?;
+        loop {
+            match self.run()? {
+                // A successful `execve` raises it too.
+                Event::Signal(Signal::SIGTRAP) => break,
+                Event::Signal(signal) if FAULTS.contains(&signal) => return Err(Errno::ENOEXEC),
+                Event::Call | Event::Signal(_) | Event::Other => {}
+            }
+        }
+        match self.registers()?.rax as i64 {
+            error @ -4_095..0 => Err(Errno::from_raw(-error as i32)),
+            result => Ok(result as u64),
+        }
+    }
+
+    /// Runs one instruction. Returns `false` if it raises a signal instead.
+    fn step(&self) -> nix::Result<bool> {
+        loop {
+            ptrace::step(self.id, None)?;
+            if let Event::Signal(signal) = self.wait()?
+                && FAULTS.contains(&signal)
+            {
+                return Ok(signal == Signal::SIGTRAP);
+            }
+        }
+    }
+
+    fn run(&self) -> nix::Result<Event> {
+        ptrace::cont(self.id, None)?;
+        self.wait()
+    }
+
+    fn wait(&self) -> nix::Result<Event> {
+        loop {
+            return match waitpid(self.id, Some(WaitPidFlag::__WALL)) {
+                Err(Errno::EINTR) => continue,
+                Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP)) => Ok(Event::Call),
+                Ok(WaitStatus::Stopped(_, signal)) => Ok(Event::Signal(signal)),
+                Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(_) => {
+                    self.is_reaped.set(true);
+                    Err(Errno::ESRCH)
+                }
+                Ok(_) => Ok(Event::Other),
+            };
+        }
+    }
+
+    /// Kills the process and reaps the thread. The main thread must be the last.
+    pub(super) fn kill(&self) {
+        // A failure means that the process is ending already.
+        while !self.is_reaped.get() {
+            kill(self.id, Signal::SIGKILL).unwrap_or_default();
+            drop(self.wait());
+        }
+    }
+
+    pub(super) fn registers(&self) -> nix::Result<Registers> {
+        let mut registers = ptrace::getregs(self.id)?;
+        registers.eflags &= !DEBUG_FLAGS;
+        Ok(registers)
+    }
+
+    /// Returns the vector and floating-point registers, in the `xsave` format.
+    pub(super) fn float_registers(&self) -> nix::Result<Vec<u8>> {
+        sys::float_registers(self.id)
+    }
+
+    pub(super) fn set_float_registers(&self, bytes: &mut [u8]) -> nix::Result<()> {
+        sys::set_float_registers(self.id, bytes)
+    }
+}
+
+impl Drop for Tracee {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

@@ -1,0 +1,249 @@
+//! Signals, mappings and other calls that have no safe wrapper.
+
+#![expect(unsafe_code, reason = "the programs under test call the C library")]
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::FileExt as _;
+use std::ptr::null_mut;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicI32, AtomicU8, AtomicU32, AtomicUsize};
+use std::thread;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, raise, sigaction};
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid, alarm, pause};
+
+use crate::linux::MILLISECOND;
+
+const PAGE: usize = 4_096;
+
+fn handle(signal: Signal, handler: SigHandler, flags: SaFlags) -> nix::Result<()> {
+    // SAFETY: the handlers of these tests only use atomics and make system calls.
+    unsafe { sigaction(signal, &SigAction::new(handler, flags, SigSet::empty())) }.map(drop)
+}
+
+/// Runs `body` in a child process, which exits with its result.
+fn fork(body: impl FnOnce() -> i32) -> nix::Result<Pid> {
+    // SAFETY: no other thread of these tests holds a lock.
+    match unsafe { nix::unistd::fork() }? {
+        ForkResult::Parent { child } => Ok(child),
+        // SAFETY: the function has no preconditions.
+        ForkResult::Child => unsafe { libc::_exit(body()) },
+    }
+}
+
+/// Maps the first two pages of a file, or anonymous memory, until the process ends.
+pub(in crate::linux) fn map_shared(file: Option<&File>) -> io::Result<&'static [AtomicU8]> {
+    let flags = libc::MAP_SHARED | file.map_or(libc::MAP_ANONYMOUS, |_| 0);
+    let descriptor = file.map_or(-1, File::as_raw_fd);
+    let access = libc::PROT_READ | libc::PROT_WRITE;
+    // SAFETY: the mapping is new, is never removed, and holds atomics.
+    unsafe {
+        let start = libc::mmap(null_mut(), 2 * PAGE, access, flags, descriptor, 0);
+        Errno::result(start)?;
+        Ok(std::slice::from_raw_parts(start.cast(), 2 * PAGE))
+    }
+}
+
+pub(in crate::linux) fn sync_first_page(memory: &[AtomicU8]) -> nix::Result<()> {
+    // SAFETY: the call changes no memory.
+    Errno::result(unsafe { libc::msync(memory.as_ptr().cast_mut().cast(), PAGE, libc::MS_SYNC) })
+        .map(drop)
+}
+
+/// Returns the bytes of `AT_RANDOM`, the time stamp counter and the C library's thread ID.
+pub(in crate::linux) fn hidden_inputs() -> ([u8; 16], u64, i32) {
+    let mut clock = 0;
+    // SAFETY: `AT_RANDOM` is the address of 16 bytes, and `clock` is valid for writes.
+    unsafe {
+        libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock);
+        let random = *(libc::getauxval(libc::AT_RANDOM) as *const [u8; 16]);
+        (random, std::arch::x86_64::_rdtsc(), clock)
+    }
+}
+
+/// Returns a number from the CPU's own generator, if it has one.
+pub(in crate::linux) fn hardware_random() -> Option<u64> {
+    let mut number = 0;
+    // SAFETY: the CPU has the instruction.
+    is_x86_feature_detected!("rdrand")
+        .then(|| unsafe { std::arch::x86_64::_rdrand64_step(&mut number) })?;
+    Some(number)
+}
+
+/// Increments a counter without changing any register or flag.
+pub(in crate::linux) fn increment(counter: &std::sync::atomic::AtomicU64) {
+    // SAFETY: the instruction is an atomic increment of a valid word.
+    unsafe { std::arch::asm!("lock inc qword ptr [{0}]; cmp {0}, {0}", in(reg) counter.as_ptr()) };
+}
+
+/// Makes `ptrace` fail in the calling thread and its descendants, as a container's filter does.
+pub(in crate::linux) fn forbid_ptrace() {
+    let instruction = |code: u32, k: u32, jf: u8| libc::sock_filter {
+        code: code as u16,
+        jt: 0,
+        jf,
+        k,
+    };
+    let mut filter = [
+        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
+        instruction(libc::BPF_JMP | libc::BPF_JEQ, libc::SYS_ptrace as u32, 1),
+        instruction(
+            libc::BPF_RET,
+            libc::SECCOMP_RET_ERRNO | libc::EPERM as u32,
+            0,
+        ),
+        instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
+    ];
+    let program = libc::sock_fprog {
+        len: 4,
+        filter: filter.as_mut_ptr(),
+    };
+    nix::sys::prctl::set_no_new_privs().unwrap();
+    // SAFETY: the kernel copies the program, which outlives the call.
+    let result = unsafe {
+        libc::prctl(
+            libc::PR_SET_SECCOMP,
+            libc::SECCOMP_MODE_FILTER,
+            &raw const program,
+        )
+    };
+    assert_eq!(result, 0);
+}
+
+fn futex(word: *const AtomicU32, operation: i32, value: u32, other: *const AtomicU32) -> i64 {
+    let moved = usize::from(operation == libc::FUTEX_CMP_REQUEUE);
+    // SAFETY: the kernel only reads the words. The fourth argument is a null timeout or a count.
+    unsafe { libc::syscall(libc::SYS_futex, word, operation, value, moved, other, 0) }
+}
+
+on_both_kernels! {
+    fn signal_is_blocked_while_its_handler_runs() {
+        static DEPTH: AtomicI32 = AtomicI32::new(0);
+        static CALLS: AtomicI32 = AtomicI32::new(0);
+        extern "C" fn handler(_: i32) {
+            let depth = DEPTH.fetch_add(1, SeqCst);
+            if CALLS.fetch_add(1 + 100 * depth, SeqCst) == 0 {
+                raise(Signal::SIGUSR1).unwrap();
+            }
+            DEPTH.fetch_sub(1, SeqCst);
+        }
+        handle(Signal::SIGUSR1, SigHandler::Handler(handler), SaFlags::empty())?;
+        raise(Signal::SIGUSR1)?;
+        assert_eq!(CALLS.load(SeqCst), 2);
+    }
+
+    fn fault_handler_runs_on_the_alternate_stack_and_resumes_the_instruction() {
+        static STACK: AtomicUsize = AtomicUsize::new(0);
+        extern "C" fn handler(_: i32, info: *mut libc::siginfo_t, _: *mut libc::c_void) {
+            STACK.store((&raw const info).addr(), SeqCst);
+            // SAFETY: the address is the start of the test's own page.
+            unsafe { libc::mprotect((*info).si_addr(), PAGE, libc::PROT_READ | libc::PROT_WRITE) };
+        }
+        let memory = map_shared(None)?;
+        let stack = vec![0_u8; 1 << 16].leak();
+        let alternate = libc::stack_t { ss_sp: stack.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.len() };
+        // SAFETY: the stack is leaked, and the handler restores the access to the page.
+        unsafe {
+            libc::sigaltstack(&raw const alternate, null_mut());
+            libc::mprotect(memory.as_ptr().cast_mut().cast(), PAGE, libc::PROT_NONE);
+        }
+        handle(Signal::SIGSEGV, SigHandler::SigAction(handler), SaFlags::SA_ONSTACK)?;
+        memory[0].store(7, SeqCst);
+        assert!(STACK.load(SeqCst).wrapping_sub(stack.as_ptr().addr()) < stack.len());
+        assert_eq!(memory[0].load(SeqCst), 7);
+    }
+
+    fn handler_preserves_vector_registers() {
+        extern "C" fn handler(_: i32) {
+            // SAFETY: the register is declared as clobbered.
+            unsafe { std::arch::asm!("xorps xmm5, xmm5", out("xmm5") _) };
+        }
+        handle(Signal::SIGUSR2, SigHandler::Handler(handler), SaFlags::empty())?;
+        let mut value = 1.5_f64;
+        // SAFETY: the call sends a handled signal to this thread.
+        unsafe {
+            std::arch::asm!(
+                "syscall",
+                inout("rax") libc::SYS_tkill => _, in("rdi") libc::gettid(), in("rsi") libc::SIGUSR2,
+                out("rcx") _, out("r11") _, inout("xmm5") value,
+            );
+        }
+        assert_eq!(value.to_bits(), 1.5_f64.to_bits());
+    }
+
+    fn alarm_interrupts_a_pause() {
+        extern "C" fn handler(_: i32) {}
+        let child = fork(|| {
+            handle(Signal::SIGALRM, SigHandler::Handler(handler), SaFlags::SA_RESTART).unwrap();
+            alarm::set(100);
+            let left = alarm::set(1);
+            pause();
+            i32::from(left == Some(100) && Errno::last() == Errno::EINTR)
+        })?;
+        assert_eq!(waitpid(child, None)?, WaitStatus::Exited(child, 1));
+    }
+
+    fn write_to_a_closed_pipe_kills_a_process_that_does_not_ignore_it() {
+        let (_, writer) = io::pipe()?;
+        let child = fork(|| {
+            handle(Signal::SIGPIPE, SigHandler::SigDfl, SaFlags::empty()).unwrap();
+            i32::from(nix::unistd::write(&writer, b"x").is_ok())
+        })?;
+        assert_eq!(waitpid(child, None)?, WaitStatus::Signaled(child, Signal::SIGPIPE, false));
+        assert_eq!(waitpid(child, None), Err(Errno::ECHILD));
+    }
+
+    fn mapping_and_file_show_each_other_their_changes(directory: &Path) {
+        let path = directory.join("file");
+        fs::write(&path, [1; 2 * PAGE])?;
+        assert_eq!(super::errno(map_shared(Some(&File::open(&path)?))), Errno::EACCES);
+        let file = File::options().read(true).write(true).open(&path)?;
+        let memory = map_shared(Some(&file))?;
+        file.write_all_at(&[2], 1)?;
+        memory[PAGE].store(3, SeqCst);
+        assert_eq!([memory[0].load(SeqCst), memory[1].load(SeqCst)], [1, 2]);
+        assert_eq!(fs::read(&path)?[PAGE - 1..=PAGE], [1, 3]);
+        sync_first_page(memory)?;
+    }
+
+    fn futex_in_shared_memory_wakes_another_process() {
+        let word = map_shared(None)?.as_ptr().cast::<AtomicU32>();
+        let child = fork(|| futex(word, libc::FUTEX_WAIT, 0, word) as i32)?;
+        while futex(word, libc::FUTEX_WAKE, 1, word) == 0 {
+            thread::sleep(MILLISECOND);
+        }
+        assert_eq!(waitpid(child, None)?, WaitStatus::Exited(child, 0));
+    }
+
+    fn futex_waiter_stays_asleep_until_its_word_is_woken() {
+        static WORDS: [AtomicU32; 2] = [AtomicU32::new(0), AtomicU32::new(0)];
+        let waiter = thread::spawn(|| futex(&WORDS[0], libc::FUTEX_WAIT, 0, &WORDS[0]));
+        while futex(&WORDS[0], libc::FUTEX_CMP_REQUEUE, 0, &WORDS[1]) == 0 {
+            thread::sleep(MILLISECOND);
+        }
+        WORDS.iter().for_each(|word| word.store(1, SeqCst));
+        thread::spawn(|| ()).join().unwrap();
+        assert_eq!(futex(&WORDS[0], libc::FUTEX_WAKE, 1, &WORDS[0]), 0);
+        assert_eq!(futex(&WORDS[1], libc::FUTEX_WAKE, 1, &WORDS[1]), 1);
+        assert_eq!(waiter.join().unwrap(), 0);
+    }
+
+    fn segment_is_shared_and_counts_its_attachments() {
+        // SAFETY: the segment has a page, and the structure is valid for writes.
+        unsafe {
+            let id = Errno::result(libc::shmget(libc::IPC_PRIVATE, PAGE, 0o600))?;
+            let [one, other] = [(); 2].map(|()| libc::shmat(id, null_mut(), 0).cast::<u8>());
+            one.write_volatile(7);
+            let mut status = std::mem::zeroed();
+            Errno::result(libc::shmdt(one.cast()))?;
+            Errno::result(libc::shmctl(id, libc::IPC_STAT, &raw mut status))?;
+            Errno::result(libc::shmctl(id, libc::IPC_RMID, null_mut()))?;
+            assert_eq!((other.read_volatile(), status.shm_nattch, status.shm_segsz), (7, 1, PAGE));
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Installed programs, and what they see of the real machine.
+
+use std::fs;
+use std::panic::catch_unwind;
+use std::process::Command;
+
+use nix::libc;
+use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::Test;
+use steadfast_sim::isolation::relay;
+
+use super::calls::raw::forbid_ptrace;
+use super::{CRASH, Checked, assert_contains, assert_fails, is_missing, test, test_with};
+
+/// Marks a new execution of a test.
+const INNER: &str = "STEADFAST_HOST_INNER";
+
+fn shell(script: &str) -> Process {
+    Process::command("sh").args(["-ec", script])
+}
+
+fn script(script: &str) -> Test {
+    test().process_client("script", shell(script))
+}
+
+/// Executes the calling test again with a variable, and returns its output.
+fn output_with(name: &str, value: &std::ffi::OsStr) -> String {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args([
+        std::thread::current().name().unwrap(),
+        "--exact",
+        "--nocapture",
+    ]);
+    let output = command.env(INNER, "1").env(name, value).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn shell_script_is_deterministic_and_sees_a_small_machine() {
+    let process = shell(
+        "test $(id -un) = user; test $(nproc) = 5; test $(date +%F) = 2031-05-04
+         test $(getent ahostsv4 script | head -1 | cut -d' ' -f1) = 10.255.0.1
+         test $(seq 100000 | head -3 | wc -l) = 3; ls /usr/bin | grep -qx env
+         timeout 2 sleep 5 || test $? = 124; head -c8 /dev/urandom | od -x; mktemp",
+    );
+    let test = test()
+        .start_date(1_935_619_200 * super::SECOND)
+        .check_determinism();
+    test.process_client("script", process.cpus(5))
+        .run_programs();
+}
+
+#[test]
+fn crash_kills_descendants_and_keeps_only_synced_data() {
+    let process = shell(
+        "echo found $(cat /log); echo synced >> /log; sync /log; echo unsynced >> /log
+         (sleep 1.5; echo child survived) & sleep 0.2; kill -0 $!; sleep 1.2; kill $!; sleep 100",
+    );
+    let log = test_with(CRASH)
+        .process_host("server", process.file("/log", ""))
+        .event_log(0);
+    assert_contains(&log, &["[server] found synced\n"]);
+    assert!(!log.contains("child survived"), "{log}");
+}
+
+#[test]
+fn installed_files_are_read_only_and_others_are_hidden() {
+    let checked = relay(|_| {
+        let directory = tempfile::tempdir().unwrap();
+        let [shown, hidden] = ["shown", "hidden"].map(|name| directory.path().join(name));
+        fs::create_dir(&shown).unwrap();
+        fs::write(shown.join("file"), "intact").unwrap();
+        fs::write(&hidden, "secret").unwrap();
+        std::os::unix::fs::symlink(&hidden, shown.join("link")).unwrap();
+        let process = shell(
+            "cd $0; test $(cat file) = intact; test $(cat /copy/file) = intact
+             for change in 'echo >> file' 'rm file' 'mv file other' 'chmod 0 file' \
+                 'cat link' 'cat ../hidden' 'cat /etc/shadow'; do
+               if sh -c \"$change\"; then exit 1; fi
+             done
+             echo new > new; test \"$(echo *)\" = 'file new'; echo changed > /copy/file",
+        );
+        let process = process
+            .args([&shown])
+            .visible(&shown)
+            .copy(shown.join("file"), "/copy/file");
+        test()
+            .deny_real_io()
+            .process_client("script", process)
+            .run_programs();
+        assert_eq!(fs::read_to_string(shown.join("file")).unwrap(), "intact");
+        assert_eq!(fs::read_dir(&shown).unwrap().count(), 2);
+    });
+    checked.unwrap();
+}
+
+#[test]
+fn replay_reports_installed_files_that_have_changed() {
+    let checked = relay(|_| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let reader = shell("cat $0; exit 1")
+            .args([file.path()])
+            .visible(file.path());
+        let failing = || test().process_client("script", reader.clone());
+        let report = assert_fails(failing(), &["exit code 1"]);
+        let capsule = report
+            .lines()
+            .find_map(|line| line.strip_prefix("  capsule: "));
+        let capsule = fs::read_to_string(capsule.unwrap()).unwrap();
+        assert_contains(&capsule, &["libc.so", "bin/cat"]);
+        let unchanged = assert_fails(failing().replay(&capsule), &[]);
+        assert!(!unchanged.contains("installed files"), "{unchanged}");
+        fs::write(file.path(), "upgraded").unwrap();
+        let warning = format!("have changed or are missing: {}\n", file.path().display());
+        assert_fails(failing().replay(&capsule), &[&warning]);
+    });
+    checked.unwrap();
+}
+
+#[test]
+fn missing_executable_or_file_fails_at_once() {
+    let message = |process: Process| {
+        let panic = catch_unwind(|| drop(test().process_host("server", process))).unwrap_err();
+        *panic.downcast::<String>().unwrap()
+    };
+    assert!(!Process::command("no-such-server").is_installed());
+    assert_contains(
+        &message(Process::command("no-such-server")),
+        &["no-such-server", "install it"],
+    );
+    assert_contains(
+        &message(shell("").visible("/no/such/file")),
+        &["cannot read \"/no/such/file\""],
+    );
+}
+
+#[test]
+fn forbidden_ptrace_fails_with_the_remedy() {
+    let checked = relay(|_| {
+        forbid_ptrace();
+        assert_fails(script("true"), &["cannot execute and trace", "SYS_PTRACE"]);
+    });
+    checked.unwrap();
+}
+
+#[test]
+fn unsupported_call_names_the_executable_unless_the_test_chooses_its_error() {
+    let parts = [
+        "script (ln) called `symlinkat`",
+        "at libc.so",
+        "STEADFAST_CORE_DIR",
+    ];
+    assert_fails(script("ln -s a b"), &parts);
+    let refused =
+        shell("ln -s a b 2>&1 | grep 'not permitted'").fail_call("symlinkat", libc::EPERM);
+    test().process_client("script", refused).run_programs();
+}
+
+#[test]
+fn failing_process_leaves_a_core_file_that_a_debugger_reads() {
+    fn give_up() {
+        std::process::abort();
+    }
+    if std::env::var_os(INNER).is_some() {
+        return test()
+            .process_host("server", Process::new(give_up))
+            .run_programs();
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let report = output_with("STEADFAST_CORE_DIR", directory.path().as_os_str());
+    let command = report
+        .lines()
+        .find_map(|line| line.split_once("wrote a core file: gdb "));
+    let (_, files) = command.unwrap_or_else(|| panic!("{report}"));
+    if !is_missing(&Process::command("gdb"), "install gdb") {
+        let mut gdb = Command::new("gdb");
+        let output = gdb
+            .args(["-nx", "-batch", "-ex", "bt"])
+            .args(files.split(' '))
+            .output();
+        assert_contains(
+            &String::from_utf8_lossy(&output.unwrap().stdout),
+            &["abort", "give_up"],
+        );
+    }
+}
+
+#[test]
+fn linked_program_can_execute_itself() {
+    fn main() -> Checked {
+        assert_eq!(std::thread::current().name(), Some("main"));
+        if std::env::args().len() > 1 {
+            std::process::exit(7);
+        }
+        let status = Command::new(std::env::current_exe()?)
+            .arg("worker")
+            .status()?;
+        assert_eq!(status.code(), Some(7));
+        Ok(())
+    }
+    test()
+        .process_client("client", Process::new(main))
+        .run_programs();
+}
+
+#[test]
+fn python_client_reaches_a_python_server_across_a_crash() {
+    const CLIENT: &str = "
+import socket, subprocess, time, urllib.request
+def get():
+    try: return urllib.request.urlopen('http://web:8000/page', timeout=1).read()
+    except OSError: return time.sleep(0.3) or get()
+assert [get(), time.sleep(1.2), get()] == [b'text', None, b'text']
+assert socket.gethostbyname('WEB.') == '10.0.0.1'
+print(id(get), {'a', 'b', 'c'}, subprocess.check_output('date'))";
+    let python = Process::command("/usr/bin/python3");
+    if is_missing(&python, "install python3") {
+        return;
+    }
+    let server = python
+        .clone()
+        .args(["-m", "http.server", "-d", "/www"])
+        .file("/www/page", "text");
+    test_with(CRASH)
+        .check_determinism()
+        .process_host("web", server)
+        .process_client("client", python.args(["-c", CLIENT]))
+        .run_programs();
+}

@@ -1,0 +1,156 @@
+//! What a process's files lose in a crash, and how disk faults reach it.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::sync::atomic::Ordering::SeqCst;
+use std::thread::{park, sleep};
+
+use nix::libc;
+use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::fault::{ExtendedFault, Fault};
+use steadfast_sim::files::FileSystem;
+
+use super::calls::raw::{map_shared, sync_first_page};
+use super::{CRASH, Checked, MILLISECOND, SECOND, assert_contains, assert_fails, test_with};
+
+fn log(fault: impl Into<Fault>, process: Process) -> String {
+    test_with(fault.into())
+        .process_host("server", process)
+        .event_log(0)
+}
+
+fn run(fault: Fault, process: Process) {
+    test_with(fault)
+        .process_host("server", process)
+        .run_programs();
+}
+
+fn open(path: &str) -> std::io::Result<File> {
+    File::options().read(true).write(true).open(path)
+}
+
+/// Changes names without syncing their directory, and fails if a crash has undone that.
+fn rename_files() -> Checked {
+    if fs::exists("/started")? {
+        assert!(
+            fs::exists("/data/created")? && !fs::exists("/data/journal")?,
+            "a commit is gone"
+        );
+        return Ok(());
+    }
+    fs::create_dir("/data")?;
+    for path in ["/started", "/data/journal", "/data/old"] {
+        File::create(path)?;
+    }
+    File::open("/")?.sync_all()?;
+    File::open("/data")?.sync_all()?;
+    fs::remove_file("/data/journal")?;
+    fs::rename("/data/old", "/data/new")?;
+    File::create("/data/created")?.sync_all()?;
+    park();
+    Ok(())
+}
+
+#[test]
+fn report_names_the_changes_that_a_crash_undid_and_ext4_keeps_them() {
+    let process = Process::new(rename_files);
+    let host = |process| test_with(CRASH).process_host("server", process);
+    let parts = [
+        "a commit is gone",
+        "undid the creation of /data/created, because the directory /data was not synced",
+        "undid the rename of /data/old to /data/new",
+        "undid the removal of /data/journal",
+    ];
+    assert_fails(host(process.clone()), &parts);
+    host(process.clone().file_system(FileSystem::Ext4)).run_programs();
+    host(process).file_system(FileSystem::Ext4).run_programs();
+}
+
+#[test]
+fn failed_operation_is_named_after_its_system_call() {
+    let process = Process::new(|| {
+        sleep(1_500 * MILLISECOND);
+        fs::create_dir("/data").unwrap();
+    });
+    let test = test_with(Fault::DiskFull).process_host("server", process);
+    assert_fails(
+        test,
+        &["disk `mkdir` of \"/data\" failed: No space left on device"],
+    );
+}
+
+#[test]
+fn writes_through_a_mapping_are_durable_only_after_msync() {
+    fn main() -> Checked {
+        let memory = map_shared(Some(&open("file")?))?;
+        let bytes = [&memory[0], &memory[4_096]];
+        println!("{:?}", bytes.map(|byte| byte.swap(1, SeqCst)));
+        sync_first_page(memory)?;
+        park();
+        Ok(())
+    }
+    let process = Process::new(main).file("file", [0; 8_192]);
+    assert_contains(&log(CRASH, process.clone()), &["[server] [1, 0]"]);
+    assert_contains(&log(ExtendedFault::Kill, process), &["[server] [1, 1]"]);
+}
+
+#[test]
+fn synchronous_write_makes_only_its_own_range_durable() {
+    fn main() -> Checked {
+        println!("{:?}", fs::read("file")?);
+        open("file")?.write_all(b"ab")?;
+        let marker = File::options()
+            .write(true)
+            .custom_flags(libc::O_DSYNC)
+            .open("file")?;
+        marker.write_all_at(b"cd", 1)?;
+        park();
+        Ok(())
+    }
+    assert_contains(
+        &log(CRASH, Process::new(main).file("file", "")),
+        &["[0, 99, 100]"],
+    );
+}
+
+#[test]
+fn failed_sync_is_reported_once_to_every_open_descriptor() {
+    fn main() -> Checked {
+        let [writer, other] = [open("file")?, open("file")?];
+        writer.write_all_at(b"x", 0)?;
+        sleep(1_500 * MILLISECOND);
+        assert!(other.sync_all().is_err());
+        sleep(SECOND);
+        let files = [&writer, &writer, &other, &open("file")?];
+        assert_eq!(
+            files.map(|file| file.sync_all().is_ok()),
+            [false, true, true, true]
+        );
+        Ok(())
+    }
+    run(
+        Fault::DiskError { probability: 1.0 },
+        Process::new(main).file("file", ""),
+    );
+}
+
+#[test]
+fn full_disk_fails_only_the_changes_that_need_space() {
+    fn main() -> Checked {
+        let [reserved, sparse] = [File::create("reserved")?, File::create("sparse")?];
+        nix::fcntl::posix_fallocate(&reserved, 0, 100)?;
+        sparse.set_len(100)?;
+        sleep(1_500 * MILLISECOND);
+        reserved.write_all_at(b"x", 99)?;
+        reserved.set_len(50)?;
+        for (file, offset) in [(reserved, 50), (sparse, 0)] {
+            assert_eq!(
+                file.write_at(b"x", offset).unwrap_err().kind(),
+                ErrorKind::StorageFull
+            );
+        }
+        Ok(())
+    }
+    run(Fault::DiskFull, Process::new(main));
+}

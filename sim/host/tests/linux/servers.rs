@@ -1,0 +1,181 @@
+//! Installed servers under crashes with torn writes.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use redis::Commands as _;
+use steadfast_host::{Process, ProcessHosts as _, servers};
+use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::{Key, Test, TestError};
+
+use super::{CRASH, Checked, MILLISECOND, SECOND, assert_fails, is_missing, seeds, test};
+
+/// The number of keys that a client writes, one after another.
+const KEYS: u32 = 60;
+
+const LOST: &str = "acknowledged writes were lost";
+
+type Response<T> = Result<T, TestError>;
+
+fn retry<T>(mut request: impl FnMut() -> Response<T>) -> T {
+    loop {
+        sleep(50 * MILLISECOND);
+        match request() {
+            Ok(response) => return response,
+            Err(error) => println!("{error}"),
+        }
+    }
+}
+
+/// Writes every key until the server acknowledges it, and then has the server count the keys.
+fn check_writes(
+    mut write: impl FnMut(u32) -> Checked,
+    count: impl FnMut() -> Response<u32>,
+) -> Checked {
+    for key in 0..KEYS {
+        retry(|| write(key));
+    }
+    match KEYS - retry(count) {
+        0 => Ok(()),
+        lost => Err(format!("{lost} {LOST}").into()),
+    }
+}
+
+/// Returns a test with two crashes that tear writes. The first may interrupt the server's start.
+fn crashing(server: Process, client: fn() -> Checked) -> Option<Test> {
+    let faults = |seed| {
+        let crash = |from: u64| {
+            let at =
+                Duration::from_micros(from + Key::new(seed, "crash").with(from).below(1_500_000));
+            Episode::during(CRASH, Target::All, at..at + 10 * MILLISECOND)
+        };
+        let torn = Episode::during(Fault::TornTail, Target::All, Duration::ZERO..10 * SECOND);
+        vec![torn, crash(0), crash(1_600_000)]
+    };
+    (!is_missing(&server, "install the server")).then(|| {
+        let test = test().seeds(seeds(2)).duration(120 * SECOND).faults(faults);
+        test.process_host("server", server)
+            .process_client("client", Process::new(client))
+    })
+}
+
+fn redis_client() -> Checked {
+    let connect = || -> Response<_> {
+        let connection =
+            redis::Client::open("redis://server")?.get_connection_with_timeout(SECOND)?;
+        connection.set_read_timeout(Some(SECOND))?;
+        Ok(connection)
+    };
+    let write = |key| {
+        let mut connection = connect()?;
+        // These fork the server. Each fails while another is in progress.
+        if let Some(command) = ["BGREWRITEAOF", "BGSAVE"].get(key as usize % 20) {
+            drop(redis::cmd(command).exec(&mut connection));
+        }
+        Ok(connection.set(key, "value".repeat(1_000))?)
+    };
+    check_writes(write, || Ok(redis::cmd("DBSIZE").query(&mut connect()?)?))
+}
+
+fn postgres_client() -> Checked {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let connected = std::cell::Cell::new(None);
+    let query = async |sql: &str| -> Response<u32> {
+        let client = match connected.take() {
+            Some(client) => client,
+            None => {
+                let stream = tokio::net::TcpStream::connect("server:5432").await?;
+                let config: tokio_postgres::Config = "user=postgres".parse()?;
+                let (client, connection) =
+                    config.connect_raw(stream, tokio_postgres::NoTls).await?;
+                tokio::spawn(connection);
+                client
+                    .batch_execute("CREATE TABLE IF NOT EXISTS keys (key int PRIMARY KEY)")
+                    .await?;
+                client
+            }
+        };
+        let rows = client.execute(sql, &[]).await?;
+        connected.set(Some(client));
+        Ok(rows as u32)
+    };
+    let query =
+        |sql: &str| runtime.block_on(async { tokio::time::timeout(SECOND, query(sql)).await? });
+    let write = |key| {
+        query(&format!(
+            "INSERT INTO keys VALUES ({key}) ON CONFLICT DO NOTHING"
+        ))
+        .map(drop)
+    };
+    check_writes(write, || query("SELECT FROM keys"))
+}
+
+fn etcd_client() -> Checked {
+    let client = reqwest::blocking::Client::builder()
+        .timeout(SECOND)
+        .build()?;
+    let post = |path: &str, body: String| -> Response<String> {
+        let response = client
+            .post(format!("http://server:2379/v3/kv/{path}"))
+            .body(body)
+            .send()?;
+        Ok(response.error_for_status()?.text()?)
+    };
+    // Four digits are valid base64.
+    let write = |key| post("put", format!(r#"{{"key":"{key:04}"}}"#)).map(drop);
+    let all = r#"{"key":"AA==","range_end":"AA=="}"#;
+    check_writes(write, || {
+        Ok(post("range", all.to_owned())?.matches("\"key\"").count() as u32)
+    })
+}
+
+#[test]
+fn redis_keeps_acknowledged_writes() {
+    crashing(servers::redis(), redis_client)
+        .into_iter()
+        .for_each(Test::run_programs);
+}
+
+#[test]
+fn redis_loses_writes_if_it_syncs_every_second() {
+    let server = servers::redis().args(["--appendfsync", "everysec"]);
+    if let Some(test) = crashing(server, redis_client) {
+        assert_fails(test.seeds(0..20), &[LOST]);
+    }
+}
+
+#[test]
+fn postgres_keeps_acknowledged_writes() {
+    crashing(servers::postgres(), postgres_client)
+        .into_iter()
+        .for_each(Test::run_programs);
+}
+
+#[test]
+fn postgres_loses_writes_without_synchronous_commit() {
+    let server = servers::postgres().args(["-c", "synchronous_commit=off"]);
+    if let Some(test) = crashing(server, postgres_client) {
+        assert_fails(test.seeds(0..20), &[LOST]);
+    }
+}
+
+#[test]
+fn etcd_keeps_acknowledged_writes() {
+    crashing(servers::etcd(), etcd_client)
+        .into_iter()
+        .for_each(Test::run_programs);
+}
+
+#[test]
+fn servers_are_deterministic() {
+    let tests = [
+        crashing(servers::redis(), redis_client),
+        crashing(servers::postgres(), postgres_client),
+        crashing(servers::etcd(), etcd_client),
+    ];
+    for test in tests.into_iter().flatten() {
+        test.seeds(seeds(1)).check_determinism().run_programs();
+    }
+}

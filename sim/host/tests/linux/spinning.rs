@@ -1,0 +1,65 @@
+//! Threads that wait without a system call.
+
+use std::hint::{black_box, spin_loop};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::thread;
+use std::time::Instant;
+
+use steadfast_host::{Process, ProcessHosts as _};
+
+use super::{MILLISECOND, SECOND, assert_fails, seeds, test};
+
+static IS_DONE: AtomicBool = AtomicBool::new(false);
+static COUNTER: AtomicU64 = AtomicU64::new(0);
+
+/// Repeats `step` until another thread has slept for a while.
+fn wait_with(step: fn()) {
+    let start = Instant::now();
+    thread::spawn(|| {
+        thread::sleep(100 * MILLISECOND);
+        IS_DONE.store(true, SeqCst);
+    });
+    while !IS_DONE.load(SeqCst) {
+        step();
+    }
+    println!("{:?} {COUNTER:?}", start.elapsed());
+}
+
+#[test]
+fn waiting_thread_is_preempted_at_the_same_point_of_its_loop() {
+    fn take_turns() {
+        // The memory changes, and repeats after several iterations.
+        COUNTER.store((COUNTER.load(SeqCst) + 1) % 5, SeqCst);
+    }
+    for main in [|| wait_with(spin_loop), || wait_with(take_turns)] {
+        let test = test().seeds(seeds(4)).check_determinism();
+        test.process_client("client", Process::new::<()>(main))
+            .run_programs();
+    }
+}
+
+#[test]
+fn loop_that_counts_only_in_memory_fails_the_run() {
+    let main = || wait_with(|| super::calls::raw::increment(&COUNTER));
+    let process = Process::new(main).spin_limit(200 * MILLISECOND);
+    assert_fails(
+        test().process_client("client", process),
+        &["without a system call", "wait_with"],
+    );
+}
+
+#[test]
+fn watchdog_names_a_process_that_computes() {
+    let main = || {
+        (0_u64..).for_each(|number| {
+            black_box(number);
+        })
+    };
+    let process = Process::new(main).spin_limit(1_000 * SECOND);
+    let test = test().watchdog(SECOND).process_client("client", process);
+    assert_fails(
+        test,
+        &["a thread of a process host runs without a system call"],
+    );
+}
