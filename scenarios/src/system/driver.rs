@@ -7,6 +7,7 @@ use std::time::Duration;
 use steadfast::System;
 use steadfast::cluster::ChildLocation;
 use steadfast::process::Node;
+use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Start};
 use steadfast_sim::{Plan, TestError, World};
@@ -17,6 +18,7 @@ use super::ledger::Ledger;
 use super::operations;
 use super::programs::{ACCOUNTS, NAMES, echo_name};
 use super::setup::{self, BUSY_UNTIL};
+use super::suspects::DELAY_MAX;
 use crate::common::Mutex;
 use crate::common::{Handles, Rng};
 
@@ -152,6 +154,7 @@ async fn last_round(world: &World, rng: &mut Rng) {
     let all_objects = Vec::from_iter(nodes.iter().map(|node| (*node, operations::EVERY_OBJECT)));
     let ledger = world.shared_state::<Mutex<Ledger>>();
     for calls in [Vec::new(), all_operations, all_objects] {
+        let is_first = calls.is_empty();
         for (node, action) in calls {
             let Some(system) = system(world, node) else {
                 return complain("every_node_starts", format!("{node} has not started"));
@@ -173,6 +176,9 @@ async fn last_round(world: &World, rng: &mut Rng) {
             world.sleep(POLL_INTERVAL).await;
         }
         world.sleep(PROPAGATION).await;
+        if is_first {
+            await_suspects(world).await;
+        }
         // The views differ for a moment while a child is rebalanced or retried.
         let agree = || compare_views(world, &nodes).is_ok();
         world.until(PROPAGATION, agree).await;
@@ -180,6 +186,40 @@ async fn last_round(world: &World, rng: &mut Rng) {
             complain("views_agree", difference.to_string());
         }
     }
+}
+
+/// Waits for the children that are still pending after the recovery. Each second of the wait needs
+/// an excuse, so only a child that lost several nodes can postpone the last calls.
+async fn await_suspects(world: &World) {
+    let mut waiting = pending_children(world);
+    for child in &waiting {
+        world.note(excuses::beginning(&child.to_string()));
+    }
+    let deadline = world.time() + DELAY_MAX + PROPAGATION;
+    while !waiting.is_empty() && world.time() < deadline {
+        let have_started = || {
+            waiting = &waiting & &pending_children(world);
+            waiting.is_empty()
+        };
+        world.until(PROPAGATION, have_started).await;
+        for child in &waiting {
+            let (child, detail) = (child.to_string(), "the child is pending on all nodes");
+            world.note(Excuse::Suspicion.complaint("views_agree", &child, detail));
+        }
+    }
+}
+
+/// Returns the children that are pending in the views of all running members.
+fn pending_children(world: &World) -> BTreeSet<RegistryKey> {
+    let views = members(world).into_iter().filter_map(|node| {
+        let mut children = system(world, node)?.cluster().ok()?.children();
+        children.retain(|child| child.location == ChildLocation::Pending);
+        let keys = children
+            .into_iter()
+            .map(|child| RegistryKey::new(child.child_type, child.name));
+        Some(BTreeSet::from_iter(keys))
+    });
+    views.reduce(|all, view| &all & &view).unwrap_or_default()
 }
 
 /// Checks that the files of every node load, and that the last acknowledged write survives.

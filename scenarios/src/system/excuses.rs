@@ -12,10 +12,13 @@ use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::FailureId;
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
+use steadfast::runtime::audit::Evidence;
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::fault::{ExtendedFault, Fault};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+use super::suspects::Suspects;
 
 /// The time after a fault within which the system must have recovered. It covers the expiry of a
 /// session and the detection of a lost member.
@@ -54,16 +57,24 @@ pub(super) enum Excuse {
     Disturbance,
     /// Any fault except graceful stops, unless those leave etcd without a quorum.
     Accident,
+    /// Any fault, or the start delay of the subject, which is a child that lost several nodes.
+    Suspicion,
 }
 
 impl Excuse {
-    const ALL: [Self; 3] = [Self::Nothing, Self::Disturbance, Self::Accident];
+    const ALL: [Self; 4] = [
+        Self::Nothing,
+        Self::Disturbance,
+        Self::Accident,
+        Self::Suspicion,
+    ];
 
     const fn prefix(self) -> &'static str {
         match self {
             Self::Nothing => "wrong: ",
             Self::Disturbance => "needs a fault: ",
             Self::Accident => "needs a fault other than a graceful stop: ",
+            Self::Suspicion => "needs a fault or a start delay: ",
         }
     }
 
@@ -115,6 +126,7 @@ pub(super) struct Excuses {
     fired: BTreeMap<u32, Excuse>,
     orderly: Faults,
     accidents: Faults,
+    suspects: Suspects,
     began: BTreeMap<String, u64>,
     /// The words by which a complaint can name a process, or the instances of a cluster child.
     subjects: BTreeMap<String, Subject>,
@@ -145,7 +157,7 @@ impl Excuses {
             FaultEvent::Effective { episode } => match self.fired.get(episode) {
                 Some(Excuse::Disturbance) => drop(self.orderly.active.insert(*episode)),
                 Some(Excuse::Accident) => drop(self.accidents.active.insert(*episode)),
-                Some(Excuse::Nothing) | None => {}
+                Some(Excuse::Nothing | Excuse::Suspicion) | None => {}
             },
             FaultEvent::Healed { episode, .. } => {
                 self.fired.remove(episode);
@@ -217,7 +229,7 @@ impl Excuses {
         }
     }
 
-    fn judge(&self, excuse: Excuse, complaint: &str, findings: &mut Findings) {
+    fn judge(&self, now: u64, excuse: Excuse, complaint: &str, findings: &mut Findings) {
         let mut parts = complaint.splitn(3, SEPARATOR);
         let [invariant, subject, detail] = [(); 3].map(|()| parts.next().unwrap_or_default());
         let began = self.began.get(subject).copied().unwrap_or(u64::MAX);
@@ -227,6 +239,10 @@ impl Excuses {
             Excuse::Accident => (
                 self.accidents.occurred_since(began),
                 "; no fault other than a graceful stop explains this",
+            ),
+            Excuse::Suspicion => (
+                self.is_disturbed_since(began) || self.suspects.is_delayed(subject, now),
+                "; neither a fault nor the start delay after lost nodes explains this",
             ),
         };
         if !is_excused {
@@ -249,7 +265,7 @@ impl Excuses {
         }
         for excuse in Excuse::ALL {
             if let Some(complaint) = note.strip_prefix(excuse.prefix()) {
-                self.judge(excuse, complaint, findings);
+                self.judge(now, excuse, complaint, findings);
             }
         }
     }
@@ -278,6 +294,10 @@ impl Checker for Excuses {
             TraceEvent::Run(_) | TraceEvent::Task(_) | TraceEvent::Net(_) | TraceEvent::Disk(_) => {
             }
         }
+    }
+
+    fn audit(&mut self, time: u64, evidence: &Evidence) {
+        self.suspects.audit(time, evidence);
     }
 }
 

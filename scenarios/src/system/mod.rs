@@ -14,6 +14,7 @@
 //! | `actors.rs` | an actor, and a database for its states |
 //! | `ledger.rs` | what the nodes have been promised so far |
 //! | `excuses.rs` | the checker that matches errors with faults |
+//! | `suspects.rs` | the children whose start may be delayed because they lost several nodes |
 //! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
 //!
 //! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
@@ -28,6 +29,7 @@ mod operations;
 mod programs;
 mod setup;
 mod sources;
+mod suspects;
 mod views;
 
 use std::sync::Arc;
