@@ -17,6 +17,10 @@ etcd:
     cargo test -p steadfast --features etcd --lib store::etcd
     STEADFAST_REQUIRE_ETCD=1 cargo test -p steadfast --features etcd --test etcd
 
+# Build the program with which the tests of process hosts run popular crates.
+host-crates:
+    cargo build --locked --manifest-path sim/host/tests/crates/Cargo.toml --target-dir target/crates
+
 # Run every scenario with a few seeds.
 sim *args:
     cargo run --release -- run {{args}}

@@ -19,12 +19,11 @@ jobs:
   ci:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
-    # Debian packages both etcd and Chromium.
+    # The script installs the servers and the browser from Debian's packages.
     container: rust:1.95-bookworm
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: apt-get update && apt-get install --yes --no-install-recommends etcd-server chromium prometheus
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4

@@ -41,6 +41,7 @@ fn shell_script_is_deterministic_and_sees_a_small_machine() {
         "test $(id -un) = user; test $(nproc) = 5; test $(date +%F) = 2031-05-04
          test $(getent ahostsv4 script | head -1 | cut -d' ' -f1) = 10.255.0.1
          test $(seq 100000 | head -3 | wc -l) = 3; ls /usr/bin | grep -qx env
+         env -i env | grep -q OPENSSL_ia32cap
          timeout 2 sleep 5 || test $? = 124; head -c8 /dev/urandom | od -x; mktemp",
     );
     let test = test()

@@ -99,6 +99,7 @@ fn writes_through_a_mapping_are_durable_only_after_msync() {
 fn synchronous_write_makes_only_its_own_range_durable() {
     fn main() -> Checked {
         println!("{:?}", fs::read("file")?);
+        open("file")?.set_len(4)?;
         open("file")?.write_all(b"ab")?;
         let marker = File::options()
             .write(true)
@@ -110,8 +111,45 @@ fn synchronous_write_makes_only_its_own_range_durable() {
     }
     assert_contains(
         &log(CRASH, Process::new(main).file("file", "")),
-        &["[0, 99, 100]"],
+        &["[0, 99, 100, 0]"],
     );
+}
+
+#[test]
+fn repeated_msync_does_not_save_what_a_failed_one_has_lost() {
+    fn main() -> Checked {
+        let memory = map_shared(Some(&open("file")?))?;
+        println!("found {}", memory[0].swap(1, SeqCst));
+        sleep(1_500 * MILLISECOND);
+        while sync_first_page(memory).is_err() {
+            sleep(SECOND);
+        }
+        park();
+        Ok(())
+    }
+    let test =
+        test_with(Fault::DiskError { probability: 1.0 }).crash("server", 5 * SECOND..6 * SECOND);
+    let log = test
+        .process_host("server", Process::new(main).file("file", [0; 8_192]))
+        .event_log(0);
+    assert_eq!(log.matches("found 0").count(), 2, "{log}");
+}
+
+#[test]
+fn file_in_a_directory_of_the_image_is_durable_without_syncing_others() {
+    fn main() -> Checked {
+        println!(
+            "found {:?}",
+            [fs::exists("/home/user/file")?, fs::exists("/data")?]
+        );
+        let home = File::open("/home/user")?;
+        fs::create_dir_all("/data")?;
+        File::create("/home/user/file")?;
+        home.sync_all()?;
+        park();
+        Ok(())
+    }
+    assert_contains(&log(CRASH, Process::new(main)), &["found [true, false]"]);
 }
 
 #[test]

@@ -82,6 +82,12 @@ fn stack_overflow_is_reported_for_its_host() {
 }
 
 #[test]
+fn crash_handler_does_not_hide_a_fault() {
+    let parts = ["server was killed by SIGSEGV", "crash_with_a_handler"];
+    assert_fails(host(super::calls::raw::crash_with_a_handler), &parts);
+}
+
+#[test]
 fn stalled_client_is_listed_with_its_socket() {
     let main = || drop(TcpListener::bind("0.0.0.0:81").unwrap().accept());
     let parts = [

@@ -129,7 +129,14 @@ fn kill_ancestor(choose: fn(&[i32]) -> usize) {
     wait_for("its descendants to die", || {
         family[..killed].iter().all(is_dead).then_some(())
     });
-    assert!(!victim.wait().unwrap().success());
+    // A failed seed is run again, so its host must be killed again.
+    let exit = wait_for("the test to end", || {
+        if let Some(family) = self::family(victim.id() as i32) {
+            kill(Pid::from_raw(family[0]), Signal::SIGKILL).unwrap_or_default();
+        }
+        victim.try_wait().unwrap()
+    });
+    assert!(!exit.success());
 }
 
 #[test]
@@ -140,4 +147,9 @@ fn killing_the_seed_kills_its_hosts() {
 #[test]
 fn killing_the_test_kills_its_seeds_and_hosts() {
     kill_ancestor(|family| family.len() - 1);
+}
+
+#[test]
+fn killing_a_host_from_outside_fails_its_run() {
+    kill_ancestor(|_| 0);
 }

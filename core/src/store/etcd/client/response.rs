@@ -76,7 +76,8 @@ pub(super) fn info(response: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
     (response.ttl() >= 0).then(|| LeaseInfo {
         lease: lease(response.id()),
         ttl: seconds(response.granted_ttl()),
-        remaining: seconds(response.ttl()),
+        // While etcd has no leader, leases do not expire, and it reports about 292 years.
+        remaining: seconds(response.ttl().min(response.granted_ttl())),
         keys: response.keys().iter().map(|key| key[..].into()).collect(),
     })
 }

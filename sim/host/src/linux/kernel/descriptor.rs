@@ -229,6 +229,11 @@ impl Descriptors {
         Self((0..).zip(devices.map(open)).collect())
     }
 
+    /// Returns the size that Linux would have given the table.
+    pub(super) fn capacity(&self) -> i32 {
+        self.0.last_key_value().map_or(0, |(last, _)| last | 63) + 1
+    }
+
     pub(super) fn get(&self, descriptor: i32) -> nix::Result<Rc<Description>> {
         Ok(self.0.get(&descriptor).ok_or(Errno::EBADF)?.0.clone())
     }

@@ -59,7 +59,8 @@ pub(super) async fn list(call: Call<'_>, descriptor: i32, address: u64, room: u3
     let _offset = description.enter(1).await;
     let offset = &description.offset;
     if offset.get() == 0 {
-        let is_on_disk = matches!(description.object, Object::File(_));
+        let is_on_disk = matches!(description.object, Object::File(_))
+            || call.kernel.runtime.files().peek(path).is_some();
         description
             .entries
             .replace(entries(call.kernel, path, is_on_disk).await?);

@@ -187,7 +187,11 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_gettid => Ok(call.thread.id.into()),
         libc::SYS_set_tid_address => Ok(thread::set_exit_word(call, a)),
         libc::SYS_prctl => thread::prctl(call, fd, b),
-        libc::SYS_exit => thread::exit(call),
+        libc::SYS_exit => thread::exit(call, a as u8),
+        libc::SYS_set_robust_list => {
+            call.thread.robust_list.set(a);
+            Ok(0)
+        }
         libc::SYS_exit_group => {
             kernel.end(Exit::Code(a as u8));
             Err(Failure::Ended)

@@ -198,7 +198,8 @@ pub(super) async fn select(
         EPOLLOUT | EPOLLERR,
         libc::EPOLLPRI,
     ];
-    let count = usize::try_from(count.min(DESCRIPTORS_MAX)).map_err(|_| Errno::EINVAL)?;
+    let count = usize::try_from(count.min(call.kernel.descriptors.borrow().capacity()))
+        .map_err(|_| Errno::EINVAL)?;
     let len = count.div_ceil(64) * 8;
     let sets = sets
         .into_iter()

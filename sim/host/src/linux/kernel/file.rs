@@ -9,7 +9,7 @@ use steadfast_sim::files::SimFile;
 use super::call::{Call, Outcome, fail};
 use super::descriptor::{Description, Object};
 use super::locks::Holder;
-use super::metadata;
+use super::{metadata, paths};
 use crate::platform::memory::Buffers;
 
 /// The alignment that `O_DIRECT` needs, in bytes.
@@ -130,8 +130,15 @@ pub(super) async fn seek(call: Call<'_>, descriptor: i32, distance: i64, whence:
 
 pub(super) async fn sync(call: Call<'_>, descriptor: i32) -> Outcome {
     let description = call.description(descriptor)?;
-    if !matches!(description.object, Object::Installed(_)) {
+    let Object::Installed(directory) = &description.object else {
         File::of(&description, Errno::EINVAL)?.file.sync().await?;
+        return Ok(0);
+    };
+    // The first new file in a directory of the image has created that directory on the disk.
+    if call.kernel.runtime.files().peek(&directory.path).is_some() {
+        let opened =
+            paths::open_on_disk(call.kernel, directory.path.clone(), libc::O_RDONLY, 0).await?;
+        opened.file.sync().await?;
     }
     Ok(0)
 }

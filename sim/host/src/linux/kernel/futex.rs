@@ -6,11 +6,16 @@ use std::task::{Context, Waker};
 use nix::errno::Errno;
 use nix::libc;
 
+use super::Kernel;
 use super::call::{Call, Outcome, fail, unsupported};
+use super::thread::Thread;
 use super::time::{self, MONOTONIC, WALL};
 use crate::platform::tracer::mappings;
 
 const ALL_BITS: u32 = u32::MAX;
+
+/// The maximum number of robust mutexes that a thread holds, as on Linux.
+const ROBUST_MAX: usize = 2_048;
 
 /// The waiting threads of a machine, oldest first.
 #[derive(Default)]
@@ -40,9 +45,9 @@ enum Word {
 }
 
 impl Word {
-    fn at(call: Call<'_>, address: u64, is_private: bool) -> Self {
-        if !is_private && call.kernel.shares_memory.get() {
-            let mappings = mappings(call.thread.tracee.process()).unwrap_or_default();
+    fn at(kernel: &Kernel, thread: &Thread, address: u64, is_private: bool) -> Self {
+        if !is_private && kernel.shares_memory.get() {
+            let mappings = mappings(thread.tracee.process()).unwrap_or_default();
             let mut shared = mappings.iter().filter(|mapping| mapping.is_shared());
             if let Some(mapping) = shared.find(|mapping| mapping.range.contains(&address)) {
                 return Self::Shared {
@@ -52,7 +57,7 @@ impl Word {
             }
         }
         Self::InProcess {
-            process: call.kernel.id,
+            process: kernel.id,
             address,
             is_private,
         }
@@ -69,7 +74,34 @@ impl Futexes {
 
     /// Wakes one waiter, as the exit of a thread does.
     pub(super) fn wake_one(&self, call: Call<'_>, address: u64) {
-        self.wake(Word::at(call, address, false), 1, ALL_BITS);
+        self.wake(
+            Word::at(call.kernel, call.thread, address, false),
+            1,
+            ALL_BITS,
+        );
+    }
+
+    /// Marks the robust mutexes that a thread holds as it ends, and wakes a waiter of each.
+    pub(super) fn abandon_mutexes(&self, kernel: &Kernel, thread: &Thread) {
+        let memory = thread.tracee.memory();
+        let head = thread.robust_list.get();
+        let Ok([first, offset, pending]) = memory.words(head) else {
+            return;
+        };
+        let next = |entry: &u64| memory.words(*entry).ok().map(|[next]| next);
+        let held = std::iter::successors(Some(first), next).take_while(|entry| *entry != head);
+        for entry in held.take(ROBUST_MAX).chain([pending]) {
+            let address = entry.wrapping_add(offset);
+            if let Ok(value) = memory.int(address).map(i32::cast_unsigned)
+                && value & libc::FUTEX_TID_MASK == thread.id as u32
+            {
+                let marked = value & libc::FUTEX_WAITERS | libc::FUTEX_OWNER_DIED;
+                memory
+                    .write(address, &marked.to_ne_bytes())
+                    .unwrap_or_default();
+                self.wake(Word::at(kernel, thread, address, false), 1, ALL_BITS);
+            }
+        }
     }
 
     fn wake(&self, word: Word, max: usize, bits: u32) -> i64 {
@@ -117,7 +149,14 @@ pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let [address, flags, value, timeout, other, last] = arguments;
     let futexes = &call.kernel.machine.futexes;
     let has = |flag: i32| flags as i32 & flag != 0;
-    let word = |address| Word::at(call, address, has(libc::FUTEX_PRIVATE_FLAG));
+    let word = |address| {
+        Word::at(
+            call.kernel,
+            call.thread,
+            address,
+            has(libc::FUTEX_PRIVATE_FLAG),
+        )
+    };
     let count = |value: u64| (value as i32).max(0) as usize;
     // No other thread runs between this check and the rest of the operation.
     let expect = |value: u64| {

@@ -72,6 +72,16 @@ fn cpu_list(kernel: &Kernel) -> String {
     format!("0-{}\n", kernel.program.process.cpus - 1)
 }
 
+/// Returns the real path of the interpreter that a script names.
+fn interpreter(script: &Path) -> Option<PathBuf> {
+    let mut start = [0; 256];
+    let len = File::open(script).ok()?.read_at(&mut start, 0).ok()?;
+    let text = String::from_utf8_lossy(start[..len].strip_prefix(b"#!")?);
+    Path::new(text.split_whitespace().next()?)
+        .canonicalize()
+        .ok()
+}
+
 /// An entry of the image.
 #[derive(Clone)]
 pub(super) enum Node {
@@ -119,12 +129,13 @@ impl Image {
         let executable = match &process.source {
             Source::Linked(_) => Path::new("/usr/bin").join(name),
             Source::Command(path) => {
-                let real = path.canonicalize().unwrap_or_else(|_| path.clone());
+                let script = path.canonicalize().unwrap_or_else(|_| path.clone());
+                let real = interpreter(&script).unwrap_or_else(|| script.clone());
                 let directory = real.parent().filter(|directory| directory.ends_with("bin"));
                 if let Some(prefix) = directory.and_then(Path::parent) {
                     roots.extend(BESIDE_EXECUTABLE.map(|name| prefix.join(name)));
                 }
-                roots.push(path.clone());
+                roots.extend([path.clone(), real.clone()]);
                 real
             }
         };
@@ -228,9 +239,11 @@ impl Image {
                 self.depend_on(real);
                 // A script sees the name by which it was executed.
                 let name = if self.contains(path) { path } else { real };
+                let running = unmonitored(|| interpreter(real)).unwrap_or_else(|| real.clone());
+                self.depend_on(&running);
                 Ok(ExecutableFile {
                     real: name.to_owned(),
-                    path: real.clone(),
+                    path: running,
                 })
             }
             Node::Link(_) | Node::Generated(_) | Node::Directory => fail(Errno::EACCES),

@@ -10,7 +10,7 @@ use nix::errno::Errno;
 use nix::libc::{self, flock};
 
 use super::call::{Call, NOW, Outcome, fail};
-use super::descriptor::{Description, Pollers};
+use super::descriptor::{Description, Object, Pollers};
 use super::file::File;
 use crate::platform::memory::{field, structure};
 
@@ -120,6 +120,10 @@ impl Drop for Holder {
 
 pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: i32) -> Outcome {
     let (locks, description) = (&call.kernel.machine.locks, call.description(descriptor)?);
+    // Nothing can change an installed file.
+    if matches!(description.object, Object::Installed(_)) {
+        return Ok(0);
+    }
     let (file, kind) = (
         File::of(&description, Errno::EINVAL)?,
         operation & !libc::LOCK_NB,
@@ -152,6 +156,13 @@ pub(super) async fn record_lock(
     command: i32,
     address: u64,
 ) -> Outcome {
+    if matches!(open.object, Object::Installed(_)) {
+        if matches!(command, libc::F_GETLK | libc::F_OFD_GETLK) {
+            call.memory
+                .write(address, &(libc::F_UNLCK as i16).to_ne_bytes())?;
+        }
+        return Ok(0);
+    }
     let (locks, file) = (&call.kernel.machine.locks, File::of(open, Errno::EBADF)?);
     let bytes = call.memory.read(address, size_of::<flock>())?;
     let kind = i32::from(i16::from_ne_bytes(field(&bytes, offset_of!(flock, l_type))));

@@ -360,7 +360,7 @@ pub(super) async fn set_mode(call: Call<'_>, at: At, flags: i32, mode: u32) -> O
 pub(super) async fn set_times(call: Call<'_>, at: At, times: u64) -> Outcome {
     let modified = match times {
         0 => [0, libc::UTIME_NOW as u64],
-        _ => call.memory.words(times + 16)?,
+        _ => call.memory.words(times.wrapping_add(16))?,
     };
     let set = |attributes: &mut Attributes, _: &Metadata, now| match modified[1] as i64 {
         libc::UTIME_OMIT => {}

@@ -101,6 +101,8 @@ struct Kernel {
     /// The threads by their IDs. The first is the main thread.
     threads: RefCell<BTreeMap<i32, Rc<Thread>>>,
     threads_started: Cell<i32>,
+    /// The number of tasks of its threads. They can outlast the threads.
+    tasks: Cell<u32>,
     descriptors: RefCell<Descriptors>,
     /// The soft and the hard limit on descriptors.
     descriptor_limit: Cell<[u64; 2]>,
@@ -132,8 +134,9 @@ impl Kernel {
             executable: RefCell::default(),
             threads: RefCell::default(),
             threads_started: Cell::new(0),
+            tasks: Cell::new(0),
             descriptors: RefCell::new(Descriptors::standard(&machine.pollers)),
-            descriptor_limit: Cell::new([DESCRIPTORS_MAX as u64; 2]),
+            descriptor_limit: Cell::new([DESCRIPTORS_MAX as u64, 1 << 20]),
             signals: parent
                 .map(|parent| parent.signals.inherited())
                 .unwrap_or_default(),
@@ -187,17 +190,28 @@ impl Kernel {
             return;
         }
         self.exit.set(Some(exit));
+        self.machine.futexes.forget(self.id);
+        let threads = self.threads.take();
+        for thread in threads.values().filter(|_| self.shares_memory.get()) {
+            self.machine.futexes.abandon_mutexes(self, thread);
+        }
         // Linux reports the end of the main thread only after that of the others.
-        for thread in self.threads.take().values().rev() {
+        for thread in threads.values().rev() {
             thread.tracee.kill();
             thread.wake();
         }
-        self.machine.futexes.forget(self.id);
         drop(self.descriptors.take());
         self.machine.locks.release(Owner::Process(self.id), None);
-        self.machine.processes.borrow_mut().remove(&self.id);
-        family::announce(self, exit);
-        self.pollers.wake();
+        self.announce_if_released();
+    }
+
+    /// Makes the end of the process visible, once none of its calls holds a file open.
+    fn announce_if_released(&self) {
+        if let (Some(exit), 0) = (self.exit.get(), self.tasks.get()) {
+            self.machine.processes.borrow_mut().remove(&self.id);
+            family::announce(self, exit);
+            self.pollers.wake();
+        }
     }
 
     /// Fails the run, even if faults are active, and ends the process.

@@ -128,12 +128,29 @@ pub(super) fn changeable(kernel: &Kernel, path: &Path) -> Outcome<Option<u64>> {
     }
 }
 
+/// Returns the descriptor that a path such as `/dev/stdin` or `/dev/fd/3` stands for.
+fn descriptor_at(path: &Path) -> Option<i32> {
+    let name = path.to_str()?;
+    let standard = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
+    if let Some(number) = standard.iter().position(|known| *known == name) {
+        return Some(number as i32);
+    }
+    let number = name
+        .strip_prefix("/dev/fd/")
+        .or(name.strip_prefix("/proc/self/fd/"));
+    number?.parse().ok()
+}
+
 pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outcome {
     let kernel = call.kernel;
     let path = at.resolve(call)?;
     let has = |flag: i32| flags & flag == flag;
     if has(libc::O_TMPFILE) {
         return fail(Errno::EOPNOTSUPP);
+    }
+    if let Some(descriptor) = descriptor_at(&path) {
+        return descriptor::duplicate(call, descriptor, flags, 0)
+            .map_err(|failure| failure.replace(Errno::EBADF, Errno::ENOENT));
     }
     let object = match Place::of(kernel, &path, !has(libc::O_NOFOLLOW)) {
         Place::Device(device) => Object::Device(device),

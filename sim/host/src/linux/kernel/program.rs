@@ -34,7 +34,7 @@ use crate::process::Source;
 /// Hides `rdrand` and `rdseed` from OpenSSL, BoringSSL and aws-lc. A process cannot trap them.
 const NO_HARDWARE_RANDOMNESS: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
 
-const SEARCH_PATH: (&str, &str) = ("PATH", "/usr/local/bin:/usr/bin:/bin");
+const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// The reason why a program could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -142,7 +142,7 @@ fn start(
     let running = Running(Kernel::add(&program, None));
     let kernel = &running.0;
     provide_files(kernel)?;
-    let tracee = tracer::spawn(command(&program, &libraries), &program.pages)?;
+    let tracee = tracer::spawn(command(&program), &program.pages)?;
     let registers = enter(kernel, &tracee, program.image.first_executable())?;
     tracer::confine(&tracee, &program.pages)?;
     let thread = Thread::add(kernel, tracee, registers, ThreadSignals::default());
@@ -161,26 +161,34 @@ fn library_directories() -> Vec<PathBuf> {
     directories
 }
 
-fn command(program: &Program, libraries: &[PathBuf]) -> Command {
-    let mut defaults = BTreeMap::<OsString, OsString>::new();
-    let mut add = |(name, value): (&str, &str)| defaults.insert(name.into(), value.into());
-    add(NO_HARDWARE_RANDOMNESS);
-    let mut command = match &program.process.source {
+/// Returns the environment variables that a process needs, unless the program sets them.
+pub(super) fn required_variables(is_linked: bool) -> BTreeMap<OsString, OsString> {
+    let (name, value) = NO_HARDWARE_RANDOMNESS;
+    let mut variables = BTreeMap::from([(name.into(), value.into())]);
+    // The search path shifts the process's addresses, so it is passed on only if needed.
+    if let Some(search_path) = env::var_os("LD_LIBRARY_PATH").filter(|_| is_linked) {
+        let libraries = library_directories();
+        let is_used = |path: &PathBuf| {
+            path.canonicalize()
+                .is_ok_and(|real| libraries.contains(&real))
+        };
+        let used = env::join_paths(env::split_paths(&search_path).filter(is_used));
+        if let Some(used) = used.ok().filter(|used| !used.is_empty()) {
+            variables.insert("LD_LIBRARY_PATH".into(), used);
+        }
+    }
+    variables
+}
+
+fn command(program: &Program) -> Command {
+    let source = &program.process.source;
+    let mut defaults = required_variables(matches!(source, Source::Linked(_)));
+    let mut command = match source {
         Source::Command(path) => {
-            add(SEARCH_PATH);
+            defaults.insert("PATH".into(), SEARCH_PATH.into());
             Command::new(path)
         }
         Source::Linked(_) => {
-            // The search path shifts the process's addresses, so it is passed on only if needed.
-            let search_path = env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
-            let is_used = |path: &PathBuf| {
-                path.canonicalize()
-                    .is_ok_and(|real| libraries.contains(&real))
-            };
-            let used = env::join_paths(env::split_paths(&search_path).filter(is_used));
-            if let Some(used) = used.ok().filter(|used| !used.is_empty()) {
-                defaults.insert("LD_LIBRARY_PATH".into(), used);
-            }
             defaults.retain(|name, _| !program.process.environment.contains_key(name));
             let hidden: Vec<OsString> = defaults.keys().cloned().collect();
             defaults.insert(HIDDEN_VARIABLES.into(), hidden.join(" ".as_ref()));

@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::signal::Signal;
 
 use super::call::{Call, Failure, Outcome, fail, never_restarted, unsupported};
 use super::descriptor::{Events, Object};
@@ -143,6 +144,8 @@ pub(super) struct ThreadSignals {
     saved: Cell<Option<u64>>,
     /// The start and the length of the alternate stack.
     stack: Cell<[u64; 2]>,
+    /// The signal of the CPU whose handler is running.
+    fault: Cell<Option<Signal>>,
 }
 
 impl ThreadSignals {
@@ -191,10 +194,13 @@ pub(super) fn termination_signal(kernel: &Kernel) -> Option<i32> {
 /// Sends a signal to the first thread of a process that does not block it.
 pub(super) fn send(kernel: &Kernel, info: Info) {
     let threads = kernel.threads.borrow();
-    let thread = threads
+    let accepting = threads
         .values()
-        .find(|thread| !thread.signals.blocks(info.signal));
-    let thread = thread.cloned();
+        .filter(|thread| !thread.signals.blocks(info.signal));
+    // Linux may choose any of them. A thread in a crash handler expects its own signal.
+    let thread = accepting
+        .min_by_key(|thread| thread.signals.fault.get().is_none())
+        .cloned();
     drop(threads);
     send_to(kernel, thread.as_deref(), info);
 }
@@ -272,20 +278,27 @@ pub(super) fn finish(call: Call<'_>, completion: Completion) -> Outcome<()> {
 
 fn deliver(call: Call<'_>, info: Info) -> Outcome<()> {
     if !call.kernel.signals.handles(info.signal) {
-        if info.signal == libc::SIGABRT {
+        // A crash handler ends with `abort`, or raises the signal again.
+        if let Some(fault) = call.thread.signals.fault.get()
+            && info.process == call.kernel.id
+        {
+            return report::fault(call, fault);
+        } else if info.signal == libc::SIGABRT {
             report::leave_core_file(call);
         }
         call.kernel.end(Exit::Signal(info.signal));
         return Err(Failure::Ended);
     }
     if enter_handler(call, info.signal, &info.bytes()).is_err() {
-        return report::fault(call, nix::sys::signal::Signal::SIGSEGV);
+        return report::fault(call, Signal::SIGSEGV);
     }
     Ok(())
 }
 
 /// Enters the handler of a signal that the CPU has raised. Returns `false` if that is impossible.
-pub(super) fn handle_fault(call: Call<'_>, signal: i32, information: &[u8; 128]) -> bool {
+pub(super) fn handle_fault(call: Call<'_>, fault: Signal, information: &[u8; 128]) -> bool {
+    let signal = fault as i32;
+    call.thread.signals.fault.set(Some(fault));
     call.kernel.signals.handles(signal)
         && !call.thread.signals.blocks(signal)
         && enter_handler(call, signal, information).is_ok()
@@ -324,6 +337,7 @@ fn enter_handler(call: Call<'_>, signal: i32, information: &[u8; 128]) -> nix::R
 }
 
 pub(super) fn sigreturn(call: Call<'_>) -> Outcome {
+    call.thread.signals.fault.take();
     set_mask(call, frame::leave(call)?);
     Ok(call.thread.registers.get().rax as i64)
 }

@@ -7,9 +7,9 @@ use std::task::Waker;
 use nix::errno::Errno;
 use nix::libc;
 
-use super::Kernel;
 use super::call::{Call, Failure, Outcome, fail, unsupported};
 use super::signal::ThreadSignals;
+use super::{Exit, Kernel};
 use crate::platform::tracer::{Registers, Tracee};
 
 /// The maximum number of threads of a process.
@@ -24,6 +24,8 @@ pub(super) struct Thread {
     pub(super) registers: Cell<Registers>,
     /// The address of the word that its exit clears, or 0.
     pub(super) exit_word: Cell<u64>,
+    /// The address of the list of its robust mutexes, or 0.
+    pub(super) robust_list: Cell<u64>,
     pub(super) name: Cell<[u8; 16]>,
     pub(super) signals: ThreadSignals,
     /// The simulated CPU time, in nanoseconds.
@@ -46,6 +48,7 @@ impl Thread {
             tracee,
             registers: Cell::new(registers),
             exit_word: Cell::new(0),
+            robust_list: Cell::new(0),
             name: Cell::default(),
             signals,
             cpu_time: Cell::new(0),
@@ -65,21 +68,21 @@ impl Thread {
 }
 
 /// Ends the calling thread.
-pub(super) fn exit(call: Call<'_>) -> Outcome {
+pub(super) fn exit(call: Call<'_>, code: u8) -> Outcome {
     let Call { kernel, thread, .. } = call;
-    if thread.id == kernel.id {
+    if kernel.threads.borrow().len() == 1 {
+        kernel.end(Exit::Code(code));
+        return Err(Failure::Ended);
+    } else if thread.id == kernel.id {
         return unsupported("a main thread that exits before its process");
     }
+    kernel.machine.futexes.abandon_mutexes(kernel, thread);
     // `pthread_join` waits for this word. No other thread runs before this one is gone.
     let word = thread.exit_word.get();
     if word != 0 && call.memory.write(word, &[0; 4]).is_ok() {
         kernel.machine.futexes.wake_one(call, word);
     }
-    // The call fails, because the thread does not return from it.
-    thread
-        .tracee
-        .call(libc::SYS_exit, [0; 6])
-        .unwrap_or_default();
+    thread.tracee.exit();
     kernel.threads.borrow_mut().remove(&thread.id);
     Err(Failure::Ended)
 }

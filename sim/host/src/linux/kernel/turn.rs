@@ -40,16 +40,35 @@ const JITTER_MAX: u64 = 256;
 /// The reason why a thread's turn has ended.
 pub(super) enum Turn {
     Call(Request),
-    /// It has read the time stamp counter many times.
+    /// It has read the time stamp counter many times, or has entered the handler of a fault.
     Yield,
     Cycle(Cycle),
 }
 
+/// A guard that counts a task of a process.
+struct Task(Rc<Kernel>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.tasks.update(|count| count - 1);
+        self.0.announce_if_released();
+    }
+}
+
 /// Runs a thread until it or its process ends.
-pub(super) async fn run(kernel: Rc<Kernel>, thread: Rc<Thread>) {
+pub(super) fn run(kernel: Rc<Kernel>, thread: Rc<Thread>) -> impl Future<Output = ()> {
+    kernel.tasks.update(|count| count + 1);
+    let task = Task(kernel);
+    async move {
+        let task = task;
+        run_until_end(&task.0, &thread).await;
+    }
+}
+
+async fn run_until_end(kernel: &Rc<Kernel>, thread: &Thread) {
     let mut serving = pin!(serve(Call {
-        kernel: &kernel,
-        thread: &thread,
+        kernel,
+        thread,
         memory: thread.tracee.memory(),
     }));
     poll_fn(|context| {
@@ -57,8 +76,8 @@ pub(super) async fn run(kernel: Rc<Kernel>, thread: Rc<Thread>) {
             return Poll::Ready(());
         }
         thread.waker.borrow_mut().clone_from(context.waker());
-        while thread.id == kernel.id && kernel.alarm.read(&kernel, context).is_ready() {
-            signal::send(&kernel, Info::of(libc::SIGALRM));
+        while thread.id == kernel.id && kernel.alarm.read(kernel, context).is_ready() {
+            signal::send(kernel, Info::of(libc::SIGALRM));
         }
         serving.as_mut().poll(context).map(drop)
     })
@@ -103,6 +122,7 @@ async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<C
     let is_private = call.kernel.executable.borrow().is_loading()
         || [
             libc::SYS_rt_sigreturn,
+            libc::SYS_set_robust_list,
             libc::SYS_sigaltstack,
             request::DIVERT,
         ]
@@ -170,9 +190,10 @@ fn resume(call: Call<'_>) -> Outcome<Turn> {
                 }
             }
             Ok(Stop::Fault(signal, information)) => {
-                if !signal::handle_fault(call, signal as i32, &information) {
+                if !signal::handle_fault(call, signal, &information) {
                     return report::fault(call, signal);
                 }
+                break Turn::Yield;
             }
             Ok(Stop::Timeout) => return report::spinning(call),
             Err(_) => {

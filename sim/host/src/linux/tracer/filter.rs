@@ -9,14 +9,13 @@ use nix::libc::{self, seccomp_data, sock_filter};
 const ARCHITECTURE: u32 = 0xc000_003e;
 
 /// The calls that affect only the process's own memory and threads.
-const ALLOWED: [i64; 7] = [
+const ALLOWED: [i64; 6] = [
     libc::SYS_arch_prctl,
     libc::SYS_brk,
     libc::SYS_madvise,
     libc::SYS_mprotect,
     libc::SYS_mremap,
     libc::SYS_munmap,
-    libc::SYS_set_robust_list,
 ];
 
 /// Returns the instructions of a filter that stops the thread at every call, except for those

@@ -211,6 +211,10 @@ impl Tracee {
             return match waitpid(self.id, Some(WaitPidFlag::__WALL)) {
                 Err(Errno::EINTR) => continue,
                 Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP)) => Ok(Event::Call),
+                // The end of a main thread is not reported while other threads await the tracer.
+                Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXIT)) => {
+                    ptrace::cont(self.id, None).and(Err(Errno::ESRCH))
+                }
                 Ok(WaitStatus::Stopped(_, signal)) => Ok(Event::Signal(signal)),
                 Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(_) => {
                     self.is_reaped.set(true);
@@ -218,6 +222,15 @@ impl Tracee {
                 }
                 Ok(_) => Ok(Event::Other),
             };
+        }
+    }
+
+    /// Ends and reaps a thread other than the main one.
+    pub(super) fn exit(&self) {
+        // Both fail, because the thread does not return from the call.
+        self.call(libc::SYS_exit, [0; 6]).unwrap_or_default();
+        while !self.is_reaped.get() {
+            drop(self.wait());
         }
     }
 

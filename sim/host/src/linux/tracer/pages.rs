@@ -15,7 +15,7 @@ use super::sys::{STUB, SharedClocks};
 pub(super) const CODE: u64 = 0x6100_0000_0000;
 pub(super) const DATA: u64 = CODE + 0x1000;
 pub(super) const SCRATCH: u64 = CODE + 0x2000;
-pub(super) const LEN: u64 = 0x4000;
+pub(super) const LEN: u64 = 0x2_0000;
 
 /// The address of the code that returns from a signal handler.
 pub(in crate::platform) const SIGNAL_RETURN: u64 = CODE + 0x10;

@@ -74,6 +74,7 @@ pub(in crate::platform) fn spawn(
     let tracee = step("wait for the program", Tracee::adopt(id, None))?;
     let options = Options::PTRACE_O_TRACESECCOMP
         | Options::PTRACE_O_EXITKILL
+        | Options::PTRACE_O_TRACEEXIT
         | Options::PTRACE_O_TRACECLONE
         | Options::PTRACE_O_TRACEFORK;
     step("trace the program", ptrace::setoptions(id, options))?;

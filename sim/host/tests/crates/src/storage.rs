@@ -36,7 +36,7 @@ pub(crate) fn fjall() -> Checked {
         items.insert(number.to_be_bytes(), vec![7; 3_000])?;
         database.persist(fjall::PersistMode::SyncAll)?;
         // This leads to compactions, which the workers pass to each other.
-        if number % 8 == 7 {
+        if number % 16 == 7 {
             items.rotate_memtable_and_wait()?;
         }
         Ok(())

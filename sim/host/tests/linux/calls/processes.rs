@@ -20,7 +20,7 @@ use crate::linux::MILLISECOND;
 on_both_kernels! {
     fn child_has_its_pipes_directory_environment_and_exit_code(directory: &Path) {
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", "tr a-z A-Z | tee copy; echo $MODE >&2; exit 3"]);
+        command.args(["-c", "cat /dev/stdin | tr a-z A-Z | tee copy; echo $MODE >&2; exit 3"]);
         command.env("MODE", "fast").current_dir(directory);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         child.stdin.take().unwrap().write_all(b"text")?;

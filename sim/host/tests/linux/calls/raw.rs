@@ -75,6 +75,21 @@ pub(in crate::linux) fn hardware_random() -> Option<u64> {
     Some(number)
 }
 
+/// Causes a segmentation fault, whose handler aborts.
+pub(in crate::linux) fn crash_with_a_handler() {
+    extern "C" fn handler(_: i32) {
+        std::process::abort();
+    }
+    handle(
+        Signal::SIGSEGV,
+        SigHandler::Handler(handler),
+        SaFlags::empty(),
+    )
+    .unwrap();
+    // SAFETY: the instruction only raises the signal.
+    unsafe { std::arch::asm!("mov byte ptr [{}], 0", in(reg) 8_usize) };
+}
+
 /// Increments a counter without changing any register or flag.
 pub(in crate::linux) fn increment(counter: &std::sync::atomic::AtomicU64) {
     // SAFETY: the instruction is an atomic increment of a valid word.
@@ -245,5 +260,36 @@ on_both_kernels! {
             Errno::result(libc::shmctl(id, libc::IPC_RMID, null_mut()))?;
             assert_eq!((other.read_volatile(), status.shm_nattch, status.shm_segsz), (7, 1, PAGE));
         }
+    }
+
+    fn robust_mutex_reports_that_its_owner_has_ended() {
+        let mutex = map_shared(None)?.as_ptr().cast_mut().cast::<libc::pthread_mutex_t>();
+        // SAFETY: the mutex is in memory that is never unmapped, and is initialized first.
+        unsafe {
+            let mut attributes = std::mem::zeroed();
+            libc::pthread_mutexattr_setrobust(&raw mut attributes, libc::PTHREAD_MUTEX_ROBUST);
+            libc::pthread_mutexattr_setpshared(&raw mut attributes, libc::PTHREAD_PROCESS_SHARED);
+            libc::pthread_mutex_init(mutex, &raw const attributes);
+            waitpid(fork(|| libc::pthread_mutex_lock(mutex))?, None)?;
+            assert_eq!(libc::pthread_mutex_trylock(mutex), libc::EOWNERDEAD);
+        }
+    }
+
+    fn killed_child_has_closed_its_listener_when_it_is_reaped() {
+        for _ in 0..8 {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+            let address = listener.local_addr()?;
+            let child = fork(move || i32::from(listener.accept().is_ok()))?;
+            thread::sleep(MILLISECOND);
+            nix::sys::signal::kill(child, Signal::SIGKILL)?;
+            waitpid(child, None)?;
+            std::net::TcpListener::bind(address)?;
+        }
+    }
+
+    fn exit_of_the_only_thread_ends_its_process() {
+        // SAFETY: the call does not return.
+        let child = fork(|| unsafe { libc::syscall(libc::SYS_exit, 9) } as i32)?;
+        assert_eq!(waitpid(child, None)?, WaitStatus::Exited(child, 9));
     }
 }

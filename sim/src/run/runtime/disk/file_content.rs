@@ -40,6 +40,19 @@ enum Change {
 }
 
 impl Change {
+    /// The place of a change that a partial sync has made durable.
+    const NOTHING: Self = Self::Write {
+        at: 0,
+        data: Vec::new(),
+    };
+
+    const fn as_write(&mut self) -> Option<(&mut usize, &mut Vec<u8>)> {
+        if let Self::Write { at, data } = self {
+            return Some((at, data));
+        }
+        None
+    }
+
     /// Returns the range that the change writes in a file of `len` bytes.
     fn written(&self, len: usize) -> Option<Range<usize>> {
         match self {
@@ -255,42 +268,64 @@ impl FileContent {
         len
     }
 
-    /// Makes only a range of the contents durable, and returns the number of bytes. If the
-    /// length has changed other than by writes, that needs a complete sync.
-    pub(super) fn sync_range(&mut self, range: Range<usize>) -> u64 {
-        let is_write = |(change, _): &(Change, Durability)| {
-            matches!(change, Change::Append(_) | Change::Write { .. })
-        };
-        let synced = self.read().and_then(|content| content.get(range.clone()));
-        let synced = synced.filter(|_| self.changes.iter().all(is_write));
-        let Some(synced) = synced.map(<[u8]>::to_vec) else {
-            return self.finish_sync(self.begin_sync());
-        };
+    /// Completes a sync of only a range and of the length. Returns the number of bytes made
+    /// durable.
+    pub(super) fn sync_range(&mut self, point: SyncPoint, range: Range<usize>) -> u64 {
+        let count = self.covered(point);
+        self.fix_offsets();
         let durable = self.durable.get_or_insert_default();
-        let mut len = durable.len();
-        let mut inside = 0;
-        // The earlier changes must neither move nor overwrite the range if they survive.
-        for (index, (change, _)) in self.changes.iter_mut().enumerate() {
+        let mut len = 0;
+        for index in 0..count {
+            // If the earlier changes survive a crash, they must not undo this one.
+            let (earlier, [(change, Durability::Unsynced), ..]) = self.changes.split_at_mut(index)
+            else {
+                continue;
+            };
+            let earlier = earlier
+                .iter_mut()
+                .filter_map(|(change, _)| change.as_write());
+            if let Change::Resize(new) = *change {
+                resize(durable, new);
+                for (at, data) in earlier {
+                    data.truncate(new.saturating_sub(*at));
+                    *at = new.min(*at);
+                }
+                *change = Change::NOTHING;
+            } else if let Some((at, data)) = change.as_write() {
+                let start = range.start.clamp(*at, *at + data.len());
+                let end = range.end.clamp(start, *at + data.len());
+                let synced = &data[start - *at..end - *at];
+                earlier.for_each(|(at, data)| overwrite(data, *at, synced, start));
+                if !synced.is_empty() {
+                    write(durable, start, synced);
+                }
+                len += synced.len() as u64;
+                if synced.len() == data.len() {
+                    *change = Change::NOTHING;
+                }
+            }
+        }
+        let is_done = |(change, _): &&(Change, Durability)| *change == Change::NOTHING;
+        let done = self.changes.iter().take_while(is_done).count();
+        self.changes.drain(..done);
+        self.retired += done as u64;
+        self.syncs.record(range);
+        len
+    }
+
+    /// Turns appends into writes, so that they stay in place if the durable length changes.
+    fn fix_offsets(&mut self) {
+        let mut len = self.durable.as_ref().map_or(0, Vec::len);
+        for (change, _) in &mut self.changes {
             if let Change::Append(data) = change {
                 let data = std::mem::take(data);
                 *change = Change::Write { at: len, data };
             }
-            if let Change::Write { at, data } = change {
-                len = len.max(*at + data.len());
-                let start = range.start.max(*at);
-                let end = range.end.min(*at + data.len());
-                if start < end {
-                    let new = &synced[start - range.start..end - range.start];
-                    data[start - *at..end - *at].copy_from_slice(new);
-                    inside += usize::from(index == inside && new.len() == data.len());
-                }
+            if let Change::Resize(new) = change {
+                len = *new;
             }
+            len = change.written(len).map_or(len, |range| len.max(range.end));
         }
-        self.changes.drain(..inside);
-        self.retired += inside as u64;
-        write(durable, range.start, &synced);
-        self.syncs.record(range);
-        synced.len() as u64
     }
 
     /// Fails a sync. The changes that it covers are lost in the next crash unless
@@ -392,7 +427,7 @@ impl FileContent {
                 Change::Write { at, data } => (*at, data),
                 Change::Resize(new) if index < length_point => {
                     len = *new;
-                    durable.resize(len, 0);
+                    resize(durable, len);
                     continue;
                 }
                 // Later data is in blocks that the surviving metadata may not refer to.
@@ -400,7 +435,7 @@ impl FileContent {
             };
             len = len.max(at + data.len());
             if index < length_point {
-                durable.resize(len, 0);
+                resize(durable, len);
             }
             let end = durable.len().min(at + data.len());
             for page in at / PAGE..end.div_ceil(PAGE) {
@@ -439,19 +474,31 @@ pub(super) fn copy(bytes: &[u8]) -> Vec<u8> {
 
 /// Changes the length. Space that a server reserves for its log takes no memory until it is used.
 fn resize(content: &mut Vec<u8>, len: usize) {
-    if len <= 2 * content.len() {
-        return content.resize(len, 0);
+    if len <= content.len() {
+        content.truncate(len);
+    } else if len <= 2 * content.len() {
+        content.extend_from_slice(&vec![0; len - content.len()]);
+    } else {
+        let old = std::mem::replace(content, vec![0; len]);
+        content[..old.len()].copy_from_slice(&old);
     }
-    let old = std::mem::replace(content, vec![0; len]);
-    content[..old.len()].copy_from_slice(&old);
 }
 
 fn write(content: &mut Vec<u8>, at: usize, data: &[u8]) {
     let end = at + data.len();
     if content.len() < end {
-        content.resize(end, 0);
+        resize(content, end);
     }
     content[at..end].copy_from_slice(data);
+}
+
+/// Copies the part of `new` that overlaps `old`. Both have their offsets in the file.
+fn overwrite(old: &mut [u8], old_at: usize, new: &[u8], new_at: usize) {
+    let start = old_at.max(new_at);
+    let end = (old_at + old.len()).min(new_at + new.len());
+    if start < end {
+        old[start - old_at..end - old_at].copy_from_slice(&new[start - new_at..end - new_at]);
+    }
 }
 
 /// Makes one change durable.

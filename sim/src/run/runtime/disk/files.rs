@@ -403,7 +403,8 @@ impl SimFile {
                 return Err(Errno::EFBIG);
             }
             let key = key.map(|key| key.with(self.handle).with(start as u64));
-            match key.filter(|key| key.with(0).chance(0.5)) {
+            // The system call of a process is complete when it returns.
+            match key.filter(|key| !tree.serves_processes && key.with(0).chance(0.5)) {
                 Some(key) => tree.background.submit(Write {
                     handle: self.handle,
                     entry: self.entry.clone(),
@@ -519,13 +520,7 @@ impl SimFile {
         let mut has_reached_disk = false;
         let finish = |tree: &mut FileTree| {
             has_reached_disk = true;
-            let len = match range {
-                None => tree.finish_sync(&self.entry, point),
-                Some(range) => {
-                    tree.finish_sync(&self.entry, point.without_content());
-                    self.entry.content()?.sync_range(range)
-                }
-            };
+            let len = tree.finish_partial_sync(&self.entry, point, range);
             if self.take_failures() && !is_v1 {
                 return Err(Errno::EIO);
             }

@@ -101,7 +101,22 @@ impl EntryLog {
 
     /// Makes the changes to one directory before `end` durable, with their dependencies.
     pub(super) fn sync_folder(&mut self, folder: DirectoryId, end: u64) {
-        let (mut folders, mut links) = (BTreeSet::from([folder]), BTreeSet::new());
+        self.sync_selected(BTreeSet::from([folder]), BTreeSet::new(), end);
+    }
+
+    /// Makes the changes from `start` on durable, with their dependencies.
+    pub(super) fn sync_since(&mut self, start: u64) {
+        let changes = self.pending.range(start..);
+        let links = changes.flat_map(|(_, change)| change.links().cloned());
+        self.sync_selected(BTreeSet::new(), links.collect(), self.end);
+    }
+
+    fn sync_selected(
+        &mut self,
+        mut folders: BTreeSet<DirectoryId>,
+        mut links: BTreeSet<Link>,
+        end: u64,
+    ) {
         let mut covered = BTreeSet::new();
         for (position, change) in self.pending.range(..end).rev() {
             let is_needed = |link: &Link| folders.contains(&link.0) || links.contains(link);

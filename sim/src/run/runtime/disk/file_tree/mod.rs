@@ -8,7 +8,7 @@ mod undone;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
@@ -93,13 +93,6 @@ impl Entry {
 pub(super) struct TreePoint {
     names: u64,
     content: Option<SyncPoint>,
-}
-
-impl TreePoint {
-    pub(super) const fn without_content(self) -> Self {
-        let content = None;
-        Self { content, ..self }
-    }
 }
 
 /// The file system of one node, as seen by programs. The root directory `/` always exists.
@@ -236,8 +229,7 @@ impl FileTree {
         if self.find(path).is_ok() {
             return Ok(());
         }
-        let missing = path.ancestors().take_while(|path| self.find(path).is_err());
-        let changed: Vec<&Path> = missing.filter_map(Path::parent).collect();
+        let start = self.log.end();
         self.create_folders(data.and(path.parent()).unwrap_or(path))?;
         if let Some(data) = data {
             let flags = OpenFlags {
@@ -245,12 +237,13 @@ impl FileTree {
                 create: true,
                 ..OpenFlags::default()
             };
-            self.open(path, flags)?.content()?.write(None, data);
+            let entry = self.open(path, flags)?;
+            let mut content = entry.content()?;
+            content.write(None, data);
+            let point = content.begin_sync();
+            content.finish_sync(point);
         }
-        for path in changed.into_iter().chain([path]) {
-            let entry = self.find(path)?;
-            self.finish_sync(&entry, self.begin_sync(path, &entry));
-        }
+        self.log.sync_since(start);
         Ok(())
     }
 
@@ -334,14 +327,25 @@ impl FileTree {
 
     /// Completes a sync and returns the number of bytes made durable.
     pub(super) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
+        self.finish_partial_sync(entry, point, None)
+    }
+
+    /// Completes a sync, which covers only `range` of a file if there is one.
+    pub(super) fn finish_partial_sync(
+        &mut self,
+        entry: &Entry,
+        point: TreePoint,
+        range: Option<Range<usize>>,
+    ) -> u64 {
         match (self.model, entry.folder()) {
             (SimulationModel::V1, _) => self.log.sync_all(point.names),
             _ if self.file_system == FileSystem::Ext4 => self.log.sync_all(point.names),
             (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.names),
             (SimulationModel::V2, None) => {}
         }
-        match (entry.content(), point.content) {
-            (Ok(mut content), Some(point)) => content.finish_sync(point),
+        match (entry.content(), point.content, range) {
+            (Ok(mut content), Some(point), None) => content.finish_sync(point),
+            (Ok(mut content), Some(point), Some(range)) => content.sync_range(point, range),
             _ => 0,
         }
     }
