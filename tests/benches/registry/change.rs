@@ -8,7 +8,6 @@ use steadfast::process::ProcessId;
 use steadfast::registry::Removal;
 
 use crate::fixture::{Backend, Fixture, executor};
-use crate::hybrid::Hybrid;
 use crate::meter::{median, process_time};
 use crate::names::{Name, SCOPE};
 use crate::peers;
@@ -31,11 +30,11 @@ pub(crate) fn compare(thorough: bool) {
         work();
         (process_time() - before).as_nanos() as f64 / f64::from(count)
     };
-    let names = ["memory", "partitioned", "hybrid", "ractor"];
+    let names = ["memory", "partitioned", "ractor"];
     let mut costs = names.map(|_| LifecycleCosts::default());
     let mut pairs = [Vec::new(), Vec::new()];
     for _ in 0..rounds {
-        let [memory, partitioned, hybrid, ractor] = &mut costs;
+        let [memory, partitioned, ractor] = &mut costs;
         let backends = [
             (Backend::Memory, memory),
             (Backend::Partitioned, partitioned),
@@ -51,15 +50,12 @@ pub(crate) fn compare(thorough: bool) {
             }));
             executor.block_on(kill_all(&fixture, processes));
         }
-        let cost = |named| run(&mut || executor.block_on(hybrid_lifecycle(count, named)));
-        hybrid.named.push(cost(true));
-        hybrid.unnamed.push(cost(false));
         let cost = |named| run(&mut || executor.block_on(ractor_lifecycle(count, named)));
         ractor.named.push(cost(true));
         ractor.unnamed.push(cost(false));
     }
     let costs = costs.map(|costs| (median(costs.named), median(costs.unnamed)));
-    let (ractor, ractor_unnamed) = costs[3];
+    let (ractor, ractor_unnamed) = costs[2];
     println!(
         "\nstart, register, end, clean up; {count} at once: ns of processor time, speed by ractor"
     );
@@ -85,21 +81,6 @@ async fn lifecycle(backend: Backend, count: u32, named: bool) {
     let processes = fixture.populate(count, named).await;
     kill_all(&fixture, processes).await;
     assert_eq!(fixture.registry.stats().entries(), 0);
-}
-
-async fn hybrid_lifecycle(count: u32, named: bool) {
-    let fixture = Fixture::new(Backend::Memory).await;
-    let hybrid = Hybrid::new(&fixture);
-    if !named {
-        let processes = (0..count).map(|_| fixture.start_idle()).collect();
-        return kill_all(&fixture, processes).await;
-    }
-    let processes: Vec<_> = (0..count).map(|number| hybrid.start(number)).collect();
-    for (number, process) in (0..count).zip(&processes) {
-        hybrid.register(number, *process);
-    }
-    kill_all(&fixture, processes).await;
-    hybrid.cleaned(count).await;
 }
 
 async fn ractor_lifecycle(count: u32, named: bool) {

@@ -9,7 +9,6 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{RegistryEntry, RegistryError};
 
 use crate::fixture::{Backend, Fixture, executor};
-use crate::hybrid::Hybrid;
 use crate::meter::{median, thread_time};
 use crate::names::{Name, SCOPE, shuffled};
 use crate::peers;
@@ -24,7 +23,6 @@ enum Group {
     Ours,
     Raw,
     Peer,
-    Hybrid,
 }
 
 struct Contender<'a> {
@@ -45,12 +43,8 @@ pub(crate) fn compare(thorough: bool, large: bool) {
     for count in counts {
         let fixture = executor.block_on(Fixture::filled(Backend::Memory, count));
         let many = executor.block_on(Fixture::filled(Backend::Partitioned, count));
-        let hybrid = Hybrid::filled(&fixture, count);
         let mut whereis = raw::<ProcessId>(count);
         whereis.extend(registries(&fixture, &many));
-        whereis.push(contender("hybrid", Group::Hybrid, move |name| {
-            hybrid.find(name).is_some()
-        }));
         let actor = peers::kameo_named(count);
         whereis.push(contender("kameo", Group::Peer, |name| {
             peers::kameo_find(name).is_some()

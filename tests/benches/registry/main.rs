@@ -12,7 +12,6 @@
 
 mod change;
 mod fixture;
-mod hybrid;
 mod lookup;
 mod mass_exit;
 mod meter;

@@ -142,14 +142,6 @@ impl<V> Papaya<V> {
     pub(crate) fn new() -> Self {
         Self(papaya::HashMap::with_hasher(hash()))
     }
-
-    pub(crate) fn remove(&self, name: &str) {
-        self.0.pin().remove(&Borrowed::new(name));
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.0.len()
-    }
 }
 
 impl<V: Stored> Map<V> for Papaya<V> {
