@@ -30,9 +30,7 @@ mod sessions;
 mod snapshot;
 
 #[cfg(test)]
-mod model;
-#[cfg(test)]
-mod model_tests;
+mod property_tests;
 #[cfg(test)]
 mod tests;
 

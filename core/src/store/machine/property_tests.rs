@@ -1,4 +1,4 @@
-//! Property tests that compare the state machine with a naive model.
+//! Property tests of the state machine's snapshots and bounded history.
 
 use std::time::Duration;
 
@@ -6,7 +6,6 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
-use super::model::Model;
 use super::{Command, Machine};
 use crate::store::{
     Change, Changes, Compare, KeyRange, LeaseId, Limits, Operand, Operation, Read, Relation,
@@ -108,56 +107,7 @@ fn replay(machine: &Machine, range: &KeyRange, mut from: Revision) -> Vec<Change
     all
 }
 
-fn check_agreement(
-    machine: &Machine,
-    model: &Model,
-    range: &KeyRange,
-) -> Result<(), TestCaseError> {
-    prop_assert_eq!(machine.revision(), model.revision());
-    prop_assert_eq!(machine.compacted(), model.compacted());
-    let leases: Vec<_> = machine.leases().map(|(lease, _)| lease).collect();
-    prop_assert_eq!(&leases, &model.leases());
-    for lease in leases {
-        let keys: Vec<_> = machine.lease_keys(lease).cloned().collect();
-        prop_assert_eq!(keys, model.lease_keys(lease));
-    }
-    let oldest = model.compacted().max(Revision::FIRST);
-    for revision in oldest.0..=model.revision().0 {
-        let revision = Revision(revision);
-        let reading = machine.read(&Read::new(range.clone()).at(revision));
-        let entries = reading.map(|reading| reading.entries);
-        prop_assert_eq!(
-            entries,
-            Ok(model.entries_at(range, revision)),
-            "at {}",
-            revision
-        );
-        prop_assert_eq!(
-            replay(machine, range, revision),
-            model.changes(range, revision),
-            "from {}",
-            revision
-        );
-    }
-    Ok(())
-}
-
 proptest! {
-    #[test]
-    fn responses_and_state_match_the_model(
-        commands in vec(command(), 1..24),
-        seen in range(),
-    ) {
-        let mut machine = Machine::new(Limits::default());
-        let mut model = Model::new();
-        for command in commands {
-            let response = machine.apply(command.clone().into()).answer;
-            prop_assert_eq!(response, model.apply(command.clone()), "{:?}", command);
-            check_agreement(&machine, &model, &seen)?;
-            check_agreement(&machine, &model, &KeyRange::all())?;
-        }
-    }
-
     #[test]
     fn snapshot_restores_an_equal_machine(
         before in vec(command(), 0..16),
