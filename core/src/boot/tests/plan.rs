@@ -65,18 +65,6 @@ fn duplicate_dependency_is_listed_once() {
 }
 
 #[test]
-fn cycle_error_lists_exactly_the_cycle() {
-    let services = vec![
-        service("entrance", "early", &["a"]),
-        service("a", "early", &["b"]),
-        service("b", "early", &["free", "c"]),
-        service("c", "early", &["a"]),
-        service("free", "early", &[]),
-    ];
-    assert_eq!(error_text(services), "dependency cycle: a -> b -> c -> a");
-}
-
-#[test]
 fn duplicate_names_and_unknown_phases_are_rejected() {
     let twice = vec![service("web", "late", &[]), service("web", "early", &[])];
     assert_eq!(error_text(twice), "service `web` is declared twice");

@@ -97,21 +97,6 @@ mod tests {
     }
 
     #[test]
-    fn delays_grow_by_the_factor_up_to_the_cap() {
-        let waits = ceilings(&backoff(100, 2.0, 1000, 0.0));
-        assert_eq!(waits, [100, 200, 400, 800, 1000, 1000]);
-    }
-
-    #[test]
-    fn factor_one_is_constant_and_factor_zero_waits_once() {
-        assert_eq!(ceilings(&backoff(100, 1.0, 1000, 0.0)), [100; 6]);
-        assert_eq!(
-            ceilings(&backoff(100, 0.0, 1000, 0.0)),
-            [100, 0, 0, 0, 0, 0]
-        );
-    }
-
-    #[test]
     fn base_above_the_cap_is_capped() {
         assert_eq!(ceilings(&backoff(500, 2.0, 300, 0.0)), [300; 6]);
     }

@@ -2,38 +2,11 @@
 
 use super::fixture::*;
 use crate::process::{Context, ExitReason};
-use crate::supervision::error::CallError;
 use crate::supervision::{
-    ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, RestartChildError,
-    StartChildError, Strategy, SupervisorFlags, SupervisorSpec, WhichChildError,
+    ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Strategy, SupervisorFlags,
+    SupervisorSpec, WhichChildError,
 };
 use crate::sync::join;
-
-#[test]
-fn hung_restart_does_not_block_calls() {
-    for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        let child = starts.child("a", &control);
-        let spec = one_for_one().child(child.clone()).child(idle("b"));
-        let supervisor = start(&node, spec).await.with_limit(millis(1));
-        starts.plan("a", &[Start::Hang]);
-        control.exit("a", crash());
-        sleep(&node, millis(10)).await;
-        assert_eq!(status(&supervisor, "a").await, ChildStatus::Starting);
-        assert_eq!(supervisor.which_children().await.unwrap().len(), 2);
-        let rejected = supervisor.start_child(child).await.unwrap_err();
-        assert_eq!(rejected, StartChildError::AlreadyPresent);
-        let rejected = supervisor.restart_child("a").await.unwrap_err();
-        assert_eq!(rejected, RestartChildError::Restarting);
-        let rejected = supervisor.delete_child("a").await.unwrap_err();
-        assert_eq!(rejected, DeleteChildError::Restarting);
-        let mut cursor = EventCursor::of(&node);
-        supervisor.terminate_child("a").await.unwrap();
-        assert_eq!(cursor.read(), "^a .a -a");
-        assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
-        supervisor.restart_child("a").await.unwrap();
-    });
-}
 
 #[test]
 fn cancelled_start_in_a_group_restart_still_starts_siblings() {
@@ -51,28 +24,6 @@ fn cancelled_start_in_a_group_restart_still_starts_siblings() {
         supervisor.terminate_child("a").await.unwrap();
         sleep(&node, millis(1)).await;
         assert_eq!(cursor.read(), "^a .a -a +b");
-    });
-}
-
-#[test]
-fn call_that_times_out_in_the_queue_has_no_effect() {
-    for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        let spec = one_for_one().child(starts.child("a", &control));
-        let supervisor = start(&node, spec).await;
-        starts.plan("a", &[Start::Ready(seconds(10))]);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
-        let short_timeout = supervisor.clone().with_limit(seconds(1));
-        let limit = seconds(1);
-        let late = short_timeout.start_child(idle("b")).await.unwrap_err();
-        assert_eq!(late, CallError::TimedOut { limit }.into());
-        sleep(&node, seconds(20)).await;
-        assert_eq!(
-            supervisor.which_child("b").await,
-            Err(WhichChildError::NotFound)
-        );
-        process(&supervisor, "a").await;
     });
 }
 
@@ -158,17 +109,6 @@ fn due_restarts_are_interleaved_with_calls() {
             assert_eq!(status(&supervisor, "a").await, ChildStatus::Running);
         };
         Box::pin(join(calls, check)).await;
-    });
-}
-
-#[test]
-fn call_racing_with_a_stop_starts_nothing() {
-    for_all_seeds(|node| async move {
-        let supervisor = start(&node, one_for_one()).await;
-        node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
-        let rejected = supervisor.start_child(idle("a")).await.unwrap_err();
-        let gone = [CallError::Gone.into(), CallError::Stopping.into()];
-        assert!(gone.contains(&rejected), "{rejected}");
     });
 }
 

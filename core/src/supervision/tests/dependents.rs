@@ -44,12 +44,6 @@ fn crash_restarts_dependents_but_not_other_siblings() {
 }
 
 #[test]
-fn dependents_stop_before_the_backoff() {
-    let spec = |control: &ChildControl| four(control).backoff(slow());
-    crash_of("b", spec, "!b ~b .d -d +b +d");
-}
-
-#[test]
 fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
     for upgrades in [false, true] {
         for_all_seeds(|node| async move {

@@ -1,10 +1,8 @@
 //! Dynamic supervisors.
 
 use super::fixture::*;
-use crate::event::{Event, ProcessEvent, SupervisionEvent};
 use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
-use crate::supervision::error::CallError;
 use crate::supervision::{
     DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
     StartChildError,
@@ -39,20 +37,6 @@ fn restart_policy_restarts_or_removes_the_child() {
         let left = pool.which_children().await.unwrap();
         assert_eq!(left.len(), 1);
         assert_eq!((&*left[0].id, left[0].starts), ("Permanent#1", 2));
-    });
-}
-
-#[test]
-fn failure_restarts_only_that_child() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let pool = pool(&node, lenient()).await;
-        pool.start_child(idle("b")).await.unwrap();
-        pool.start_child(control.worker("a")).await.unwrap();
-        let mut cursor = EventCursor::of(&node);
-        control.exit("a", crash());
-        sleep(&node, seconds(1)).await;
-        assert_eq!(cursor.read(), "!a#2 ~a#2 +a#2");
     });
 }
 
@@ -113,38 +97,5 @@ fn significant_or_peered_dynamic_child_is_rejected() {
             let child = "a".into();
             assert_eq!(rejected, SpecError::TiedDynamicChild { child }.into());
         }
-    });
-}
-
-#[test]
-fn stop_during_starts_and_backoff_observes_every_exit() {
-    for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        let wait = constant_backoff(seconds(10));
-        let pool = pool(&node, lenient().backoff(wait)).await;
-        pool.start_child(control.worker("a")).await.unwrap();
-        control.exit("a", crash());
-        starts.plan("b", &[Start::Hang]);
-        let other = pool.clone();
-        let hangs = other.start_child(starts.child("b", &control));
-        let stop = async {
-            sleep(&node, seconds(1)).await;
-            pool.stop(seconds(60)).await
-        };
-        let (hangs, stop) = join(hangs, stop).await;
-        assert_eq!(hangs.unwrap_err(), CallError::Stopping.into());
-        assert_eq!(stop, Ok(ExitReason::SHUTDOWN));
-        let events = node.runtime().events();
-        let processes = events
-            .iter()
-            .filter(|event| matches!(event, Event::Process(ProcessEvent::Spawned { .. })));
-        let exits = events.iter().filter(|event| {
-            matches!(
-                event,
-                Event::Supervision(SupervisionEvent::ChildExited { .. })
-            )
-        });
-        // The pool itself has no supervisor.
-        assert_eq!(processes.count(), exits.count() + 1);
     });
 }

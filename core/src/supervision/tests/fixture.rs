@@ -121,8 +121,6 @@ pub(super) enum Start {
     Ready(Duration),
     /// The child exits with an error.
     Fail,
-    /// The child panics.
-    Panic,
     /// The child never acknowledges its start.
     Hang,
 }
@@ -144,7 +142,6 @@ impl Starts {
                 match starts.next(&name) {
                     Start::Ready(after) => context.runtime().sleep(after).await,
                     Start::Fail => return ExitReason::failed("no start"),
-                    Start::Panic => panic!("no start"),
                     Start::Hang => std::future::pending().await,
                 }
                 context.ready_with(StartInfo::new(name.clone()));

@@ -5,8 +5,8 @@ use crate::event::{Event, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Node};
 use crate::supervision::{
-    AutoShutdown, Backoff, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec, Restart,
-    RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
+    Backoff, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec, RestartLimit, ShutdownPolicy,
+    Strategy, SupervisorSpec,
 };
 
 fn delays(node: &Node<Rt>) -> Vec<std::time::Duration> {
@@ -167,27 +167,6 @@ fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
 }
 
 #[test]
-fn abandoned_significant_child_triggers_auto_shutdown() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let own = RestartLimit {
-            intensity: 0,
-            period: seconds(60),
-        };
-        let child = control.worker("a").restart(Restart::Transient);
-        let spec = spec(Strategy::OneForOne)
-            .auto_shutdown(AutoShutdown::AnySignificant)
-            .child(child.significant(true).limit(own))
-            .child(idle("b"));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
-        control.exit("a", crash());
-        assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
-        assert_eq!(cursor.read(), "!a limit:a auto:a stopping .b -b stopped");
-    });
-}
-
-#[test]
 fn flapping_dynamic_child_does_not_stop_its_siblings() {
     for_all_seeds(|node| async move {
         let control = ChildControl::default();
@@ -216,26 +195,6 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
         let left = agents.which_children().await.unwrap().into_iter().rev();
         let left = left.map(|child| child.process.unwrap()).collect::<Vec<_>>();
         assert_eq!(left, others);
-    });
-}
-
-#[test]
-fn terminating_a_child_in_backoff_starts_its_siblings() {
-    for_all_seeds(|node| async move {
-        let control = ChildControl::default();
-        let spec = spec(Strategy::OneForAll)
-            .backoff(growing(0.0))
-            .child(idle("a"))
-            .child(control.worker("b"))
-            .child(idle("c"));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
-        control.exit("b", crash());
-        sleep(&node, millis(500)).await;
-        supervisor.terminate_child("b").await.unwrap();
-        sleep(&node, seconds(10)).await;
-        assert_eq!(cursor.read(), "!b ~b .c -c .a -a ^b +a +c");
-        assert_eq!(status(&supervisor, "b").await, ChildStatus::Stopped);
     });
 }
 

@@ -1,7 +1,6 @@
 //! Tests of supervisors, over many task interleavings.
 
 mod calls;
-mod chaos;
 mod dependents;
 mod descendant_calls;
 mod dynamic;

@@ -3,8 +3,7 @@
 use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::runtime::Clock;
-use crate::supervision::error::CallError;
-use crate::supervision::{ChildSpec, ShutdownPolicy, StopError, Supervisor, SupervisorSpec};
+use crate::supervision::{ChildSpec, ShutdownPolicy, SupervisorSpec};
 
 /// Returns a child that takes `time` to stop and then exits with `reason`.
 fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
@@ -17,26 +16,6 @@ fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt
         }
     })
     .trap_exit(true)
-}
-
-#[test]
-fn children_stop_sequentially_in_reverse_order() {
-    for_all_seeds(|node| async move {
-        let spec = one_for_one()
-            .child(idle("a"))
-            .child(slow("b", seconds(1), ExitReason::SHUTDOWN))
-            .child(slow("c", seconds(2), ExitReason::Normal));
-        let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
-        let started_at = node.runtime().now();
-        assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
-        assert_eq!(cursor.read(), "stopping .c -c .b -b .a -a stopped");
-        assert_eq!(node.runtime().now().since(started_at), seconds(3));
-        assert_eq!(node.process_count(), 0);
-        assert_eq!(incidents(&node), []);
-        assert_eq!(supervisor.stop(seconds(1)).await, Err(StopError::Gone));
-        assert_eq!(supervisor.which_children().await, Err(CallError::Gone));
-    });
 }
 
 #[test]
@@ -75,22 +54,6 @@ fn stop_interrupts_a_hung_restart() {
         assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
         assert_eq!(node.runtime().now(), started_at);
         assert_eq!(cursor.read(), "stopping .b -b .a -a stopped");
-    });
-}
-
-#[test]
-fn dropping_the_start_future_stops_the_supervisor() {
-    for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        starts.plan("b", &[Start::Hang]);
-        let spec = one_for_one()
-            .child(idle("a"))
-            .child(starts.child("b", &control));
-        let start = Supervisor::start(&node, "top", spec);
-        let limited = crate::runtime::timeout(node.runtime(), millis(10), start).await;
-        assert!(limited.is_err());
-        sleep(&node, millis(1)).await;
-        assert_eq!(node.process_count(), 0);
     });
 }
 

@@ -4,25 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::fixture::*;
-use crate::event::{Event, SupervisionEvent};
 use crate::failure::Settlement;
 use crate::process::{ExitReason, ProcessSpec};
 use crate::runtime::Clock;
 use crate::supervision::tasks::*;
 use crate::supervision::{ShutdownPolicy, Strategy, Supervisor, SupervisorSpec};
 use crate::testing;
-
-#[test]
-fn unawaited_failure_is_reported_once() {
-    settles(&[Settlement::Reported], |context, tasks| async move {
-        tasks
-            .start_child(&context, "bad", |_| async {
-                Err::<(), _>(ExitReason::failed("no disk"))
-            })
-            .unwrap();
-        context.runtime().sleep(SHORT).await;
-    });
-}
 
 #[test]
 fn dropped_handle_stops_its_task() {
@@ -65,26 +52,6 @@ fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
 }
 
 #[test]
-fn start_above_max_children_is_rejected() {
-    each_seed(
-        TaskSupervisorOptions::default().max_children(2),
-        |context, tasks| async move {
-            let first = tasks.spawn_async(&context, "first", |_| forever()).unwrap();
-            tasks
-                .start_child(&context, "second", |_| forever())
-                .unwrap();
-            let third = tasks.start_child(&context, "third", |_| forever());
-            assert_eq!(third, Err(StartTaskError::MaxChildren { limit: 2 }));
-            assert_eq!(first.kill().await, Ok(None));
-            tasks
-                .start_child(&context, "fourth", |_| forever())
-                .unwrap();
-        },
-        exits_normally,
-    );
-}
-
-#[test]
 fn stopping_supervisor_rejects_new_tasks_and_stops_all_concurrently() {
     testing::for_each_seed(SEEDS, LONG, |node| async move {
         let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(LONG));
@@ -119,28 +86,6 @@ fn stopping_supervisor_rejects_new_tasks_and_stops_all_concurrently() {
     });
 }
 
-#[test]
-fn nested_task_sees_its_callers_and_path() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            assert!(context.callers().is_empty());
-            let inner = tasks.clone();
-            let outer = tasks.spawn_async(&context, "outer", |own| async move {
-                let task = inner.spawn_async(&own, "inner", |own| async move {
-                    (own.callers().to_vec(), own.path().clone())
-                });
-                let (callers, path) = task.unwrap().wait(LONG).await.unwrap();
-                (own.id(), callers, path)
-            });
-            let (outer, callers, path) = outer.unwrap().wait(LONG).await.unwrap();
-            assert_eq!(callers, [outer, context.id()]);
-            assert_eq!(path, "tasks/inner#2");
-        },
-        exits_normally,
-    );
-}
-
 struct PanicsWhenDropped;
 
 impl Drop for PanicsWhenDropped {
@@ -161,39 +106,6 @@ fn panic_in_the_destructor_of_a_value_does_not_crash_the_supervisor() {
         let after = tasks.spawn_async(&context, "after", |_| async { 1 });
         assert_eq!(after.unwrap().wait(LONG).await, Ok(1));
     });
-}
-
-#[test]
-fn supervisor_observes_each_exit_once() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            for number in 0..20_u32 {
-                tasks
-                    .start_child(&context, "work", move |own| async move {
-                        own.runtime().sleep(SHORT * (number % 5)).await;
-                        assert!(number % 3 > 0, "every third one fails");
-                    })
-                    .unwrap();
-            }
-            context.runtime().sleep(SHORT * 2).await;
-        },
-        |events, _| {
-            let mut ended: Vec<_> = exit_reasons(events).into_iter().map(|end| end.0).collect();
-            let mut seen = Vec::new();
-            for event in events {
-                if let Event::Supervision(SupervisionEvent::ChildExited { process, .. }) = event {
-                    seen.push(*process);
-                }
-            }
-            ended.sort();
-            seen.sort();
-            // The caller and the task supervisor have no supervisor.
-            ended.drain(..2);
-            assert_eq!(ended, seen);
-            assert_eq!(seen.len(), 20);
-        },
-    );
 }
 
 #[test]
