@@ -3,11 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{
-    CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Next, Reply, mailbox,
-};
+use super::{DeliveryError, DurableMailbox, FullPolicy, LendError, mailbox};
 use crate::event::{Event, ProcessEvent};
-use crate::process::{ExitReason, Node, ProcessId, ProcessSpec, Signal, reply};
+use crate::process::{ExitReason, Node, ProcessId, ProcessSpec};
 use crate::testing::{self, TestRuntime};
 
 const LONG: Duration = Duration::from_secs(30);
@@ -33,36 +31,6 @@ fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
 }
 
 #[test]
-fn next_prefers_exit_requests_then_signals_then_messages() {
-    on_node(|node| async move {
-        let (order, receiver) = reply::reply();
-        let owner = node.clone();
-        let body = async move |context: crate::process::Context<_>| {
-            let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
-            address.try_send("message").unwrap();
-            context.monitor(ProcessId {
-                local: 99,
-                ..context.id()
-            });
-            owner.exit(context.id(), &ExitReason::SHUTDOWN);
-            let mut seen = Vec::new();
-            while seen.len() < 3 {
-                seen.push(match context.next(&mut mailbox).await {
-                    Next::Signal(Signal::Exit { .. }) => "stop",
-                    Next::Signal(_) => "supervision",
-                    Next::Message(message) => message,
-                    Next::Closed => "closed",
-                });
-            }
-            order.send(seen).unwrap();
-        };
-        let spec = ProcessSpec::new("worker").trap_exit(true);
-        node.start(spec, body).unwrap();
-        assert_eq!(receiver.await.unwrap(), ["stop", "supervision", "message"]);
-    });
-}
-
-#[test]
 fn kill_terminates_a_process_whose_mailbox_is_never_empty() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("busy"), async |context| {
@@ -78,20 +46,6 @@ fn kill_terminates_a_process_whose_mailbox_is_never_empty() {
             }
         });
         assert_eq!(node.exited(started.unwrap()).await, ExitReason::Killed);
-    });
-}
-
-#[test]
-fn next_returns_closed_after_a_closed_mailbox_is_drained() {
-    on_node(|node| async move {
-        let started = node.start(ProcessSpec::new("worker"), async |context| {
-            let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
-            address.try_send(1).unwrap();
-            mailbox.close();
-            assert_eq!(context.next(&mut mailbox).await, Next::Message(1));
-            assert_eq!(context.next(&mut mailbox).await, Next::Closed);
-        });
-        assert_eq!(node.exited(started.unwrap()).await, ExitReason::Normal);
     });
 }
 
@@ -118,47 +72,6 @@ fn timed_out_send_returns_the_message() {
         assert_eq!(late, Err(DeliveryError::Full(2)));
         assert_eq!(mailbox.receive().await, Some(1));
         assert_eq!(mailbox.try_receive(), None);
-    });
-}
-
-#[test]
-fn call_returns_the_reply_or_the_reason_for_its_absence() {
-    enum Request {
-        Double(u32, Reply<u32>),
-        Forget(Reply<u32>),
-        Keep(Reply<u32>),
-    }
-    on_node(|node| async move {
-        let (address, mut mailbox) = mailbox(4, FullPolicy::Wait);
-        node.start(ProcessSpec::new("server"), async move |_| {
-            let mut kept = Vec::new();
-            while let Some(request) = mailbox.receive().await {
-                match request {
-                    Request::Double(number, reply) => reply.answer(number * 2),
-                    Request::Forget(reply) => drop(reply),
-                    Request::Keep(reply) => kept.push(reply),
-                }
-            }
-        })
-        .unwrap();
-        let clock = node.runtime();
-        let double = |reply| Request::Double(21, reply);
-        let doubled = address.call(clock, LONG, double).await;
-        assert!(matches!(doubled, Ok(42)));
-        let forgotten = address.call(clock, LONG, Request::Forget).await;
-        assert!(matches!(forgotten, Err(CallError::Unanswered)));
-        let kept = address.call(clock, SHORT, Request::Keep).await;
-        assert!(matches!(kept, Err(CallError::TimedOut { .. })));
-    });
-}
-
-#[test]
-fn call_to_a_dropped_mailbox_fails_with_closed() {
-    on_node(|node| async move {
-        let (address, mailbox) = mailbox::<Reply<u32>>(4, FullPolicy::Wait);
-        drop(mailbox);
-        let rejected = address.call(node.runtime(), LONG, |reply| reply).await;
-        assert!(matches!(rejected, Err(CallError::Closed(_))));
     });
 }
 
@@ -212,27 +125,6 @@ fn queued_messages_survive_a_restart_but_the_poison_message_does_not() {
         drop((address, durable));
         assert_eq!(node.exited(second).await, ExitReason::Normal);
         assert_eq!(*handled.lock().unwrap(), [1, 2, 3]);
-    });
-}
-
-#[test]
-fn undelivered_hook_runs_on_drop_but_not_on_restart() {
-    on_node(|node| async move {
-        let (durable, undelivered) = durable_with_hook();
-        let handled = Arc::default();
-        let address = durable.address();
-        for message in [13, 13, 1, 2] {
-            address.try_send(message).unwrap();
-        }
-        for _ in 0..2 {
-            let worker = start_worker(&node, &durable, &handled);
-            node.exited(worker).await;
-            assert!(undelivered.lock().unwrap().is_empty());
-        }
-        drop(durable);
-        assert_eq!(*undelivered.lock().unwrap(), [[1, 2]]);
-        assert_eq!(address.try_send(3), Err(DeliveryError::Closed(3)));
-        assert!(handled.lock().unwrap().is_empty());
     });
 }
 

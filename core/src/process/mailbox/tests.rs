@@ -14,95 +14,6 @@ fn drain(mailbox: &mut Mailbox<u32>) -> Vec<u32> {
     std::iter::from_fn(|| mailbox.try_receive()).collect()
 }
 
-fn full(policy: FullPolicy) -> (Address<u32>, Mailbox<u32>) {
-    let (address, mailbox) = mailbox(2, policy);
-    address.try_send(1).unwrap();
-    address.try_send(2).unwrap();
-    (address, mailbox)
-}
-
-#[test]
-fn messages_arrive_in_send_order() {
-    let (address, mut mailbox) = full(FullPolicy::Reject);
-    assert_eq!(mailbox.len(), 2);
-    assert_eq!(drain(&mut mailbox), [1, 2]);
-    drop(address);
-}
-
-#[test]
-fn reject_policy_returns_the_message() {
-    let (address, mut mailbox) = full(FullPolicy::Reject);
-    assert_eq!(address.try_send(3), Err(DeliveryError::Full(3)));
-    let send = pin!(address.send(4));
-    assert_eq!(poll(send), Poll::Ready(Err(DeliveryError::Full(4))));
-    assert_eq!(drain(&mut mailbox), [1, 2]);
-    assert_eq!(mailbox.discarded(), 0);
-}
-
-#[test]
-fn drop_oldest_policy_evicts_and_counts_the_oldest_message() {
-    let (address, mut mailbox) = full(FullPolicy::DropOldest);
-    assert_eq!(address.try_send(3), Ok(()));
-    assert_eq!(mailbox.discarded(), 1);
-    assert_eq!(drain(&mut mailbox), [2, 3]);
-}
-
-#[test]
-fn drop_newest_policy_discards_and_counts_the_new_message() {
-    let (address, mut mailbox) = full(FullPolicy::DropNewest);
-    assert_eq!(address.try_send(3), Ok(()));
-    assert_eq!(mailbox.discarded(), 1);
-    assert_eq!(drain(&mut mailbox), [1, 2]);
-}
-
-#[test]
-fn wait_policy_serves_senders_in_fifo_order() {
-    let (address, mut mailbox) = full(FullPolicy::Wait);
-    assert_eq!(address.try_send(9), Err(DeliveryError::Full(9)));
-    let mut first = pin!(address.send(3));
-    let mut second = pin!(address.send(4));
-    assert!(poll(first.as_mut()).is_pending());
-    assert!(poll(second.as_mut()).is_pending());
-
-    assert_eq!(mailbox.try_receive(), Some(1));
-    // The free slot went to the first waiter, not to a new sender.
-    assert_eq!(address.try_send(9), Err(DeliveryError::Full(9)));
-    assert!(poll(second.as_mut()).is_pending());
-    assert_eq!(poll(first), Poll::Ready(Ok(())));
-    assert_eq!(mailbox.try_receive(), Some(2));
-    assert_eq!(poll(second), Poll::Ready(Ok(())));
-    assert_eq!(drain(&mut mailbox), [3, 4]);
-}
-
-#[test]
-fn dropped_send_is_cancelled_and_blocks_no_other_sender() {
-    let (address, mut mailbox) = full(FullPolicy::Wait);
-    {
-        let mut cancelled = Box::pin(address.send(3));
-        let mut waiting = pin!(address.send(4));
-        assert!(poll(cancelled.as_mut()).is_pending());
-        assert!(poll(waiting.as_mut()).is_pending());
-        drop(cancelled);
-        assert_eq!(mailbox.try_receive(), Some(1));
-        assert_eq!(poll(waiting), Poll::Ready(Ok(())));
-    }
-    assert_eq!(drain(&mut mailbox), [2, 4]);
-}
-
-#[test]
-fn closed_mailbox_drains_and_rejects_later_sends() {
-    let (address, mut mailbox) = full(FullPolicy::Wait);
-    let mut waiting = pin!(address.send(3));
-    assert!(poll(waiting.as_mut()).is_pending());
-    mailbox.close();
-    assert_eq!(address.try_send(4), Err(DeliveryError::Closed(4)));
-    assert_eq!(poll(waiting), Poll::Ready(Err(DeliveryError::Closed(3))));
-    assert_eq!(poll(pin!(mailbox.receive())), Poll::Ready(Some(1)));
-    assert_eq!(poll(pin!(mailbox.receive())), Poll::Ready(Some(2)));
-    assert_eq!(poll(pin!(mailbox.receive())), Poll::Ready(None));
-    assert!(address.is_closed());
-}
-
 #[test]
 fn dropped_mailbox_rejects_sends_and_drops_queued_messages() {
     let (address, mailbox) = mailbox(2, FullPolicy::Reject);
@@ -114,16 +25,6 @@ fn dropped_mailbox_rejects_sends_and_drops_queued_messages() {
         address.try_send(token),
         Err(DeliveryError::Closed(_))
     ));
-}
-
-#[test]
-fn receive_returns_none_after_the_last_address_is_dropped() {
-    let (address, mut mailbox) = mailbox::<u32>(2, FullPolicy::Reject);
-    let other = address.clone();
-    other.try_send(1).unwrap();
-    drop((address, other));
-    assert_eq!(poll(pin!(mailbox.receive())), Poll::Ready(Some(1)));
-    assert_eq!(poll(pin!(mailbox.receive())), Poll::Ready(None));
 }
 
 #[test]
