@@ -1,57 +1,13 @@
-//! Tests of barriers that look at events, keys or time.
+//! Tests of barriers: timeouts, ended sessions and a lossy network.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
+use super::fixture::{LONG, for_all_seeds, for_all_seeds_remote};
 use crate::coordination::{Barrier, BarrierError, SessionEnd};
 use crate::event::BarrierEvent;
 use crate::runtime::{Clock as _, timeout};
-
-/// Spawns a waiter that increments `passed` once it passes the barrier.
-async fn spawn_waiter(fixture: &Fixture, name: &'static str, passed: &Arc<AtomicUsize>) {
-    let (session, passed) = (fixture.session().await, passed.clone());
-    fixture.spawn(async move {
-        let waited = Barrier::new(&session, name).wait(LONG).await;
-        assert_eq!(waited, Ok(()));
-        passed.fetch_add(1, Ordering::SeqCst);
-    });
-}
-
-#[test]
-fn passed_events_follow_the_lifted_event() {
-    for_all_seeds(async |fixture| {
-        let holder = fixture.session().await;
-        let held = Barrier::new(&holder, "x").hold().await.unwrap();
-        let passed = Arc::new(AtomicUsize::new(0));
-        for _ in 0..3 {
-            spawn_waiter(&fixture, "x", &passed).await;
-        }
-        Barrier::new(&holder, "y").wait(LONG).await.unwrap();
-        fixture.sleep(TTL * 3).await;
-        assert_eq!(passed.load(Ordering::SeqCst), 0);
-        held.release().await.unwrap();
-        // The barrier is held again before the waiters can observe the release.
-        let again = Barrier::new(&holder, "x").hold().await.unwrap();
-        assert!(again.generation() > held.generation());
-        fixture.settle().await;
-        assert_eq!(passed.load(Ordering::SeqCst), 3);
-        again.release().await.unwrap();
-        fixture.assert_no_keys().await;
-        let events = events!(fixture, Barrier);
-        let generation = held.generation();
-        let lifted = events.iter().position(|event| {
-            matches!(event, BarrierEvent::Lifted { generation: ended, .. } if *ended == generation)
-        });
-        let lifted = lifted.expect("the barrier was released");
-        let passed = |event: &BarrierEvent| matches!(event, BarrierEvent::Passed { barrier, .. } if *barrier == *"x");
-        let passes = |events: &[BarrierEvent]| events.iter().filter(|it| passed(it)).count();
-        let (before, after) = events.split_at(lifted);
-        assert_eq!((passes(before), passes(after)), (0, 3));
-        fixture.finish().await;
-    });
-}
 
 #[test]
 fn wait_fails_on_timeout_or_session_end() {

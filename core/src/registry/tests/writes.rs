@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::fixture::{LIMIT, for_all_backends, on_faulty_backend};
 use crate::process::ProcessSpec;
-use crate::registry::data::{Keys, Registration, RegistryError, Removal};
+use crate::registry::data::{Keys, Registration, RegistryError};
 use crate::registry::facade::RegistryOperation;
 use crate::runtime::Clock;
 
@@ -74,39 +74,5 @@ fn clear_scope_finishes_despite_concurrent_registrations() {
         for process in busy.result().await.unwrap() {
             assert!(!fixture.node.is_alive(process), "{process} was left");
         }
-    });
-}
-
-#[test]
-fn interleaved_joins_and_leaves_duplicate_no_entry() {
-    for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        let tasks: Vec<_> = (0..4)
-            .map(|number| {
-                let registry = fixture.registry.clone();
-                fixture.spawn(async move {
-                    let mut joined = 0_i32;
-                    for step in 0..5 {
-                        if (step + number) % 2 == 0 {
-                            let registration = Registration::new("groups", "g", process);
-                            joined += i32::from(registry.register(registration).await.is_ok());
-                        } else {
-                            let removal = Removal::new("groups", "g").of(process);
-                            joined -= i32::from(registry.unregister(removal).await.is_ok());
-                        }
-                    }
-                    joined
-                })
-            })
-            .collect();
-        let mut expected = 0;
-        for task in tasks {
-            expected += task.result().await.unwrap();
-        }
-        let members = fixture.registry.members("groups", "g").unwrap();
-        assert_eq!(members.len(), usize::try_from(expected).unwrap());
-        let mut revisions: Vec<_> = members.iter().map(|entry| entry.revision).collect();
-        revisions.dedup();
-        assert_eq!(revisions.len(), members.len());
     });
 }

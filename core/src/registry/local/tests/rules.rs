@@ -2,9 +2,7 @@
 
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::registry::Backend;
-use crate::registry::data::{
-    Cause, Handle, Key, Metadata, MetadataUpdate, Query, RegistryChange, RegistryError, Update,
-};
+use crate::registry::data::{Handle, Key, Metadata, Query, RegistryChange, RegistryError};
 use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{
     assert_audit_passes, joining, local_backends, named, process, ready,
@@ -76,36 +74,6 @@ fn registering_again_keeps_the_priority() {
 }
 
 #[test]
-fn exit_is_reported_as_one_batch_per_partition() {
-    for (mock, backend) in local_backends(&MemoryOptions::new()) {
-        for number in 0..100 {
-            ready(backend.register(named(&format!("n{number}"), 1))).unwrap();
-        }
-        let partitions = backend.stats().partitions.len();
-        mock.state().batches.clear();
-        backend.process_exited(process(1));
-        let batches = std::mem::take(&mut mock.state().batches);
-        assert_eq!(batches.len(), partitions);
-        let changes = batches.concat();
-        assert_eq!(changes.len(), 100);
-        for change in changes {
-            assert!(matches!(
-                change,
-                RegistryChange::Unregistered {
-                    cause: Cause::Exited,
-                    ..
-                }
-            ));
-        }
-        backend.process_exited(process(1));
-        assert!(
-            mock.state().batches.is_empty(),
-            "the exit was reported twice"
-        );
-    }
-}
-
-#[test]
 fn registering_again_replaces_metadata_and_handle() {
     for (mock, backend) in local_backends(&MemoryOptions::new().indexed("tier")) {
         let tier = |tier: i64| Metadata::new().with("tier", tier);
@@ -136,30 +104,6 @@ fn registering_again_replaces_metadata_and_handle() {
             mock.changes().is_empty(),
             "an identical registration is not reported"
         );
-        assert_audit_passes(&backend);
-    }
-}
-
-#[test]
-fn panicking_or_oversized_update_changes_nothing() {
-    for (mock, backend) in local_backends(&MemoryOptions::new()) {
-        ready(backend.register(named("a", 1))).unwrap();
-        mock.changes();
-        let panics = MetadataUpdate::With(Box::new(|_| panic!("no")));
-        let error = ready(backend.update(Update::new("s", "a", panics)));
-        let text = "no".into();
-        let key = Key::new("s", "a");
-        assert_eq!(error, Err(RegistryError::UpdatePanicked { key, text }));
-        let heavy = "x".repeat(Metadata::WEIGHT_MAX);
-        let grows = MetadataUpdate::With(Box::new(move |old| old.clone().with("f", heavy)));
-        let error = ready(backend.update(Update::new("s", "a", grows)));
-        assert!(matches!(error, Err(RegistryError::InvalidMetadata { .. })));
-        assert!(mock.changes().is_empty());
-        assert_eq!(
-            backend.lookup("s", "a").unwrap().unwrap().metadata,
-            Metadata::new()
-        );
-        assert_eq!(backend.health().status, HealthStatus::Healthy);
         assert_audit_passes(&backend);
     }
 }

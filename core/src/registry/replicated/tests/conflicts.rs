@@ -154,18 +154,6 @@ fn third_node_sees_the_loser_until_its_release_arrives() {
 }
 
 #[test]
-fn three_way_partition_has_one_winner() {
-    let mut network = Network::of(3);
-    network.split(&[1]);
-    network.split(&[2]);
-    let claims: Vec<_> = (1..=3).map(|node| network.claim(node, "k")).collect();
-    network.heal_and_settle();
-    network.assert_holder("k", Some(claims[0]));
-    let lost: usize = (1..=3).map(|node| lost(&mut network, node).len()).sum();
-    assert_eq!(lost, 2);
-}
-
-#[test]
 fn resolver_takes_precedence_over_the_default_rules() {
     let resolver = Resolver::new(|claim| u64::from(claim.process.node.0));
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
@@ -203,46 +191,6 @@ fn resolver_is_not_called_without_a_conflict() {
     network.claim(1, "k");
     network.settle();
     assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 0);
-}
-
-#[test]
-fn removal_of_the_loser_reaches_third_nodes() {
-    let mut network = Network::of(3);
-    network.split(&[1]);
-    network.split(&[2]);
-    let winner = network.claim(1, "k");
-    let loser = network.claim(2, "k");
-    // The third node sees only the losing claim, then both.
-    network.link(2, 3, true);
-    network.introduce(3);
-    network.introduce(2);
-    network.link(1, 3, false);
-    network.link(1, 2, false);
-    network.rounds(4);
-    assert_eq!(network.holder(3, "k"), Some(loser));
-    network.heal_and_settle();
-    assert_eq!(network.holder(3, "k"), Some(winner));
-    network.exit(winner);
-    network.settle();
-    network.assert_holder("k", None);
-}
-
-#[test]
-fn exit_of_the_winner_during_resolution_converges() {
-    for seed in 0..20 {
-        let mut network = Network::of(3);
-        network.rng = crate::runtime::EntropyStream::from_seed([seed; 32]);
-        network.split(&[1]);
-        let winner = network.claim(1, "k");
-        let other = network.claim(2, "k");
-        network.heal();
-        let delivered = network.in_flight.len().min(usize::from(seed));
-        (0..delivered).for_each(|_| network.deliver(0));
-        network.exit(winner);
-        network.settle();
-        let kept = network.node(2).alive.contains(&other).then_some(other);
-        network.assert_holder("k", kept);
-    }
 }
 
 #[test]

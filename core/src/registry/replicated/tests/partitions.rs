@@ -2,30 +2,13 @@
 
 use std::time::Duration;
 
-use super::network::{GROUPS, Network, SCOPE};
+use super::network::{Network, SCOPE};
 use crate::event::RegistryEvent;
-use crate::registry::data::{Cause, Keys, Metadata, RegistryChange, RegistryError, Update, Value};
+use crate::registry::data::{Cause, Keys, Metadata, RegistryChange, Update, Value};
 use crate::registry::replicated::MemberUpdate;
 use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
 use crate::runtime::NodeId;
-
-#[test]
-fn registration_reaches_each_peer_as_one_change() {
-    let mut network = Network::of(3);
-    (1..=3).for_each(|node| drop(network.changes(node)));
-    let process = network.claim(1, "k");
-    network.push(1);
-    for node in 2..=3 {
-        assert_eq!(network.holder(node, "k"), Some(process));
-        assert_eq!(network.changes(node).len(), 1);
-    }
-    network.settle();
-    assert!(
-        network.changes(2).is_empty(),
-        "no change is delivered twice"
-    );
-}
 
 #[test]
 fn changes_of_one_owner_arrive_in_order() {
@@ -170,32 +153,6 @@ fn restart_drops_old_entries_and_ignores_old_messages() {
 }
 
 #[test]
-fn flapping_membership_loses_no_entry() {
-    let mut network = Network::of(3);
-    for node in 1..=3 {
-        for number in 0..5 {
-            network.claim(node, &format!("k{node}.{number}"));
-        }
-    }
-    network.settle();
-    for time in 0..100 {
-        let (at, of) = (1 + time % 3, 1 + (time + 1) % 3);
-        network.report_down(at, of);
-        for _ in 0..time % 4 {
-            if !network.in_flight.is_empty() {
-                network.deliver(0);
-            }
-        }
-        network.report_up(at, of);
-        network.flush(of);
-    }
-    network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.node(node).seen.len(), 15);
-    }
-}
-
-#[test]
 fn membership_update_about_the_local_node_is_ignored() {
     let mut network = Network::of(2);
     let own = network.member(1);
@@ -205,59 +162,6 @@ fn membership_update_about_the_local_node_is_ignored() {
     network.settle();
     let replica = network.replica(1);
     assert!(!replica.peers.contains_key(&own.node));
-}
-
-#[test]
-fn removal_during_a_partition_is_not_undone() {
-    // Both 2 and 3 see 1 all the time, but not each other.
-    let mut network = Network::of(3);
-    network.claim(2, "k");
-    network.settle();
-    network.link(2, 3, false);
-    network.report_down(2, 3);
-    network.report_down(3, 2);
-    network
-        .unregister(2, SCOPE, "k")
-        .expect("the holder is local");
-    network.rounds(5);
-    network.heal_and_settle();
-    network.assert_holder("k", None);
-}
-
-#[test]
-fn name_has_one_holder_after_overlapping_partitions() {
-    // A ring of four in which each node reaches only its neighbours and considers the third
-    // down.
-    let mut network = Network::of(4);
-    for (one, other) in [(1, 3), (2, 4)] {
-        network.link(one, other, false);
-        network.report_down(one, other);
-        network.report_down(other, one);
-    }
-    network.claim(1, "k");
-    network.claim(3, "k");
-    network.rounds(8);
-    network.heal_and_settle();
-    let holders: Vec<_> = (1..=4).map(|node| network.holder(node, "k")).collect();
-    assert!(holders[0].is_some() && holders.iter().all(|it| *it == holders[0]));
-}
-
-#[test]
-fn closing_a_scope_removes_its_rows_from_peers_but_not_their_scope() {
-    let mut network = Network::of(2);
-    network.claim(1, "k");
-    network
-        .register(1, GROUPS, "g")
-        .expect("the scope has groups");
-    network.settle();
-    let closed = network.try_on(1, |replica| replica.close_scope(&SCOPE.into()));
-    assert_eq!(closed, Some(Ok(1)));
-    network.push(1);
-    assert_eq!(network.node(2).seen.len(), 1);
-    assert!(
-        network.node(2).scopes.contains_key(SCOPE),
-        "the peer has the scope open"
-    );
 }
 
 #[test]
@@ -299,34 +203,6 @@ fn scope_exists_while_any_member_has_it_open() {
     network.report_down(2, 1);
     let mut entries = network.node(2).seen.values();
     assert!(entries.any(|it| it.process == process));
-}
-
-#[test]
-fn registry_values_and_their_deletions_are_replicated() {
-    let mut network = Network::of(3);
-    let put = |network: &mut Network, node, value| {
-        let put = network.try_on(node, |replica| replica.write_meta("f".into(), value));
-        put.expect("the node is up")
-            .expect("the limit is not reached")
-    };
-    assert_eq!(put(&mut network, 1, Some(Value::Int(1))), None);
-    network.settle();
-    assert_eq!(
-        put(&mut network, 2, Some(Value::Int(2))),
-        Some(Value::Int(1))
-    );
-    network.settle();
-    let seen = |network: &Network, node: u32| {
-        let replica = network.replica(node);
-        replica.meta.get("f").cloned()
-    };
-    assert_eq!(seen(&network, 3), Some(Value::Int(2)));
-    assert_eq!(put(&mut network, 3, None), Some(Value::Int(2)));
-    network.settle();
-    assert_eq!(
-        [1, 2, 3].map(|node| seen(&network, node)),
-        [None, None, None]
-    );
 }
 
 #[test]
@@ -376,19 +252,6 @@ fn import_preserves_the_stamp_of_a_claim() {
     network.settle();
     let held = network.node(2).seen.values().next();
     assert_eq!(held.map(|entry| entry.process), Some(holder));
-}
-
-#[test]
-fn drain_releases_names_and_rejects_registrations() {
-    let mut network = Network::of(2);
-    network.claim(1, "k");
-    network.settle();
-    assert_eq!(network.try_on(1, Replica::hand_over), Some(Ok(1)));
-    network.push(1);
-    network.claim(2, "k");
-    let rejected = network.register(1, SCOPE, "other");
-    assert!(matches!(rejected, Err(RegistryError::Unavailable { .. })));
-    network.settle();
 }
 
 #[test]

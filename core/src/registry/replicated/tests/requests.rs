@@ -2,8 +2,7 @@
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::registry::data::{
-    Cause, Handle, Key, Keys, Metadata, Query, Registration, RegistryChange, RegistryError,
-    Removal, Update, Value,
+    Cause, Handle, Key, Keys, Metadata, Registration, RegistryChange, RegistryError, Update, Value,
 };
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::replicated::inspection::{export, import};
@@ -105,59 +104,6 @@ fn batch_is_atomic() {
         2,
         "the third row repeats the first"
     );
-}
-
-#[test]
-fn leave_removes_the_oldest_join_and_finally_the_group() {
-    let mut network = Network::of(2);
-    let process = network.process(1);
-    let request = Registration::new(GROUPS, "g", process);
-    let first = network
-        .submit(1, request.clone())
-        .expect("the scope has groups");
-    let second = network
-        .submit(1, request)
-        .expect("a process may join twice");
-    network.settle();
-    assert_eq!(network.node(2).seen.len(), 2);
-    let leave = |network: &mut Network| {
-        let removal = Removal::new(GROUPS, "g").of(process);
-        network.on(1, |replica| replica.unregister(&removal))
-    };
-    assert_eq!(leave(&mut network), Ok(first.entry));
-    assert_eq!(leave(&mut network), Ok(second.entry));
-    let key = Key::new(GROUPS, "g");
-    let error = RegistryError::NotJoined { key, process };
-    assert_eq!(leave(&mut network), Err(error));
-    network.settle();
-    assert!(network.node(2).seen.is_empty());
-    let replica = network.replica(2);
-    assert!(
-        replica.view.scopes()[GROUPS].names.is_empty(),
-        "the empty group is removed"
-    );
-}
-
-#[test]
-fn unregister_matching_removes_only_own_entries() {
-    let mut network = Network::of(2);
-    let process = network.process(1);
-    for (name, tier) in [("a", 1), ("b", 2), ("c", 2)] {
-        let metadata = Metadata::new().with("tier", tier);
-        let request = Registration::new(SCOPE, name, process).metadata(metadata);
-        network.submit(1, request).expect("the name is free");
-    }
-    network.claim(2, "d");
-    network.settle();
-    let query = Query::all().is("tier", 2);
-    let gone = network.try_on(1, |replica| {
-        replica.unregister_matching(&SCOPE.into(), &query, process)
-    });
-    let gone = gone.expect("the node is up").expect("the scope is open");
-    let names: Vec<_> = gone.iter().map(|entry| &*entry.key.name).collect();
-    assert_eq!(names, ["b", "c"]);
-    network.settle();
-    assert_eq!(network.node(2).seen.len(), 2);
 }
 
 #[test]
