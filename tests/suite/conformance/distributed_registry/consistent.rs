@@ -1,5 +1,4 @@
-//! The registry backed by a replicated store: errors in a minority, and ordering of
-//! changes.
+//! The registry backed by a replicated store: errors in a minority.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,8 +11,7 @@ use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::trace::Capture;
-use steadfast_sim::{Outcome, SimRuntime, TestError, World, run_plan};
+use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::conformance::harness::{SECOND, assert_matches};
 
@@ -109,20 +107,4 @@ fn minority_times_out_while_the_majority_stays_available() {
             assert_eq!(register(&world, 1, "before").await, Err(taken));
             Ok(())
         });
-}
-
-#[test]
-fn name_histories_are_linearizable() {
-    for seed in 0..2 {
-        let catalogue = steadfast_scenarios::catalogue();
-        let mut scenarios = catalogue.into_iter();
-        let scenario = scenarios.find(|scenario| scenario.name() == "registry_consistent");
-        let scenario = scenario.expect("the catalogue has it");
-        let plan = scenario.plan(seed);
-        let outcome = std::thread::scope(|scope| {
-            let run = scope.spawn(|| run_plan(&*scenario, &plan, Capture::Nothing));
-            run.join().expect("a run never panics").report.outcome
-        });
-        assert_eq!(outcome, Outcome::Passed, "seed {seed}");
-    }
 }

@@ -1,5 +1,5 @@
 //! The distributed registry on simulated clusters, with real membership and optional
-//! network faults. Cases that need no faults also run on tokio.
+//! network faults. Two cases that need no faults run on tokio.
 
 mod conflicts;
 mod consistent;

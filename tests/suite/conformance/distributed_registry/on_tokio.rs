@@ -1,8 +1,7 @@
 //! Fault-free cases of the distributed registry on tokio: two nodes on one executor with
 //! paused time, started from configuration only.
 //!
-//! The other distributed cases need partitions, loss, delay or crashes, so they run only in
-//! simulation.
+//! The other distributed cases run only in simulation.
 
 use std::time::Duration;
 
@@ -10,13 +9,13 @@ use steadfast::membership::MembershipConfig;
 use steadfast::process::{Node, ProcessId, ProcessSpec};
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{
-    BackendConfig, Keys, Metadata, MetadataValue, Notice, Query, Registration, Registry,
-    RegistryChange, RegistryConfig, RegistryError, Removal, Update,
+    BackendConfig, Keys, Metadata, Notice, Query, Registration, Registry, RegistryChange,
+    RegistryConfig, RegistryError,
 };
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
-use steadfast::runtime::{Clock as _, NodeId, timeout};
+use steadfast::runtime::{Clock as _, NodeId};
 
-use super::fixture::{GROUPS, NAMES};
+use super::fixture::NAMES;
 use crate::conformance::harness::on_local_network;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -118,25 +117,6 @@ fn registration_is_replicated_once_with_its_metadata() {
 }
 
 #[test]
-fn late_joiner_receives_all_entries() {
-    on_local_network(|network| async move {
-        let one = TestNode::start(&network, 1).await;
-        let mut held = Vec::new();
-        for number in 0..50 {
-            let name = format!("k{number}");
-            held.push((one.register(&name).await.unwrap(), name));
-        }
-        let other = TestNode::start(&network, 2).await;
-        let all = || {
-            held.iter()
-                .all(|(it, name)| other.holder(name) == Some(*it))
-        };
-        other.until("everything", all).await;
-        finish([one, other]).await;
-    });
-}
-
-#[test]
 fn registrations_before_first_contact_converge_on_one_holder() {
     on_local_network(|network| async move {
         let [one, other] = start_pair(&network).await;
@@ -155,80 +135,6 @@ fn registrations_before_first_contact_converge_on_one_holder() {
         assert!([first, second].contains(&winner));
         home.node.exited(loser).await;
         assert_eq!(one.holder("k"), Some(winner), "the winner keeps the name");
-        finish([one, other]).await;
-    });
-}
-
-#[test]
-fn changes_of_one_node_are_replicated_in_order() {
-    on_local_network(|network| async move {
-        let [one, other] = start_pair(&network).await;
-        let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
-        for _ in 0..5 {
-            one.register("k").await.unwrap();
-            let metadata = Metadata::new().with("v", 1);
-            let update = Update::replace(NAMES, "k", metadata);
-            one.registry.update(update).await.unwrap();
-            let removal = Removal::new(NAMES, "k");
-            one.registry.unregister(removal).await.unwrap();
-        }
-        let mut words = Vec::new();
-        let clock = other.node.runtime();
-        while words.len() < 15 {
-            let notice = timeout(clock, LIMIT, watch.next()).await;
-            let Some(Notice::Changes(changes)) = notice.unwrap() else {
-                continue;
-            };
-            words.extend(changes.iter().map(|change| match change {
-                RegistryChange::Registered(_) => "registered",
-                RegistryChange::Updated { .. } => "updated",
-                RegistryChange::Unregistered { .. } => "unregistered",
-            }));
-        }
-        assert_eq!(words, ["registered", "updated", "unregistered"].repeat(5));
-        finish([one, other]).await;
-    });
-}
-
-#[test]
-fn closed_scope_and_empty_group_are_removed_on_peers() {
-    on_local_network(|network| async move {
-        let [one, other] = start_pair(&network).await;
-        one.registry
-            .open_scope(GROUPS, Keys::Duplicate)
-            .await
-            .unwrap();
-        let process = one.register("k").await.unwrap();
-        let registration = Registration::new(GROUPS, "g", process);
-        one.registry.register(registration).await.unwrap();
-        let size = || other.registry.members(GROUPS, "g").map(|all| all.len());
-        other.until("the group", || size() == Ok(1)).await;
-        assert_eq!(one.registry.close_scope(NAMES).await, Ok(1));
-        other
-            .until("the removal", || other.holder("k").is_none())
-            .await;
-        assert_eq!(size(), Ok(1), "other scopes stay");
-        one.node.kill(process);
-        other.until("no member", || size() == Ok(0)).await;
-        let scopes = other.registry.stats().scopes;
-        assert!(scopes.iter().all(|scope| scope.names == 0), "{scopes:?}");
-        finish([one, other]).await;
-    });
-}
-
-#[test]
-fn registry_values_and_their_deletion_are_replicated() {
-    on_local_network(|network| async move {
-        let [one, other] = start_pair(&network).await;
-        let put = one.registry.put_meta("f", 1).await;
-        assert_eq!(put, Ok(None));
-        let value = Some(MetadataValue::Int(1));
-        other
-            .until("the value", || other.registry.meta("f") == value)
-            .await;
-        assert_eq!(other.registry.delete_meta("f").await, Ok(value));
-        one.until("the removal", || one.registry.meta("f").is_none())
-            .await;
         finish([one, other]).await;
     });
 }

@@ -145,10 +145,6 @@ pub(super) struct Observation {
 }
 
 impl History {
-    pub(super) fn digest(&self) -> String {
-        format!("{:?}", self.0.report.digest)
-    }
-
     pub(super) fn trace(&self) -> &[Record] {
         &self.0.trace
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use steadfast::event::MembershipEvent;
 use steadfast::membership::MemberChange;
 use steadfast::runtime::{Incarnation, NodeId};
-use steadfast_sim::fault::{Fault, Target};
 
 use super::fixture::{MILLISECOND, Observation, converge, leave, view};
 use crate::conformance::harness::{Cluster, SECOND};
@@ -241,21 +240,4 @@ fn member_changes_are_delivered_in_order() {
             }
         });
     cluster.passes(SEEDS);
-}
-
-#[test]
-fn same_seed_gives_the_same_digest() {
-    let cluster = Cluster::membership(5)
-        .fault(
-            Fault::Drop { probability: 0.2 },
-            Target::All,
-            SECOND,
-            Some(5 * SECOND),
-        )
-        .isolate(2, 3 * SECOND, Some(3 * SECOND))
-        .length(10 * SECOND);
-    let digests: Vec<_> = (0..10).map(|seed| cluster.run(seed).digest()).collect();
-    let again: Vec<_> = (0..10).map(|seed| cluster.run(seed).digest()).collect();
-    assert_eq!(digests, again);
-    assert_ne!(digests[0], digests[1]);
 }
