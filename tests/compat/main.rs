@@ -35,5 +35,6 @@ mod v23b4237_supervision;
 mod v23b4237_tasks;
 mod v23b4237_values;
 mod v23b4237_variants;
+mod v6771922a_cluster;
 mod vaa53557_simulation;
 mod vdc5614f_operating;
