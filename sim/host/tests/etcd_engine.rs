@@ -19,7 +19,9 @@ use std::time::{Duration, SystemTime};
 use steadfast::System;
 use steadfast::coordination::{Mutex, SessionOptions};
 use steadfast::runtime::NodeId;
-use steadfast::store::{Compare, Operation, Store, TransactError, Transaction};
+use steadfast::store::{
+    Compare, LeaseError, LeaseId, Operation, Store, TransactError, Transaction,
+};
 use steadfast_host::{Process, ProcessHosts as _, servers};
 use steadfast_sim::check::linearizability::Kv;
 use steadfast_sim::check::{Checker, Findings};
@@ -37,6 +39,8 @@ type Checked = Result<(), TestError>;
 const MEMBERS: [&str; 3] = ["etcd1", "etcd2", "etcd3"];
 /// The hosts of `n4` and `n5`.
 const APPS: [&str; 2] = ["app1", "app2"];
+
+const EXCEEDS_TTL: &str = "a lease exceeds its TTL";
 
 const SECOND: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
@@ -102,9 +106,11 @@ async fn contend(system: System) {
 async fn hold_lock(system: &System) -> Checked {
     let options = SessionOptions::ttl(SESSION_TTL);
     let session = system.coordinator()?.session(options).await?;
+    tokio::spawn(watch_lease(session.store().clone(), session.id()));
     let guard = Mutex::new(&session, "lock").lock(DURATION).await?;
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos();
-    let (token, from) = (guard.token().0.0, now());
+    let token = guard.token().0.0;
+    let from = now();
     // Some holds outlast the lease, and so depend on its renewal.
     let is_long = Key::new(token, "hold").chance(0.3);
     for _ in 0..if is_long { 35 } else { 3 } {
@@ -120,6 +126,18 @@ async fn hold_lock(system: &System) -> Checked {
     let host = std::env::args().next().unwrap();
     system.store()?.put(host, token.to_string()).await?;
     Ok(())
+}
+
+/// Prints a line for the [`Holds`] checker if a lease reports more time than it was granted.
+async fn watch_lease(store: Store, lease: LeaseId) {
+    loop {
+        sleep(SECOND).await;
+        match store.lease(lease).await {
+            Err(LeaseError::NotFound { .. }) => return,
+            Ok(info) if info.remaining > info.ttl => println!("{EXCEEDS_TTL}: {info:?}"),
+            Ok(_) | Err(_) => {}
+        }
+    }
 }
 
 /// Checks that each hold has its own fencing token, and ends before every hold with a higher one
@@ -140,6 +158,9 @@ impl Checker for Holds {
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             return;
         };
+        if text.contains(EXCEEDS_TTL) {
+            findings.violated("lease_within_ttl", text.to_string());
+        }
         let Some((_, numbers)) = text.split_once("] holds ") else {
             return;
         };
@@ -220,7 +241,8 @@ fn faults(seed: u64) -> Vec<Episode> {
     let episode = |index: u32| {
         let key = Key::new(seed, "fault").with(index.into());
         let node = |name, count| NodeId(1 + key.with_text(name).below(count) as u32);
-        let (any, member) = (node("any", 5), node("member", 3));
+        let any = node("any", 5);
+        let member = node("member", 3);
         let cut = Fault::Cut { in_flight: true };
         let crash = Fault::Crash { wipe_disk: false };
         let between = |left, right: &[u32]| Target::Between {
@@ -243,13 +265,6 @@ fn faults(seed: u64) -> Vec<Episode> {
         };
         let start = SECOND.mul_f64(3.0 * (f64::from(index) + key.with_text("start").unit()));
         let length = SECOND.mul_f64(4.0 * key.with_text("length").unit().sqrt());
-        // A leader that resumes after an election may revoke leases that its successor has renewed
-        // (etcd issue 15247), so members are paused for less than their election timeout.
-        let length = if fault == Fault::Pause && any <= NodeId(3) {
-            length / 5
-        } else {
-            length
-        };
         Episode::during(fault, target, start..start + length)
     };
     let torn = Episode::during(Fault::TornTail, Target::All, Duration::ZERO..DURATION);

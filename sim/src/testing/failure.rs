@@ -48,6 +48,11 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                     } else if planned.plan.episodes != shrunk.planned.plan.episodes {
                         let text = "shrunk: the faults are earlier, shorter or simpler";
                         remarks.push(text.to_owned());
+                    } else if !shrunk.finished && before.episodes + before.operations > 0 {
+                        let limit = failure.shrink;
+                        remarks.push(format!(
+                            "not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
+                        ));
                     }
                     planned = shrunk.planned;
                 }

@@ -696,7 +696,10 @@ impl Test {
             }
         }
         match relay_with_digest(digest, |separation| runs.run(separation)) {
-            Ok(Ok(TestResult::Passed(summary))) => summary.print(!is_single_run),
+            Ok(Ok(TestResult::Passed(summary))) => {
+                // One run need not exercise random faults, but must exercise scheduled ones.
+                summary.print(!is_single_run || !summary.scheduled.is_empty());
+            }
             // Skip the panic hook: proptest prints the message of the minimal case, and the
             // intermediate ones are noise.
             Ok(Ok(TestResult::Failed(text))) if is_in_property() => {

@@ -60,6 +60,12 @@ fn after<'a>(text: &'a str, start: &str) -> &'a str {
 }
 
 #[test]
+fn report_names_a_shrink_limit_that_allowed_no_progress() {
+    let text = failure(fragile(1).shrink(Duration::from_nanos(1)));
+    assert!(text.contains("not shrunk within 1ns"), "{text}");
+}
+
+#[test]
 fn failure_is_shrunk_and_replays_from_its_capsule() {
     let text = failure(fragile(1));
     assert!(text.starts_with("fragile seed 4: violated"), "{text}");

@@ -28,6 +28,8 @@ pub(super) fn describe(before: &Names, after: &Names) -> Vec<String> {
             changes.push((format!("removal of {}", path.display()), path));
         }
     }
+    // No program expects shared memory to survive a crash.
+    changes.retain(|(_, path)| !path.starts_with("/dev/shm"));
     let prefix = crate::trace::UNDONE_PREFIX;
     let described = changes.iter().take(DESCRIBED_MAX).map(|(change, path)| {
         let directory = path.parent().unwrap_or(path).display();
