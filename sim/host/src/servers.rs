@@ -24,6 +24,13 @@ use crate::process::{Source, find_executable};
 
 const DATA: &str = "/data";
 
+/// Repairs the append-only file, and executes Redis, whose path is `$0`.
+const START_REDIS: &str = r#"
+manifest=/data/appendonlydir/appendonly.aof.manifest
+if [ -f $manifest ]; then echo y | "${0%/*}/redis-check-aof" --fix $manifest; fi
+exec "$0" "$@"
+"#;
+
 /// The part of a server's setup that happens when it is added to a test.
 #[derive(Debug, Clone)]
 pub(crate) enum Server {
@@ -51,6 +58,9 @@ pub fn postgres() -> Process {
 }
 
 /// Returns Redis on port 6379. It syncs its append-only file before it acknowledges a write.
+///
+/// A torn write can leave zeros at the end of that file, and Redis then refuses to start. So each
+/// start first runs `redis-check-aof --fix`, which truncates the file at its first invalid command.
 pub fn redis() -> Process {
     let mut process = Process::command("redis-server")
         .directory(DATA)
@@ -103,6 +113,16 @@ impl Server {
                 let data = prepared_directory(initdb, &postgres, DATA);
                 let data = data.map_err(|error| format!("`initdb` failed: {error}"))?;
                 process.copies.insert(0, (data, DATA.into()));
+            }
+            (Self::Redis, Source::Command(redis)) => {
+                let directory = redis.parent().unwrap_or(redis);
+                let needed = [directory.to_owned(), directory.with_file_name("lib")];
+                process
+                    .visible
+                    .extend(needed.into_iter().filter(|path| path.exists()));
+                let arguments = ["-c".into(), START_REDIS.into(), redis.into()];
+                process.arguments.splice(..0, arguments);
+                process.source = Source::Command("/bin/sh".into());
             }
             (Self::Etcd(hosts), _) => {
                 let alone = [name.to_owned()];

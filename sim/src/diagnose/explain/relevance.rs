@@ -385,7 +385,7 @@ fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruptio
         },
         TraceEvent::Disk(event) => match event {
             // No program expects shared memory to survive a crash.
-            DiskEvent::Lost { file, .. } if file.starts_with("dev/shm/") => None,
+            DiskEvent::Lost { file, .. } if file.as_str().starts_with("dev/shm/") => None,
             DiskEvent::Lost { len, .. } if *len > 0 => Some(Disruption::Loss),
             DiskEvent::Failed { reason, .. } if !is_ordinary_result(reason) => {
                 Some(Disruption::DiskError)
