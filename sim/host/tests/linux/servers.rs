@@ -13,6 +13,9 @@ use super::{CRASH, Checked, MILLISECOND, SECOND, assert_fails, is_missing, seeds
 /// The number of keys that a client writes, one after another.
 const KEYS: u32 = 60;
 
+/// A seed that leaves zeros in the append-only file of Redis 7.0.
+const ZEROS: u64 = 75;
+
 const LOST: &str = "acknowledged writes were lost";
 
 type Response<T> = Result<T, TestError>;
@@ -136,6 +139,13 @@ fn redis_keeps_acknowledged_writes() {
     crashing(servers::redis(), redis_client)
         .into_iter()
         .for_each(Test::run_programs);
+}
+
+#[test]
+fn redis_starts_after_a_torn_write_has_left_zeros() {
+    if let Some(test) = crashing(servers::redis(), redis_client) {
+        test.seeds(ZEROS..ZEROS + 1).run_programs();
+    }
 }
 
 #[test]
