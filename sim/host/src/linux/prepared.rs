@@ -72,10 +72,13 @@ fn simulate(process: Process, output: &'static str, real: PathBuf) -> Result<(),
             .report
             .outcome
     };
-    match on_fresh_thread(run)? {
-        Ending::Returned(Outcome::Passed) => Ok(()),
-        Ending::Returned(Outcome::Violated(violation)) => Err(violation.detail.into()),
-        ending => Err(format!("{ending:?}").into()),
+    let ending = on_fresh_thread(run)?;
+    if let Ending::Returned(Outcome::Violated(violation)) = ending {
+        Err(violation.detail.into())
+    } else if matches!(ending, Ending::Returned(Outcome::Passed)) {
+        Ok(())
+    } else {
+        Err(format!("{ending:?}").into())
     }
 }
 

@@ -79,7 +79,7 @@ pub(super) fn entry_changed(kernel: &Kernel, path: &Path, event: u32, cookie: u3
         .and_then(|parent| kernel.runtime.files().peek(parent))
     {
         update(kernel, parent, |attributes, now| {
-            [attributes.modified, attributes.changed] = [now; 2]
+            [attributes.modified, attributes.changed] = [now; 2];
         });
     }
     inotify::announce(kernel, path, None, event, cookie);
@@ -342,7 +342,7 @@ async fn change(
         return fail(Errno::EROFS);
     } else if file.device == DISK {
         update(call.kernel, file.inode, |attributes, now| {
-            change(attributes, &file, now)
+            change(attributes, &file, now);
         });
         changed(call.kernel, &path, file.inode, libc::IN_ATTRIB);
     }
@@ -368,7 +368,7 @@ pub(super) async fn set_times(call: Call<'_>, at: At, times: u64) -> Outcome {
         _ => {
             attributes.modified = modified[0]
                 .saturating_mul(SECOND)
-                .saturating_add(modified[1])
+                .saturating_add(modified[1]);
         }
     };
     change(call, at, libc::AT_EMPTY_PATH, set).await

@@ -16,6 +16,7 @@ use super::io::Received;
 use super::local::Local;
 use super::netlink::Netlink;
 use super::options::Options;
+use super::pipe::Pipe;
 use super::tcp::Tcp;
 use super::udp::Udp;
 
@@ -87,7 +88,7 @@ impl Socket {
         match &self.protocol {
             Protocol::Tcp(tcp) => tcp.available(context),
             Protocol::Udp(udp) => udp.available(context),
-            Protocol::Local(local) => local.pipe().map_or(0, |pipe| pipe.available()),
+            Protocol::Local(local) => local.pipe().map_or(0, Pipe::available),
             Protocol::Netlink(netlink) => netlink.available(),
         }
     }
