@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use redis::Commands as _;
 use steadfast_host::{Process, ProcessHosts as _, servers};
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Key, Test, TestError};
 
 use super::{CRASH, Checked, MILLISECOND, SECOND, assert_fails, is_missing, seeds, test};
@@ -136,9 +136,14 @@ fn etcd_client() -> Checked {
 
 #[test]
 fn redis_keeps_acknowledged_writes() {
-    crashing(servers::redis(), redis_client)
-        .into_iter()
-        .for_each(Test::run_programs);
+    // On a fast disk, hardly any crash falls between a write and its sync.
+    let slow_disk = ExtendedFault::DiskThroughput {
+        bytes_per_second: 100_000,
+    };
+    if let Some(test) = crashing(servers::redis(), redis_client) {
+        test.inject(slow_disk, "server", Duration::ZERO..4 * SECOND)
+            .run_programs();
+    }
 }
 
 #[test]

@@ -52,9 +52,9 @@ fn loop_that_counts_only_in_memory_fails_the_run() {
 #[test]
 fn watchdog_names_a_process_that_computes() {
     let main = || {
-        (0_u64..).for_each(|number| {
+        for number in 0..u64::MAX {
             black_box(number);
-        })
+        }
     };
     let process = Process::new(main).spin_limit(1_000 * SECOND);
     let test = test().watchdog(SECOND).process_client("client", process);
