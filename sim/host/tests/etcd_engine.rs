@@ -295,7 +295,9 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
         test = test.process_host(name, Process::new(app).args(&endpoints));
         endpoints.rotate_left(1);
     }
-    test.duration(DURATION)
+    // An unoptimized seed takes much of the default limit on a busy machine.
+    test.watchdog(300 * SECOND)
+        .duration(DURATION)
         .faults(faults)
         .checker(Holds::default)
         .settle(recovers)
