@@ -18,6 +18,10 @@ use super::panic::{catch, portable_path};
 use super::runtime::{SimRuntime, sockets, start_detached};
 use crate::record::{Outcome, target_directory};
 
+// The `steadfast-host` of release `6771922a` calls this.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use crate::isolation::replace_getaddrinfo;
+
 pub use super::runtime::{asked_to_end, violate};
 pub use crate::isolation::{call_site, warn_once};
 
