@@ -150,7 +150,7 @@ impl Metadata {
         };
         Self {
             device: IMAGE,
-            // The dynamic loader tells libraries apart by their inodes.
+            // The dynamic loader identifies libraries by their inodes.
             inode: xxh3_64(path.as_os_str().as_encoded_bytes()) >> 8,
             mode,
             len,

@@ -72,7 +72,7 @@ impl Cycle {
         Ok(None)
     }
 
-    /// Returns whether the memory is unchanged, in which case the thread would go on waiting.
+    /// Returns whether the memory is unchanged, in which case the thread would keep waiting.
     pub(in crate::platform) fn persists(&self, memory: Memory) -> bool {
         let mut lines = self.0.iter();
         lines.all(|(line, contents)| read_line(memory, *line) == *contents)

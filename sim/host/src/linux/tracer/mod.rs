@@ -140,7 +140,7 @@ impl Tracee {
         Ok(stop)
     }
 
-    /// Tells the instructions that read the time stamp counter from other faults.
+    /// Distinguishes reads of the time stamp counter from other faults.
     fn fault(&self, signal: Signal, registers: &mut Registers) -> nix::Result<Stop> {
         let code = self.memory().read(registers.rip, 3).unwrap_or_default();
         match (signal, &code[..]) {

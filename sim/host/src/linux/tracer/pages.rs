@@ -31,7 +31,7 @@ pub(super) const VDSO: [(&CStr, u64); 5] = [
 
 pub(super) const STUB_LEN: usize = 0x180;
 
-/// The number of clock readings after which a thread yields. Time stands still during a turn,
+/// The number of clock readings after which a thread yields. Time does not advance in a turn,
 /// so a loop that waits for the clock would otherwise never end.
 pub(in crate::platform) const READINGS_MAX: u32 = 200;
 
