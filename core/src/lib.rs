@@ -112,6 +112,8 @@
 pub mod actor;
 pub mod boot;
 pub mod cluster;
+#[doc(hidden)]
+pub mod collections;
 #[cfg(all(unix, feature = "control"))]
 #[doc(hidden)]
 pub mod control;

@@ -105,7 +105,7 @@ fn models() -> Vec<Arc<dyn Scenario>> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use steadfast::collections::SortedSet;
 
     use super::*;
 
@@ -119,7 +119,7 @@ mod tests {
         {
             let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
             let words = episodes.map(|episode| episode.fault.word_on(&episode.target));
-            let words: BTreeSet<_> = words.collect();
+            let words: SortedSet<_> = words.collect();
             let disk_faults = ["torn_tail", "disk_error", "disk_full"];
             if disk_faults.iter().any(|word| words.contains(word)) {
                 with_disks += 1;

@@ -179,6 +179,7 @@ fn methods_of_a_type_are_in_at_most_two_files() {
 
 /// The layers of core, the lowest first. Each may use those before it.
 const CORE_LAYERS: &[&str] = &[
+    "collections",
     "label",
     "milliseconds",
     "sync",

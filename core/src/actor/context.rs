@@ -1,6 +1,5 @@
 //! The context of an actor's handler and hooks.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
 use std::task::{self, Poll};
@@ -9,6 +8,7 @@ use std::time::Duration;
 use super::address::ActorRef;
 use super::definition::Actor;
 use crate::cluster::Timer;
+use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::process::Context;
 use crate::runtime::{Clock as _, Timestamp};
@@ -56,7 +56,7 @@ pub(super) struct Identity {
 }
 
 struct Timers<M> {
-    messages: BTreeMap<TimerId, M>,
+    messages: SortedMap<TimerId, M>,
     last_number: u64,
     timer: Timer,
 }
@@ -173,7 +173,7 @@ impl<A: Actor> ActorContext<A> {
     fn schedule(&mut self, at: Timestamp, message: A::Message) -> Result<TimerId, TooManyTimers> {
         let timers = self.timers.get_or_insert_with(|| {
             Box::new(Timers {
-                messages: BTreeMap::new(),
+                messages: SortedMap::new(),
                 last_number: 0,
                 timer: Timer::default(),
             })

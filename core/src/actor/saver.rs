@@ -4,7 +4,6 @@
 //! exists until another node may start the actor, and it requires the revision that the instance
 //! knows, so that an attempt that arrives late cannot replace a later state.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use std::time::Duration;
 
 use super::checkpoint::{Checkpoint, Database};
 use crate::cluster::{batch_len_max, host_key, truncated};
+use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Address, Context, DurableMailbox, ExitReason, FullPolicy};
@@ -56,7 +56,7 @@ pub(super) enum Outcome {
 }
 
 /// The keys whose creation has failed and may still take effect, with the time of the attempt.
-type IndeterminateKeys = BTreeMap<Label, Timestamp>;
+type IndeterminateKeys = SortedMap<Label, Timestamp>;
 
 type Request = (Save, ReplySender<Outcome>);
 

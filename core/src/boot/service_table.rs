@@ -3,11 +3,10 @@
 //! The table performs no side effects. It consumes supervisor events and health check
 //! results, and returns the resulting boot events.
 
-use std::collections::BTreeMap;
-
 use super::health::{Observation, Thresholds, Tracker};
 use super::plan::{BootPlan, PlannedService};
 use super::status::{BootState, BootStatus, ServiceState, ServiceStatus};
+use crate::collections::SortedMap;
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
@@ -41,7 +40,7 @@ struct Service {
 
 pub(super) struct ServiceTable {
     plan: BootPlan,
-    services: BTreeMap<Label, Service>,
+    services: SortedMap<Label, Service>,
     state: BootState,
     /// The number of services, in plan order, that have completed their first start.
     first_starts: usize,

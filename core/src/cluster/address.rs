@@ -17,6 +17,7 @@ use super::message::{self, Message};
 use super::messaging::{
     Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Outbox, Parcel, QueueId,
 };
+use crate::collections::CompactSort;
 use crate::process::{DeliveryError, ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::Identity as _;
@@ -212,7 +213,7 @@ impl<M: Message> ClusterAddress<M> {
             }
         })
         .await;
-        results.sort_by_key(|(process, _)| *process);
+        results.compact_sort_by_key(|(process, _)| *process);
         Ok(results)
     }
 

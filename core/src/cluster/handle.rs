@@ -1,7 +1,6 @@
 //! A node's handle to the processes of its cluster.
 
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use super::monitor::Monitor;
 use super::supervisor::{
     self, ChildType, ClusterChild, Departure, Directory, HostSettings, Requests,
 };
+use crate::collections::SortedSet;
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
@@ -47,8 +47,11 @@ impl ClusterSpec {
     }
 
     /// Returns the builder method that was given an invalid argument, and the problem.
-    pub(crate) fn validate(&self, scopes: &BTreeSet<&Label>) -> Result<(), (&'static str, String)> {
-        let mut names = BTreeSet::new();
+    pub(crate) fn validate(
+        &self,
+        scopes: &SortedSet<&Label>,
+    ) -> Result<(), (&'static str, String)> {
+        let mut names = SortedSet::new();
         if let Some(task) = self.tasks.iter().find(|task| !names.insert(task.name)) {
             return Err(("task", format!("has two bodies for {:?}", task.name)));
         }

@@ -1,9 +1,10 @@
 //! A set of futures that one task polls, each only when it has been woken.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
+use crate::collections::SortedMap;
 use crate::runtime::BoxFuture;
 use crate::sync::{Mutex, register_waker};
 
@@ -49,14 +50,14 @@ impl WakeList {
 
 /// Futures by ID. Removing one cancels it.
 pub(super) struct Jobs<T> {
-    jobs: BTreeMap<u64, (BoxFuture<'static, T>, Waker)>,
+    jobs: SortedMap<u64, (BoxFuture<'static, T>, Waker)>,
     woken: WakeList,
 }
 
 impl<T> Jobs<T> {
     pub(super) fn new() -> Self {
         Self {
-            jobs: BTreeMap::new(),
+            jobs: SortedMap::new(),
             woken: WakeList::default(),
         }
     }

@@ -6,6 +6,7 @@ use super::failure::{Failure, FailureKind};
 use super::protocol::{Child, NodeReport, Response};
 use super::server::Connection;
 use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild};
+use crate::collections::CompactSort;
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;
 use crate::status::{Queues, Sources};
@@ -196,7 +197,7 @@ impl<'a> Handler<'a> {
                 && node.is_none_or(|node| child.location == ChildLocation::Node(node))
                 && child.name.contains(text)
         });
-        children.sort_by_key(|child| matches!(child.location, ChildLocation::Node(_)));
+        children.compact_sort_by_key(|child| matches!(child.location, ChildLocation::Node(_)));
         let total = children.len();
         let listed = children.into_iter().take(limit.min(CHILDREN_MAX));
         let children = listed.map(describe).collect();

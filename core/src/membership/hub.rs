@@ -2,7 +2,7 @@
 //!
 //! It outlives the driver, so a driver crash loses neither members nor subscriptions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -15,6 +15,7 @@ use super::report_once::{Problem, ReportOnce};
 use super::roster::{Peer, Roster};
 use super::subscription::{MemberChange, Queue};
 use super::wire::{Envelope, Identity, VERSION};
+use crate::collections::SortedMap;
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
@@ -52,7 +53,7 @@ struct State {
     /// The result of the last leave, for callers that poll after the node has rejoined.
     leave_result: Result<(), LeaveError>,
     leave_waiters: Vec<Waker>,
-    queues: BTreeMap<u64, Queue>,
+    queues: SortedMap<u64, Queue>,
     subscriptions: u64,
     reports: ReportOnce,
     counts: MembershipCounts,
@@ -77,7 +78,7 @@ impl Hub {
             leaving: false,
             leave_result: Err(LeaveError::NotRunning),
             leave_waiters: Vec::new(),
-            queues: BTreeMap::new(),
+            queues: SortedMap::new(),
             subscriptions: 0,
             reports: ReportOnce::default(),
             counts: MembershipCounts::default(),

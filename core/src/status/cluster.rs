@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::report::Status;
 use crate::cluster::{ChildLocation, Cluster};
+use crate::collections::CompactSort;
 use crate::label::Label;
 use crate::runtime::NodeId;
 
@@ -93,7 +94,7 @@ pub(super) fn status(cluster: &Cluster, filter: &str) -> MessagingStatus {
 
 fn child_types(cluster: &Cluster, filter: &str) -> Vec<ChildTypeStatus> {
     let mut children = cluster.children();
-    children.sort_by_key(|child| match child.location {
+    children.compact_sort_by_key(|child| match child.location {
         ChildLocation::GivenUp(_) => 0,
         ChildLocation::Pending => 1,
         ChildLocation::Node(_) => 2,

@@ -1,10 +1,10 @@
 //! Lease deadlines, measured by the leader's clock.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::lease::LeaseId;
 use super::machine::{LeaseChange, Machine};
+use crate::collections::{SortedMap, SortedSet};
 use crate::runtime::Timestamp;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +25,8 @@ struct Timer {
 /// already have been proposed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LeaseClock {
-    timers: BTreeMap<LeaseId, Timer>,
-    deadlines: BTreeSet<(Timestamp, LeaseId)>,
+    timers: SortedMap<LeaseId, Timer>,
+    deadlines: SortedSet<(Timestamp, LeaseId)>,
 }
 
 impl LeaseClock {

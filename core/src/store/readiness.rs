@@ -1,11 +1,11 @@
 //! Tracking and awaiting a store's readiness on its node.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::error::Unavailable;
+use crate::collections::SortedMap;
 use crate::process::{Context, ExitReason};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
 use crate::sync::Mutex;
@@ -24,7 +24,7 @@ struct State {
     until: Option<Timestamp>,
     changes: u64,
     last_waiter: u64,
-    waiting: BTreeMap<u64, Waker>,
+    waiting: SortedMap<u64, Waker>,
 }
 
 /// The readiness state of one store, shared by its process and its clients.

@@ -1,6 +1,5 @@
 //! The watches of a state machine, and their positions.
 
-use std::collections::BTreeMap;
 use std::task::{Poll, Waker};
 
 use super::entry::Revision;
@@ -8,6 +7,7 @@ use super::error::WatchError;
 use super::machine::Machine;
 use super::range::KeyRange;
 use super::watch::Changes;
+use crate::collections::SortedMap;
 use crate::sync::register_waker;
 
 struct Watcher {
@@ -21,7 +21,7 @@ struct Watcher {
 /// Per-watcher queues would need their own limits and a way to resynchronize.
 #[derive(Default)]
 pub(crate) struct Watchers {
-    watchers: BTreeMap<u64, Watcher>,
+    watchers: SortedMap<u64, Watcher>,
     last_id: u64,
 }
 

@@ -1,10 +1,11 @@
 //! The set of start acknowledgements that a supervisor is waiting for.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
+use crate::collections::SortedMap;
 use crate::process::reply::ReplyReceiver;
 use crate::process::{ProcessId, Start};
 use crate::sync::Mutex;
@@ -38,7 +39,7 @@ impl Wake for ChildWaker {
 /// The outstanding acknowledgements, at most one for each child.
 #[derive(Default)]
 pub(super) struct Acknowledgements {
-    receivers: BTreeMap<ProcessId, ReplyReceiver<Start>>,
+    receivers: SortedMap<ProcessId, ReplyReceiver<Start>>,
     /// Acknowledgements that arrived before [`expect`](Self::expect).
     early: VecDeque<(ProcessId, Start)>,
     shared: Arc<Mutex<Woken>>,

@@ -7,12 +7,12 @@
 mod fuzz;
 mod log;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{Node, ProcessId};
@@ -37,14 +37,14 @@ type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 #[derive(Default)]
 struct Shared {
     now: Timestamp,
-    ready: BTreeSet<u64>,
-    tasks: BTreeMap<u64, Option<Task>>,
+    ready: SortedSet<u64>,
+    tasks: SortedMap<u64, Option<Task>>,
     tasks_started: u64,
-    timers: BTreeMap<(Timestamp, u64), Waker>,
+    timers: SortedMap<(Timestamp, u64), Waker>,
     timers_started: u64,
     events: Vec<Event>,
-    ports: BTreeMap<Port, InboxSender>,
-    files: BTreeMap<FileName, Vec<u8>>,
+    ports: SortedMap<Port, InboxSender>,
+    files: SortedMap<FileName, Vec<u8>>,
 }
 
 /// The runtime; one node, `n1.1`. Clones share everything.
@@ -88,7 +88,7 @@ where
 
 /// Asserts that no child exit is reported twice.
 pub(crate) fn assert_exits_reported_once(events: &[Event]) {
-    let mut seen = BTreeMap::new();
+    let mut seen = SortedMap::new();
     for event in events {
         if let Event::Supervision(SupervisionEvent::ChildExited { process, .. }) = event {
             *seen.entry(*process).or_insert(0) += 1;
@@ -136,8 +136,8 @@ where
 /// Panics if either invariant is violated.
 #[track_caller]
 pub(crate) fn assert_all_settled(events: Vec<Event>) {
-    let mut alive: BTreeSet<ProcessId> = BTreeSet::new();
-    let mut open = BTreeMap::new();
+    let mut alive: SortedSet<ProcessId> = SortedSet::new();
+    let mut open = SortedMap::new();
     for event in events {
         match event {
             Event::Process(ProcessEvent::Spawned { process, .. }) => {

@@ -1,10 +1,10 @@
 //! Naive implementations of messages, tasks and children across nodes. Each emits the same
 //! events and evidence as the library, and has one common bug.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
 use steadfast::registry::RegistryKey;
@@ -67,7 +67,7 @@ async fn receive(
         node: FIRST,
         incarnation: Incarnation(1),
     };
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     while let Some(message) = inbox.receive().await {
         let (id, receiver) = (u64::from(message.payload[0]), context.id());
         if bug == Bug::KeepsTask && seen.insert(0) {

@@ -1,8 +1,8 @@
 //! Handles that the nodes of a run expose to its workload.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::RaftStore;
 use steadfast_sim::{SimRuntime, World};
@@ -13,7 +13,7 @@ use super::mutex::Mutex;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The handle of each node's latest incarnation.
-pub(crate) struct Handles<T>(Mutex<BTreeMap<NodeId, (Incarnation, T)>>);
+pub(crate) struct Handles<T>(Mutex<SortedMap<NodeId, (Incarnation, T)>>);
 
 impl<T> Default for Handles<T> {
     fn default() -> Self {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::{EntropyStream, NodeId};
 use steadfast_sim::{Key, Operation, Plan};
 
@@ -74,7 +75,7 @@ impl Rng {
                 value: self.between(0, values.saturating_sub(1)),
             })
             .collect();
-        operations.sort_by_key(|operation| operation.at);
+        operations.compact_sort_by_key(|operation| operation.at);
         operations
     }
 
@@ -98,12 +99,12 @@ impl Rng {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use steadfast::collections::SortedSet;
 
     use super::*;
     use crate::common::uniform::uniformly;
 
-    fn actions(seed: u64) -> BTreeSet<String> {
+    fn actions(seed: u64) -> SortedSet<String> {
         let mut rng = Rng::new(seed, "test");
         let until = Duration::from_secs(5);
         let operations = rng.operations(60, until, 3, &["a", "b", "c", "d"], 9);
@@ -115,7 +116,7 @@ mod tests {
 
     #[test]
     fn seeds_omit_some_actions_unless_plans_are_uniform() {
-        let sizes: BTreeSet<_> = (0..200).map(|seed| actions(seed).len()).collect();
+        let sizes: SortedSet<_> = (0..200).map(|seed| actions(seed).len()).collect();
         assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4]);
         let sizes = uniformly(|| (0..200).map(|seed| actions(seed).len()).min());
         assert_eq!(sizes, Some(4));

@@ -1,9 +1,9 @@
 //! Cluster membership under all node and network faults.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::membership::{
     LeaveError, Member, MemberChange, Membership, MembershipConfig, MembershipSubscription, Peer,
     PeerState,
@@ -38,14 +38,14 @@ struct View {
 /// A view of the peers that is built only from change notifications.
 struct Subscriber {
     changes: MembershipSubscription<SimRuntime>,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: SortedMap<NodeId, Peer>,
 }
 
 impl Subscriber {
     const fn new(changes: MembershipSubscription<SimRuntime>) -> Self {
         Self {
             changes,
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
         }
     }
 
@@ -124,7 +124,7 @@ impl View {
 
 /// The membership of each node's latest incarnation.
 #[derive(Default)]
-struct Views(Mutex<BTreeMap<NodeId, View>>);
+struct Views(Mutex<SortedMap<NodeId, View>>);
 
 impl Views {
     fn of(&self, node: NodeId) -> Option<View> {

@@ -1,6 +1,5 @@
 //! The actors that the nodes run, and a database for their states.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +7,7 @@ use steadfast::actor::{
     Actor, ActorContext, ActorResult, Checkpoint, CheckpointStore, ClusterActor, MailboxLimit,
     Resumed,
 };
+use steadfast::collections::SortedMap;
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::Clock as _;
 use steadfast_sim::SimRuntime;
@@ -209,7 +209,7 @@ type Row = ((FencingToken, u64), Option<Vec<u8>>);
 
 #[derive(Default)]
 struct Table {
-    rows: BTreeMap<String, Row>,
+    rows: SortedMap<String, Row>,
     saves: u64,
     /// A save that has returned an error, and takes effect after the next one.
     late: Vec<Checkpoint>,

@@ -1,11 +1,11 @@
 //! The phases of a run: random calls under faults, recovery, a round of all operations, and a
 //! power failure.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::System;
 use steadfast::cluster::ChildLocation;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::process::Node;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
@@ -198,7 +198,8 @@ async fn await_suspects(world: &World) {
     let deadline = world.time() + DELAY_MAX + PROPAGATION;
     while !waiting.is_empty() && world.time() < deadline {
         let have_started = || {
-            waiting = &waiting & &pending_children(world);
+            let pending = pending_children(world);
+            waiting.retain(|key| pending.contains(key));
             waiting.is_empty()
         };
         world.until(PROPAGATION, have_started).await;
@@ -210,16 +211,18 @@ async fn await_suspects(world: &World) {
 }
 
 /// Returns the children that are pending in the views of all running members.
-fn pending_children(world: &World) -> BTreeSet<RegistryKey> {
+fn pending_children(world: &World) -> SortedSet<RegistryKey> {
     let views = members(world).into_iter().filter_map(|node| {
         let mut children = system(world, node)?.cluster().ok()?.children();
         children.retain(|child| child.location == ChildLocation::Pending);
         let keys = children
             .into_iter()
             .map(|child| RegistryKey::new(child.child_type, child.name));
-        Some(BTreeSet::from_iter(keys))
+        Some(SortedSet::from_iter(keys))
     });
-    views.reduce(|all, view| &all & &view).unwrap_or_default()
+    views
+        .reduce(|all, view| all.intersection(&view).cloned().collect())
+        .unwrap_or_default()
 }
 
 /// Checks that the files of every node load, and that the last acknowledged write survives.
@@ -259,19 +262,19 @@ async fn survive_a_power_failure(world: &World) {
 
 /// Checks that all nodes see the same healthy children, and no other names than the services'.
 fn compare_views(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
-    let services = BTreeSet::from_iter(nodes.iter().copied().map(echo_name));
+    let services = SortedSet::from_iter(nodes.iter().copied().map(echo_name));
     let mut first = None;
     for node in nodes {
         let system = system(world, *node).ok_or("a node is down")?;
         let names = system.registry()?.names(NAMES)?;
-        let names = BTreeSet::from_iter(names.iter().map(ToString::to_string));
+        let names = SortedSet::from_iter(names.iter().map(ToString::to_string));
         if names != services {
             return Err(format!("{node} sees the names {names:?}").into());
         }
         let mut children = system.cluster()?.children();
         children.retain(|child| child.child_type == ACCOUNTS);
         let children = children.into_iter();
-        let children = BTreeMap::from_iter(children.map(|child| (child.name, child.location)));
+        let children = SortedMap::from_iter(children.map(|child| (child.name, child.location)));
         let first = first.get_or_insert_with(|| children.clone());
         for name in children.keys().chain(first.keys()) {
             let (location, expected) = (children.get(name), first.get(name));

@@ -4,10 +4,10 @@
 //! notes a complaint, which is excused if the system was disturbed at any time in between. An
 //! incident needs an excuse in the same way.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::FailureId;
 use steadfast::process::ProcessId;
@@ -98,7 +98,7 @@ pub(super) fn violate(runtime: &SimRuntime, invariant: &str, subject: &str, deta
 /// The faults of one class.
 #[derive(Default)]
 struct Faults {
-    active: BTreeSet<u32>,
+    active: SortedSet<u32>,
     /// The time by which the system must have recovered from those that have ended.
     recovered_at: u64,
 }
@@ -123,17 +123,17 @@ impl Faults {
 #[derive(Default)]
 pub(super) struct Excuses {
     /// The faults of the episodes that have fired, unless they excuse nothing.
-    fired: BTreeMap<u32, Excuse>,
+    fired: SortedMap<u32, Excuse>,
     orderly: Faults,
     accidents: Faults,
     suspects: Suspects,
-    began: BTreeMap<String, u64>,
+    began: SortedMap<String, u64>,
     /// The words by which a complaint can name a process, or the instances of a cluster child.
-    subjects: BTreeMap<String, Subject>,
+    subjects: SortedMap<String, Subject>,
     /// The owners of misbehaving programs, and the failures that they have received.
-    owners: BTreeSet<ProcessId>,
-    provoked: BTreeSet<FailureId>,
-    is_up: BTreeMap<NodeId, bool>,
+    owners: SortedSet<ProcessId>,
+    provoked: SortedSet<FailureId>,
+    is_up: SortedMap<NodeId, bool>,
     hurried_until: u64,
     is_stopping: bool,
     has_own_store: bool,
@@ -248,7 +248,7 @@ impl Excuses {
         if !is_excused {
             let words = complaint.split([' ', ',', ':']);
             let subjects = words.filter_map(|word| self.subjects.get(word).cloned());
-            let subjects = BTreeSet::from_iter(subjects);
+            let subjects = SortedSet::from_iter(subjects);
             findings.violated_by(invariant, format!("{subject}: {detail}{remark}"), subjects);
         }
     }

@@ -1,9 +1,9 @@
 //! What the nodes of a run have been promised so far.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use steadfast::Context;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::coordination::FencingToken;
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -22,11 +22,11 @@ pub(super) struct Ledger {
     /// The number of calls that have started, and that are running.
     pub(super) calls: (u64, u64),
     /// The numbers of the messages that were handled, by the call that sent them.
-    pub(super) handled: BTreeMap<u64, Vec<u64>>,
+    pub(super) handled: SortedMap<u64, Vec<u64>>,
     /// The healthy cluster children, by name.
-    pub(super) accounts: BTreeMap<String, Account>,
+    pub(super) accounts: SortedMap<String, Account>,
     /// The cluster actors, by key.
-    pub(super) wallets: BTreeMap<String, WalletHistory>,
+    pub(super) wallets: SortedMap<String, WalletHistory>,
     /// The node that the operator has removed.
     pub(super) removed: Option<NodeId>,
 }
@@ -43,7 +43,7 @@ pub(super) struct Account {
     /// The balance that it has reached.
     pub(super) balance: u64,
     /// The balances that instances have returned to be handed over.
-    pub(super) returned: BTreeSet<u64>,
+    pub(super) returned: SortedSet<u64>,
 }
 
 /// The history of one cluster actor.

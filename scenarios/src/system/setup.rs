@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use steadfast::actor::ActorType;
 use steadfast::cluster::ChildType;
+use steadfast::collections::CompactSort;
 use steadfast::process::{FullPolicy, Node, ProcessSpec};
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::{BackendConfig, RegistryConfig};
@@ -183,7 +184,8 @@ fn gather_operations(plan: &mut Plan, rng: &mut Rng) {
             operation.at = rng.time(edge.saturating_sub(distance), edge + distance / 3);
         }
     }
-    plan.operations.sort_by_key(|operation| operation.at);
+    plan.operations
+        .compact_sort_by_key(|operation| operation.at);
 }
 
 fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {

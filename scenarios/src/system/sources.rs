@@ -1,8 +1,7 @@
 //! A checker that follows failures from the programs that cause them, so that it does not depend
 //! on the library's own evidence.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast_sim::check::{Checker, Findings, Subject};
@@ -18,10 +17,10 @@ pub(super) const READS: &str = "the caller reads ";
 #[derive(Default)]
 pub(super) struct Sources {
     /// The errors of the processes that have yet to exit, by process ID.
-    errors: BTreeMap<String, String>,
-    tasks: BTreeSet<String>,
+    errors: SortedMap<String, String>,
+    tasks: SortedSet<String>,
     /// The panics of tasks that have neither been read nor reported.
-    panics: BTreeMap<ProcessId, String>,
+    panics: SortedMap<ProcessId, String>,
 }
 
 impl Sources {

@@ -3,10 +3,10 @@
 //! The evidence does not name a child's owner, so every host that disappears while the child exists
 //! counts as a lost node. The supervisor must also have attested a delay of the current record.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
 /// The number of lost nodes from which a start is delayed, according to `docs/cluster.md`.
@@ -31,10 +31,10 @@ struct Child {
 #[derive(Default)]
 pub(super) struct Suspects {
     revision: u64,
-    hosts: BTreeSet<Label>,
+    hosts: SortedSet<Label>,
     /// The time at which the newest host appeared. Each host times the delay from its own start.
     joined_at: u64,
-    children: BTreeMap<String, Child>,
+    children: SortedMap<String, Child>,
 }
 
 impl Suspects {
@@ -62,7 +62,7 @@ impl Suspects {
         let (hosts, children): (Vec<_>, Vec<_>) = contents
             .iter()
             .partition(|(name, _)| name.starts_with(HOST));
-        let hosts = BTreeSet::from_iter(hosts.into_iter().map(|(name, _)| name.clone()));
+        let hosts = SortedSet::from_iter(hosts.into_iter().map(|(name, _)| name.clone()));
         let lost_hosts = self.hosts.difference(&hosts).count();
         if !hosts.is_subset(&self.hosts) {
             self.joined_at = now;

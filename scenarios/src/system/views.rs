@@ -3,10 +3,10 @@
 //! A node reads its view from the store when it starts and after a compaction, and otherwise
 //! follows a watch. So each view is compared both with other watches and with the store itself.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::membership::Member;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 use steadfast_sim::check::{Checker, Findings, Subject};
@@ -24,7 +24,7 @@ pub(super) struct Views {
     /// All spans of the run, which has a few hundred.
     spans: Vec<Span>,
     /// The index of each node's latest span.
-    latest: BTreeMap<Member, usize>,
+    latest: SortedMap<Member, usize>,
     violation: Option<(String, [Member; 2])>,
 }
 

@@ -5,6 +5,8 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::{env, process};
 
+use steadfast::collections::CompactSort;
+
 use super::test_id::TestId;
 use crate::record::target_directory;
 
@@ -178,7 +180,7 @@ fn oldest(directory: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
             entries.push((entry.metadata()?.modified()?, entry.path()));
         }
     }
-    entries.sort();
+    entries.compact_sort();
     entries.truncate(entries.len().saturating_sub(kept));
     Ok(entries.into_iter().map(|(_, path)| path).collect())
 }

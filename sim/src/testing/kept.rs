@@ -1,9 +1,9 @@
 //! Runs a kept failure: its stored plan, its original plan and nearby schedules.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use steadfast::collections::SortedSet;
 
 use super::stored_plan::StoredPlan;
 use crate::fault::Start;
@@ -56,7 +56,10 @@ pub(super) fn run_kept(
         if !missing.is_empty() {
             let source = Source::Plan(&planned.plan);
             match run_isolated(scenario, source, Keep::Trace, watchdog) {
-                Ok(traced) => missing = &missing - &preconditions(&traced.run, |_| true),
+                Ok(traced) => {
+                    let met = preconditions(&traced.run, |_| true);
+                    missing.retain(|precondition| !met.contains(precondition));
+                }
                 // A trace that is too large to transfer proves nothing.
                 Err(_) => missing.clear(),
             }
@@ -141,7 +144,7 @@ fn run_with_full_duration(
     run(&longer)
 }
 
-fn warning(plan: &Plan, missing: &BTreeSet<String>) -> String {
+fn warning(plan: &Plan, missing: &SortedSet<String>) -> String {
     let mut events: Vec<_> = missing.iter().take(LISTED_MAX).cloned().collect();
     if missing.len() > LISTED_MAX {
         events.push(format!("{} more", missing.len() - LISTED_MAX));

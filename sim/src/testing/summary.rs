@@ -1,10 +1,10 @@
 //! The summary of a passing test, with warnings if it exercised nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
 
 use serde::{Deserialize, Serialize};
+use steadfast::collections::{SortedMap, SortedSet};
 
 use super::clients::OperationCounts;
 use crate::isolation::Separation;
@@ -19,9 +19,9 @@ pub(super) struct Summary {
     /// The number of fault episodes in the plans.
     planned: u64,
     /// The number of effective episodes, by fault name.
-    effective: BTreeMap<String, u64>,
+    effective: SortedMap<String, u64>,
     /// The kinds of faults that the test scheduled by name, and so expects to be effective.
-    pub(super) scheduled: BTreeSet<String>,
+    pub(super) scheduled: SortedSet<String>,
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     is_whole_test: bool,
     pub(super) counts: OperationCounts,

@@ -1,10 +1,10 @@
 //! Test-controlled services and helpers that summarize their events.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::boot::{BootSpec, Health, HealthCheck, ServiceSpec};
+use crate::collections::SortedMap;
 use crate::event::{BootEvent, Event, HealthStatus};
 use crate::process::{Context, ExitReason, Node};
 use crate::runtime::Clock;
@@ -30,7 +30,7 @@ pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F
 
 /// Controls the behaviour of services and health checks from a test.
 #[derive(Clone, Default)]
-pub(super) struct ServiceControl(Arc<Mutex<BTreeMap<String, Action>>>);
+pub(super) struct ServiceControl(Arc<Mutex<SortedMap<String, Action>>>);
 
 /// The behaviour of a service or health check.
 #[derive(Clone, PartialEq)]

@@ -1,6 +1,5 @@
 //! The process that connects the links to the network and serves other nodes' requests.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
 use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
@@ -62,9 +62,9 @@ struct Driver {
     inbox: Inbox,
     tasks: Tasks,
     /// The requests of each established link. Empty while the driver is stopping.
-    incoming: BTreeMap<NodeId, Incoming>,
+    incoming: SortedMap<NodeId, Incoming>,
     /// The incomplete frame at the end of each incoming stream.
-    streams: BTreeMap<NodeId, Vec<u8>>,
+    streams: SortedMap<NodeId, Vec<u8>>,
     effects: Effects,
     report_at: Timestamp,
     timer: Timer,
@@ -91,8 +91,8 @@ pub(crate) async fn run_driver(
         hub,
         inbox,
         tasks: Tasks::new(tasks),
-        incoming: BTreeMap::new(),
-        streams: BTreeMap::new(),
+        incoming: SortedMap::new(),
+        streams: SortedMap::new(),
         effects: Effects::default(),
         report_at: Timestamp::ZERO,
         timer: Timer::default(),

@@ -1,12 +1,12 @@
 //! The mailboxes on this node that are reachable by name.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::frame::{Envelope, Lane, Mode};
 use crate::cluster::error::Rejection;
 use crate::cluster::message::{self, Message};
+use crate::collections::SortedMap;
 use crate::process::{Address, DeliveryError, EncodedReply, ExitHook, ProcessId, QueueStatus};
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
@@ -81,7 +81,7 @@ impl Endpoint {
 
 /// The endpoints of a node.
 #[derive(Default)]
-pub(crate) struct Endpoints(Mutex<BTreeMap<Lane, Vec<Arc<Endpoint>>>>);
+pub(crate) struct Endpoints(Mutex<SortedMap<Lane, Vec<Arc<Endpoint>>>>);
 
 impl Endpoints {
     /// Adds an endpoint, which replaces any other with the same lane and name.

@@ -1,6 +1,5 @@
 //! The state that senders share with the driver, and the sending half of a request.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
@@ -13,6 +12,7 @@ use super::outbox::{Outbox, QueueId};
 use super::peer::{Outcome, PENDING_MAX, Peer};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::collections::SortedMap;
 use crate::failure::FailureBook as _;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
@@ -86,7 +86,7 @@ pub(crate) struct Counts {
 
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) peers: BTreeMap<NodeId, Peer>,
+    pub(crate) peers: SortedMap<NodeId, Peer>,
     /// Whether the driver accepts requests.
     pub(crate) is_open: bool,
     pub(crate) driver: Option<Waker>,

@@ -1,7 +1,7 @@
 //! The requests of one other node that this node is serving. Dropping the state withdraws
 //! their waiting messages and kills their tasks.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::task::Waker;
 
 use super::frame::{Envelope, Frame, Lane, Malformed, Mode};
@@ -10,6 +10,7 @@ use super::link::ACK_DELAY;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
+use crate::collections::SortedMap;
 use crate::process::{EncodedReply, ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{BoxFuture, Observer as _, Timestamp};
@@ -43,11 +44,11 @@ pub(super) struct Incoming {
     pub(super) from: Member,
     /// The ID of the last request that was read.
     pub(super) last_seen: u64,
-    backlogs: BTreeMap<Lane, Backlog>,
+    backlogs: SortedMap<Lane, Backlog>,
     waiting: Jobs<(Delivery, Result<(), Rejection>)>,
     responses: Jobs<Response>,
     /// The last accepted message of each lane, if the peer has yet to be notified.
-    accepted: BTreeMap<Lane, u64>,
+    accepted: SortedMap<Lane, u64>,
     /// The share of a lane's credit, in bytes, that those notifications return.
     credit: usize,
     /// The time by which they are sent.
@@ -61,10 +62,10 @@ impl Incoming {
         Self {
             from,
             last_seen: 0,
-            backlogs: BTreeMap::new(),
+            backlogs: SortedMap::new(),
             waiting: Jobs::new(),
             responses: Jobs::new(),
-            accepted: BTreeMap::new(),
+            accepted: SortedMap::new(),
             credit: 0,
             credit_at: Timestamp::MAX,
             output: Vec::new(),

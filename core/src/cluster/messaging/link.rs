@@ -9,11 +9,12 @@
 //! Heartbeats are empty segments, and the link fails if any segment stays unacknowledged
 //! for [`TIMEOUT`]. Delayed packets from the peer cannot keep it alive.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::collections::SortedMap;
 use crate::runtime::{Incarnation, Timestamp};
 
 /// The time within which the peer must acknowledge a segment or the handshake.
@@ -85,7 +86,7 @@ pub(crate) struct Link {
     round_trip: Duration,
     expected: u64,
     /// Segments that arrived before their predecessors.
-    out_of_order: BTreeMap<u64, Vec<u8>>,
+    out_of_order: SortedMap<u64, Vec<u8>>,
     ack_at: Timestamp,
     /// The share of the peer's window, in bytes, that awaits an acknowledgement.
     unacked_len: usize,
@@ -108,7 +109,7 @@ impl Link {
             retries: 0,
             round_trip: Duration::ZERO,
             expected: 0,
-            out_of_order: BTreeMap::new(),
+            out_of_order: SortedMap::new(),
             ack_at: Timestamp::MAX,
             unacked_len: 0,
         }

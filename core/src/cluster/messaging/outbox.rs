@@ -8,7 +8,7 @@
 //! A sender advances its queue as far as it can without waiting, and the driver does the rest. The
 //! order thus depends only on when each operation was first polled.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -22,6 +22,7 @@ use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::cluster::jobs::WakeList;
 use crate::cluster::message;
+use crate::collections::{SortedMap, SortedSet};
 use crate::failure::FailureBook as _;
 use crate::process::ProcessId;
 use crate::process::reply::{ReplySender, reply};
@@ -104,7 +105,7 @@ struct Turn<'a> {
     hub: &'a Arc<Hub>,
     now: Timestamp,
     host: Option<ProcessId>,
-    stopping: &'a BTreeMap<ProcessId, Urgency>,
+    stopping: &'a SortedMap<ProcessId, Urgency>,
     lost: &'a mut Vec<(NodeId, RemoteError)>,
 }
 
@@ -384,16 +385,16 @@ fn is_tracked(letter: &Letter, holder: Holder) -> bool {
 
 #[derive(Default)]
 struct State {
-    queues: BTreeMap<QueueId, Queue>,
+    queues: SortedMap<QueueId, Queue>,
     woken: WakeList,
-    timers: BTreeSet<(Timestamp, QueueId)>,
+    timers: SortedSet<(Timestamp, QueueId)>,
     lost: Vec<(NodeId, RemoteError)>,
     last_number: u64,
     /// Whether the driver is running.
     is_open: bool,
     /// The parent of this node's cluster children.
     host: Option<ProcessId>,
-    stopping: BTreeMap<ProcessId, Urgency>,
+    stopping: SortedMap<ProcessId, Urgency>,
     /// The number of messages without a caller that were lost since the node began to stop.
     abandoned: Option<usize>,
 }

@@ -1,12 +1,13 @@
 //! This node's unsettled requests to one other node.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::task::Waker;
 
 use super::frame::{Frame, Lane, Mode};
 use super::link::Link;
 use super::outbox::QueueId;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::collections::SortedMap;
 use crate::process::reply::ReplySender;
 use crate::runtime::NodeId;
 
@@ -56,7 +57,7 @@ pub(crate) struct Effects {
     wakers: Vec<Waker>,
     outcomes: Vec<(ReplySender<Outcome>, Outcome)>,
     pub(crate) settled: Vec<Settled>,
-    pub(crate) lost: BTreeMap<NodeId, LostCasts>,
+    pub(crate) lost: SortedMap<NodeId, LostCasts>,
 }
 
 impl Effects {
@@ -93,10 +94,10 @@ impl Effects {
 pub(crate) struct Peer {
     node: NodeId,
     pub(crate) link: Link,
-    lanes: BTreeMap<Lane, Unsettled>,
-    pub(crate) pending: BTreeMap<u64, ReplySender<Outcome>>,
+    lanes: SortedMap<Lane, Unsettled>,
+    pub(crate) pending: SortedMap<u64, ReplySender<Outcome>>,
     /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
-    pub(crate) waiters: BTreeMap<(Lane, u64), Waker>,
+    pub(crate) waiters: SortedMap<(Lane, u64), Waker>,
 }
 
 impl Peer {
@@ -104,9 +105,9 @@ impl Peer {
         Self {
             node,
             link,
-            lanes: BTreeMap::new(),
-            pending: BTreeMap::new(),
-            waiters: BTreeMap::new(),
+            lanes: SortedMap::new(),
+            pending: SortedMap::new(),
+            waiters: SortedMap::new(),
         }
     }
 

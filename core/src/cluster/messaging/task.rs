@@ -1,6 +1,5 @@
 //! Tasks that run on behalf of another node.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -9,6 +8,7 @@ use serde::de::DeserializeOwned;
 use super::incoming::{Response, invalid_result};
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::message::{self, Message, truncated};
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
@@ -82,12 +82,12 @@ impl Drop for KillOnDrop {
 /// The tasks that run as children of the driver.
 pub(crate) struct Tasks {
     types: Vec<TaskType>,
-    running: BTreeMap<ProcessId, (Member, ReplySender<ExitReason>)>,
+    running: SortedMap<ProcessId, (Member, ReplySender<ExitReason>)>,
 }
 
 impl Tasks {
     pub(crate) const fn new(types: Vec<TaskType>) -> Self {
-        let running = BTreeMap::new();
+        let running = SortedMap::new();
         Self { types, running }
     }
 

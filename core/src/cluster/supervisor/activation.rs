@@ -3,7 +3,6 @@
 //! The sender's node creates the record and assigns it to a host in one write, batched with others.
 //! If that fails, the senders request it again when they retry.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::task::Waker;
 
@@ -12,6 +11,7 @@ use super::placement;
 use super::record::{self, Record};
 use super::writes::{CONFLICT_DELAY, batch_len_max};
 use crate::cluster::error::Rejection;
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
 use crate::store::{Compare, Operation, Store, TransactError, Transaction};
@@ -28,7 +28,7 @@ struct ActivationFailed(#[source] TransactError);
 /// The children that senders on this node are waiting for.
 #[derive(Default)]
 pub(super) struct Activations {
-    requests: Mutex<BTreeMap<Key, Waker>>,
+    requests: Mutex<SortedMap<Key, Waker>>,
     requested: Notify,
 }
 

@@ -1,6 +1,5 @@
 //! A node's view of the cluster's children and hosts, and the process that updates it.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,6 +13,7 @@ use super::record::{self, Phase};
 use super::suspension::{self, Departure};
 use super::view::{ChildLocation, ClusterChild, StoredRecord, View};
 use crate::cluster::error::Rejection;
+use crate::collections::SortedMap;
 use crate::coordination::Coordinator;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -47,7 +47,7 @@ enum DirectoryError {
 pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
     /// The types that this node can run.
-    pub(super) child_types: BTreeMap<Label, ChildType>,
+    pub(super) child_types: SortedMap<Label, ChildType>,
     pub(super) view: Mutex<View>,
     /// Notified when the view changes.
     changed: Notify,

@@ -1,6 +1,5 @@
 //! A host under one lease, which brings each child closer to its record.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -17,6 +16,7 @@ use super::tenure::HostSettings;
 use super::view::{PendingChanges, StoredRecord};
 use super::writes::{Writes, Written};
 use crate::cluster::deadline::Timer;
+use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Session;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal};
@@ -74,17 +74,17 @@ pub(super) struct Host<'a> {
     is_visible: bool,
     is_isolated: bool,
     /// The children to consider now, and those to consider later.
-    due: BTreeSet<Key>,
-    timers: BTreeSet<(Timestamp, Key)>,
+    due: SortedSet<Key>,
+    timers: SortedSet<(Timestamp, Key)>,
     timer: Timer,
     /// The time from which a child can be claimed, for a revision of its record.
-    delayed: BTreeMap<Key, (Revision, Timestamp)>,
+    delayed: SortedMap<Key, (Revision, Timestamp)>,
     /// The time at which each child that has failed here may restart.
-    backoffs: BTreeMap<Key, Timestamp>,
+    backoffs: SortedMap<Key, Timestamp>,
     rebalance_at: Timestamp,
     contact_at: Timestamp,
     /// The last time at which each other host had a link to this one.
-    contacts: BTreeMap<NodeId, Timestamp>,
+    contacts: SortedMap<NodeId, Timestamp>,
     leaving: Option<Cause>,
     /// The time at which a node that is stopping abandons a handover without progress.
     abandon_at: Timestamp,
@@ -114,14 +114,14 @@ impl<'a> Host<'a> {
             writes: Writes::new(settings.directory.store().clone(), session.id()),
             is_visible: false,
             is_isolated: false,
-            due: BTreeSet::new(),
-            timers: BTreeSet::new(),
+            due: SortedSet::new(),
+            timers: SortedSet::new(),
             timer: Timer::default(),
-            delayed: BTreeMap::new(),
-            backoffs: BTreeMap::new(),
+            delayed: SortedMap::new(),
+            backoffs: SortedMap::new(),
             rebalance_at: Timestamp::MAX,
             contact_at: Timestamp::ZERO,
-            contacts: BTreeMap::new(),
+            contacts: SortedMap::new(),
             leaving: None,
             abandon_at: Timestamp::MAX,
         };

@@ -1,6 +1,5 @@
 //! The instances of cluster children that run on this node.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,6 +11,7 @@ use super::tenure::HostSettings;
 use super::view::StoredRecord;
 use crate::cluster::message::truncated;
 use crate::cluster::messaging::{Endpoint, Lane, Urgency};
+use crate::collections::SortedMap;
 use crate::coordination::Session;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -105,8 +105,8 @@ impl Instance {
 
 pub(super) struct Instances<'a> {
     settings: &'a HostSettings,
-    pub(super) by_key: BTreeMap<Key, Instance>,
-    running: BTreeMap<ProcessId, (Key, Arc<Endpoint>)>,
+    pub(super) by_key: SortedMap<Key, Instance>,
+    running: SortedMap<ProcessId, (Key, Arc<Endpoint>)>,
     /// The number of running instances that have a request to stop.
     pub(super) stopping: usize,
     /// Whether one was too busy for an optional move.
@@ -119,8 +119,8 @@ impl<'a> Instances<'a> {
     pub(super) fn new(settings: &'a HostSettings) -> Self {
         Self {
             settings,
-            by_key: BTreeMap::new(),
-            running: BTreeMap::new(),
+            by_key: SortedMap::new(),
+            running: SortedMap::new(),
             stopping: 0,
             has_declined: false,
             progress: Arc::default(),

@@ -1,8 +1,8 @@
 //! The pace at which a host stops the children that must or should run elsewhere. Performs no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::Timestamp;
 use crate::types::Key;
@@ -24,11 +24,11 @@ struct Rebalancing {
 
 #[derive(Default)]
 pub(super) struct Moves {
-    required: BTreeSet<Key>,
+    required: SortedSet<Key>,
     wave_at: Timestamp,
     /// The time of the last wave, or of the last write that was confirmed.
     progress_at: Timestamp,
-    optional: BTreeMap<Label, Rebalancing>,
+    optional: SortedMap<Label, Rebalancing>,
 }
 
 impl Moves {

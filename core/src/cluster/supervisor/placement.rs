@@ -1,10 +1,11 @@
 //! The hosts of a cluster, and the choice of a child's node among them. Performs no I/O.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::record::{HostRecord, Record};
 use crate::cluster::messaging::hash;
+use crate::collections::{CompactSort, SortedMap};
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{LeaseId, Revision};
@@ -27,9 +28,9 @@ struct Offer {
 pub(super) struct Hosts {
     /// Each record with its creation revision. A host with an unreadable record still owns its
     /// children.
-    records: BTreeMap<LeaseId, (Revision, Option<HostRecord>)>,
+    records: SortedMap<LeaseId, (Revision, Option<HostRecord>)>,
     drained: BTreeSet<NodeId>,
-    offers: BTreeMap<NodeId, Offer>,
+    offers: SortedMap<NodeId, Offer>,
     isolated: BTreeSet<NodeId>,
 }
 
@@ -59,12 +60,12 @@ impl Hosts {
 
     fn update_offers(&mut self) -> bool {
         let mut records = Vec::from_iter(&self.records);
-        records.sort_by_key(|(_, (created, _))| *created);
+        records.compact_sort_by_key(|(_, (created, _))| *created);
         let newest = records.into_iter().filter_map(|(lease, (_, record))| {
             let record = record.as_ref()?;
             Some((record.node, (*lease, record)))
         });
-        let newest = BTreeMap::from_iter(newest);
+        let newest = SortedMap::from_iter(newest);
         let unreachable = newest.iter();
         let unreachable = unreachable.map(|(node, (_, host))| (*node, &host.extension.unreachable));
         self.isolated = isolated(&unreachable.collect());
@@ -130,7 +131,7 @@ impl Hosts {
 /// Of two hosts that cannot reach each other, this is the one that reaches fewer hosts, or else
 /// those with the higher IDs. Both must report the other, because a host that has crashed reports
 /// nothing. The best connected host is never among them.
-fn isolated(unreachable: &BTreeMap<NodeId, &BTreeSet<NodeId>>) -> BTreeSet<NodeId> {
+fn isolated(unreachable: &SortedMap<NodeId, &BTreeSet<NodeId>>) -> BTreeSet<NodeId> {
     let reach = |node: &NodeId| {
         let hosts = unreachable.keys();
         let reached = Vec::from_iter(hosts.filter(|host| !unreachable[node].contains(host)));

@@ -1,10 +1,10 @@
 //! The supervisor's keys at one revision of the store. Performs no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::task::Waker;
 
 use super::placement::Hosts;
 use super::record::{self, HostRecord, Phase, Record};
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{Entry, Revision};
@@ -62,7 +62,7 @@ impl StoredRecord {
 /// The changes that this node's host has yet to consider.
 #[derive(Default)]
 pub(super) struct PendingChanges {
-    pub(super) children: BTreeSet<Key>,
+    pub(super) children: SortedSet<Key>,
     /// Whether the hosts changed, which affects every child.
     pub(super) hosts: bool,
     pub(super) waker: Option<Waker>,
@@ -70,7 +70,7 @@ pub(super) struct PendingChanges {
 
 #[derive(Default)]
 pub(super) struct View {
-    pub(super) children: BTreeMap<Key, StoredRecord>,
+    pub(super) children: SortedMap<Key, StoredRecord>,
     pub(super) hosts: Hosts,
     /// Whether all hosts must hand over their children; see `suspension.rs`.
     pub(super) is_suspended: bool,

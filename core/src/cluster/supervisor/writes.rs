@@ -1,6 +1,5 @@
 //! A host's batched compare-and-set transactions.
 
-use std::collections::BTreeMap;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use super::directory::RETRY_DELAY;
 use super::record::{self, Record};
 use super::view::StoredRecord;
 use crate::cluster::jobs::Jobs;
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::Timestamp;
@@ -74,7 +74,7 @@ pub(super) struct Writes {
     writing: usize,
     /// The revision that each written record replaces and whether that is confirmed, until the view
     /// has caught up.
-    replaced: BTreeMap<Key, (Revision, bool)>,
+    replaced: SortedMap<Key, (Revision, bool)>,
     /// The revision of the view before the current batch was planned.
     pub(super) seen: Revision,
     /// The confirmed changes that the view may not have reached, oldest first.
@@ -91,7 +91,7 @@ impl Writes {
             in_flight: Jobs::new(),
             sent: 0,
             writing: 0,
-            replaced: BTreeMap::new(),
+            replaced: SortedMap::new(),
             seen: Revision::NONE,
             unseen: Vec::new(),
             is_failing: false,

@@ -1,8 +1,7 @@
 //! An observer's view of the candidates. Pure logic.
 
-use std::collections::BTreeMap;
-
 use super::leader::{Leader, LeaderChange};
+use crate::collections::SortedMap;
 use crate::coordination::queue::QueueEntry;
 use crate::store::{Change, Changes, Key, Reading, Revision};
 use crate::types::FencingToken;
@@ -11,8 +10,8 @@ use crate::types::FencingToken;
 #[derive(Debug, Clone, Default)]
 pub(super) struct View {
     revision: Revision,
-    terms: BTreeMap<Key, FencingToken>,
-    candidates: BTreeMap<(FencingToken, Key), QueueEntry>,
+    terms: SortedMap<Key, FencingToken>,
+    candidates: SortedMap<(FencingToken, Key), QueueEntry>,
     /// The term and value revision last reported, or `None` before the first report.
     reported: Option<Option<(FencingToken, Revision)>>,
 }

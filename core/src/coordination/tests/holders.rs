@@ -1,7 +1,6 @@
 //! Checks mutual exclusion and fencing tokens in the emitted events.
 
-use std::collections::BTreeMap;
-
+use crate::collections::SortedMap;
 use crate::coordination::{FencingToken, LockKind};
 use crate::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use crate::label::Label;
@@ -14,8 +13,8 @@ type Holder = (LeaseId, FencingToken);
 /// The holders of all locks and leaderships, by the events so far.
 #[derive(Default)]
 pub(super) struct Holders {
-    holders: BTreeMap<Name, BTreeMap<Holder, LockKind>>,
-    highest: BTreeMap<Name, FencingToken>,
+    holders: SortedMap<Name, SortedMap<Holder, LockKind>>,
+    highest: SortedMap<Name, FencingToken>,
     pub(super) granted: usize,
     pub(super) withdrawn: usize,
 }
@@ -134,6 +133,6 @@ impl Holders {
 
     /// Returns the number of locks and leaderships currently held.
     pub(super) fn held(&self) -> usize {
-        self.holders.values().map(BTreeMap::len).sum()
+        self.holders.values().map(SortedMap::len).sum()
     }
 }

@@ -1,10 +1,10 @@
 //! Concurrent double barrier participants and their assertions.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::fixture::{Fixture, LONG};
+use crate::collections::SortedMap;
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard, Session};
 use crate::event::BarrierEvent;
 use crate::runtime::{Clock as _, timeout};
@@ -93,8 +93,8 @@ pub(super) async fn participant_keys(fixture: &Fixture) -> usize {
 /// Checks that no generation has too many participants, and that no participant enters a
 /// generation that another has left.
 fn check_events(fixture: &Fixture, expected: usize) {
-    let mut passed = BTreeMap::<Revision, usize>::new();
-    let mut left = BTreeMap::<Revision, usize>::new();
+    let mut passed = SortedMap::<Revision, usize>::new();
+    let mut left = SortedMap::<Revision, usize>::new();
     for event in events!(fixture, Barrier) {
         if let BarrierEvent::Passed { generation, .. } = event {
             *passed.entry(generation).or_default() += 1;
@@ -122,7 +122,7 @@ async fn participate(
     clock: TestRuntime,
     number: u64,
     timeout_scale: u32,
-    all: Arc<Mutex<BTreeMap<Revision, Counts>>>,
+    all: Arc<Mutex<SortedMap<Revision, Counts>>>,
 ) {
     let barrier = DoubleBarrier::new(&session, "x", 3);
     for round in 0..20 {
@@ -160,7 +160,7 @@ pub(super) async fn run_participants(
     duration: Duration,
     settled: Duration,
 ) -> usize {
-    let all = Arc::new(Mutex::new(BTreeMap::new()));
+    let all = Arc::new(Mutex::new(SortedMap::new()));
     let mut clients = Vec::new();
     for number in 0..5 {
         let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());

@@ -4,6 +4,7 @@ use super::config::OnLoss;
 use super::job::{Job, Reply};
 use super::shared_view::Consistent;
 use super::view::{Effects, Role, View};
+use crate::collections::CompactSort;
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
@@ -160,7 +161,7 @@ impl Backend for Consistent {
             let mut found: Vec<_> = found
                 .map(|(store_key, entry)| (store_key.clone(), entry))
                 .collect();
-            found.sort_by(|(_, one), (_, other)| {
+            found.compact_sort_by(|(_, one), (_, other)| {
                 (&one.key, one.revision).cmp(&(&other.key, other.revision))
             });
             found.truncate(query.most().unwrap_or(usize::MAX));
@@ -268,7 +269,7 @@ impl Backend for Consistent {
             })
         });
         let mut entries: Vec<_> = own.collect();
-        entries.sort_by_key(|it| it.entry.revision);
+        entries.compact_sort_by_key(|it| it.entry.revision);
         Ok(BackendSnapshot {
             scopes: view.table.scopes().collect(),
             revision: view.revision,

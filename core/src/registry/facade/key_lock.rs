@@ -1,10 +1,11 @@
 //! Node-local locks by name.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
+use crate::collections::SortedMap;
 use crate::registry::data::{Key, RegistryError};
 use crate::sync::Mutex;
 
@@ -25,7 +26,7 @@ struct LockState {
 #[derive(Default)]
 struct State {
     last_ticket: Ticket,
-    locked: BTreeMap<Key, LockState>,
+    locked: SortedMap<Key, LockState>,
 }
 
 /// The locks of one registry. An unlocked key uses no memory.

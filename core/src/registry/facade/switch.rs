@@ -1,6 +1,5 @@
 //! The live switch from one backend to another: its options, results and steps.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use super::registry::Registry;
 use super::shared::ClosedGate;
 use super::supervisors::{self, SupervisionTree};
+use crate::collections::{SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
@@ -372,7 +372,7 @@ impl Switch {
         } else {
             Vec::new()
         };
-        let taken: BTreeMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
+        let taken: SortedMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
         let mut losses = Vec::new();
         snapshot.entries.retain(|row| {
             let taken = taken.get(&row.entry.key);
@@ -393,7 +393,7 @@ impl Switch {
         let remote = visible.into_iter();
         let remote = remote.filter(|entry| !self.registry.shared.host.is_local(entry.process));
         let kept = all_entries(new).into_iter();
-        let kept: BTreeSet<_> = kept
+        let kept: SortedSet<_> = kept
             .map(|entry| (entry.key.clone(), entry.process))
             .collect();
         let lost = remote.filter(|it| !kept.contains(&(it.key.clone(), it.process)));

@@ -2,7 +2,7 @@
 //! view. It performs no I/O and uses no clock or randomness; side effects are returned as
 //! values.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use super::row::{Origin, Record, Row, ScopeClaim, Step};
 use super::snapshot::{SnapshotCache, Splitter};
 use super::view::{Contender, View};
 use super::wire::Body;
+use crate::collections::{CompactSort, SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::Member;
@@ -61,22 +62,22 @@ pub(super) struct Replica {
     pub(super) payload_max: usize,
     pub(super) own: Holdings,
     /// Local row numbers, by process.
-    pub(super) held: BTreeMap<ProcessId, BTreeSet<u64>>,
+    pub(super) held: SortedMap<ProcessId, SortedSet<u64>>,
     pub(super) log: Log,
     /// The last local step pushed to peers.
     pub(super) pushed: u64,
     pub(super) clock: u64,
     /// Whether no message from a peer has been received yet.
     pub(super) alone: bool,
-    pub(super) peers: BTreeMap<NodeId, Peer>,
+    pub(super) peers: SortedMap<NodeId, Peer>,
     pub(super) view: View,
     pub(super) meta: Meta,
     /// Locally written fields not yet pushed to peers.
-    pub(super) meta_unsent: BTreeSet<Label>,
+    pub(super) meta_unsent: SortedSet<Label>,
     /// Locally closed scopes. Peers' rows in them are hidden.
     pub(super) closed: VecDeque<Label>,
     /// The scopes and owners whose claims have a conflicting key kind.
-    clashes: BTreeSet<(Label, NodeId)>,
+    clashes: SortedSet<(Label, NodeId)>,
     pub(super) snapshot_cache: SnapshotCache,
     /// Requested snapshots that are still being prepared.
     pub(super) splitters: VecDeque<Splitter>,
@@ -88,13 +89,13 @@ pub(super) struct Replica {
     pub(super) arrivals: VecDeque<Arrival>,
     pub(super) departures: VecDeque<Departure>,
     /// Deferred pull requests from nodes that are not yet members.
-    pub(super) deferred_pulls: BTreeMap<NodeId, DeferredPull>,
+    pub(super) deferred_pulls: SortedMap<NodeId, DeferredPull>,
     /// Nodes whose next step is buffered.
     pub(super) ready: BTreeSet<NodeId>,
     /// The node whose steps were applied last.
     pub(super) served: NodeId,
     /// Unique names to check for a conflict with a local row.
-    contested: BTreeSet<Key>,
+    contested: SortedSet<Key>,
     /// Registrations rejected because another process held the name.
     pub(super) rejected_count: u64,
     pub(super) out: Vec<Effect>,
@@ -119,25 +120,25 @@ impl Replica {
             config,
             payload_max,
             own: Holdings::default(),
-            held: BTreeMap::new(),
+            held: SortedMap::new(),
             pushed: 0,
             clock: 0,
             alone: true,
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
             meta: Meta::default(),
-            meta_unsent: BTreeSet::new(),
+            meta_unsent: SortedSet::new(),
             closed: VecDeque::new(),
-            clashes: BTreeSet::new(),
+            clashes: SortedSet::new(),
             snapshot_cache: SnapshotCache::default(),
             splitters: VecDeque::new(),
             drained: false,
             ended: false,
             arrivals: VecDeque::new(),
             departures: VecDeque::new(),
-            deferred_pulls: BTreeMap::new(),
+            deferred_pulls: SortedMap::new(),
             ready: BTreeSet::new(),
             served: me.node,
-            contested: BTreeSet::new(),
+            contested: SortedSet::new(),
             rejected_count: 0,
             out: Vec::new(),
         }
@@ -593,7 +594,7 @@ impl Replica {
         let inside = rows.filter(|row| row.claim.key.scope == *scope);
         let entries = inside.map(|row| (row.number, self.own_entry(&row.claim.key, row.number)));
         let mut entries: Vec<_> = entries.filter(|(_, entry)| query.matches(entry)).collect();
-        entries.sort_by(|(_, one), (_, other)| {
+        entries.compact_sort_by(|(_, one), (_, other)| {
             (&one.key, one.revision).cmp(&(&other.key, other.revision))
         });
         entries.truncate(query.most().unwrap_or(usize::MAX));
@@ -867,7 +868,7 @@ impl Replica {
         let departure = Departure {
             member,
             entries: holdings.rows.len() as u64,
-            rows: holdings.rows.into_values(),
+            rows: Vec::from_iter(holdings.rows.into_values()).into_iter(),
             scopes: holdings.scopes.into_keys().collect(),
         };
         if departure.rows.len() > self.config.apply_batch_max {

@@ -1,7 +1,6 @@
 //! A minimal reference model of a registry.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{Caller, Key, Keys, Metadata, Registration, RegistryError, Value};
@@ -29,9 +28,9 @@ pub(super) struct Filter {
 pub(super) struct Model {
     pub(super) owner_only: bool,
     pub(super) entries_max: usize,
-    pub(super) scopes: BTreeMap<Label, Keys>,
+    pub(super) scopes: SortedMap<Label, Keys>,
     pub(super) rows: Vec<Row>,
-    pub(super) ending: BTreeSet<ProcessId>,
+    pub(super) ending: SortedSet<ProcessId>,
 }
 
 impl Model {

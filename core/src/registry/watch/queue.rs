@@ -1,9 +1,10 @@
 //! The messages to a subscriber, and their bounded queue with its overflow handling.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::task::Waker;
 
 use super::filter::Filter;
+use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::registry::data::{Query, RegistryChange, RegistryEntry};
 use crate::sync::{Mutex, register_waker};
@@ -68,7 +69,7 @@ struct FilterState {
 
 #[derive(Default)]
 struct State {
-    filters: BTreeMap<Slot, FilterState>,
+    filters: SortedMap<Slot, FilterState>,
     items: VecDeque<Item>,
     /// Number of changes in `items`.
     queued: usize,

@@ -7,7 +7,6 @@
 //! On Unix, new files and directories are accessible only to their owner. Existing ones keep
 //! their permissions.
 
-use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -17,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::claim::{ActivityGuard, Claim, ClaimError};
+use crate::collections::{CompactSort, SortedSet};
 use crate::runtime::{FileName, StorageError, StorageOperation};
 
 /// The number of lock stripes, which bounds concurrent file operations.
@@ -32,7 +32,7 @@ struct Stripe {
     /// The file most recently appended to.
     open: Option<(FileName, File)>,
     /// Files whose current directory entries are durable.
-    durable: BTreeSet<FileName>,
+    durable: SortedSet<FileName>,
 }
 
 impl Stripe {
@@ -187,7 +187,7 @@ impl Directory {
                 let file = name.and_then(|name| FileName::new(name).ok());
                 found.extend(file.filter(|file| file.as_str().starts_with(&wanted)));
             }
-            found.sort();
+            found.compact_sort();
             Ok(found)
         };
         let result = self.blocking(work).await;

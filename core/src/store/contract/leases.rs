@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, put_leased, same};
+use crate::collections::CompactSort;
 use crate::runtime::contract::case::contract_cases;
 use crate::store::{Invalid, KeyRange, LeaseError, LeaseId, TransactError};
 
@@ -29,7 +30,7 @@ async fn distinct<H: Harness>(harness: Arc<H>) -> Verdict {
     for _ in 0..5 {
         leases.push(harness.store().await.grant(ttl).await?.lease);
     }
-    leases.sort_unstable();
+    leases.compact_sort();
     leases.dedup();
     same("leases", leases.len(), 6)?;
     ensure(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded, refusal_error};
 use super::watch::EtcdWatch;
 use super::wire::{WireError, WireEvent, WireRefusal};
+use crate::collections::CompactSort;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::{
     CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits, Operation,
@@ -91,7 +92,7 @@ impl EtcdEngine {
                 Operation::Delete(_) | Operation::Read(_) => None,
             })
             .collect();
-        leases.sort_unstable();
+        leases.compact_sort();
         leases.dedup();
         if leases.len() > 1 {
             for lease in &leases {
@@ -345,7 +346,7 @@ impl Engine for EtcdEngine {
                 wire.lease_time_to_live(endpoint, lease)
             });
             let mut info = info.await.map_err(|error| to_lease_error(error, lease))?;
-            info.keys.sort_unstable();
+            info.keys.compact_sort();
             Ok(info)
         })
     }
@@ -366,7 +367,7 @@ impl Engine for EtcdEngine {
                 })
             });
             let mut leases = listed.await.map_err(|error| to_unavailable(error, limit))?;
-            leases.sort_unstable();
+            leases.compact_sort();
             Ok(leases)
         })
     }

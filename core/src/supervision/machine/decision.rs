@@ -1,8 +1,7 @@
 //! OTP's restart rules as pure functions.
 
-use std::collections::BTreeSet;
-
 use super::table::{ChildKey, Children, State};
+use crate::collections::SortedSet;
 use crate::process::ExitReason;
 use crate::types::{AutoShutdown, Restart, Strategy};
 
@@ -47,7 +46,7 @@ pub(super) fn held<F>(
     strategy: Strategy,
     children: &Children<F>,
     starting: &[ChildKey],
-) -> BTreeSet<ChildKey> {
+) -> SortedSet<ChildKey> {
     let waiting = children
         .iter()
         .filter(|(key, child)| *child.state() == State::Restarting && !starting.contains(key));
@@ -64,7 +63,7 @@ pub(super) fn waits_for_dependency<F>(children: &Children<F>, key: ChildKey) -> 
 
 /// Returns the child and its transitive dependents.
 fn dependents<F>(children: &Children<F>, failed: ChildKey) -> Vec<ChildKey> {
-    let mut labels = BTreeSet::new();
+    let mut labels = SortedSet::new();
     let mut group = Vec::new();
     // A child depends only on earlier siblings, so one pass is enough.
     for key in children.keys_from(failed) {

@@ -3,13 +3,13 @@
 //! Children start, restart and stop concurrently, so a slow child does not delay the
 //! others.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::decision::{self, ExitAction};
 use super::lifecycle::{ChildLifecycle, ExitKind, RestartDecision, StartOutcome};
 use super::table::{ChildKey, State};
 use super::{CAPACITY, Effect, Env, Handling, Input, Machine, Reply, Response};
+use crate::collections::SortedMap;
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
@@ -50,9 +50,9 @@ pub(crate) struct DynamicMachine<F> {
     lifecycle: ChildLifecycle<F>,
     flags: DynamicSupervisorFlags,
     /// Callers waiting for a child's first start.
-    starting: BTreeMap<ChildKey, StartReply>,
+    starting: SortedMap<ChildKey, StartReply>,
     /// Callers waiting for a child to exit; at most [`CAPACITY`] in total.
-    terminating: BTreeMap<ChildKey, Vec<TerminateReply>>,
+    terminating: SortedMap<ChildKey, Vec<TerminateReply>>,
     terminating_calls: usize,
     stopping: Option<ExitReason>,
     /// The time added to every shutdown timeout.
@@ -64,8 +64,8 @@ impl<F: Clone> DynamicMachine<F> {
         Self {
             lifecycle: ChildLifecycle::new(supervisor),
             flags,
-            starting: BTreeMap::new(),
-            terminating: BTreeMap::new(),
+            starting: SortedMap::new(),
+            terminating: SortedMap::new(),
             terminating_calls: 0,
             stopping: None,
             extension: Duration::ZERO,

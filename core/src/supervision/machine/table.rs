@@ -1,7 +1,6 @@
 //! The table of a supervisor's children and their states.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
@@ -105,7 +104,7 @@ pub(super) struct Child<F> {
     /// Dependencies that a stopped child had through a removed sibling or an earlier spec.
     /// The child may have been stopped for the restart of one of them, which must start it
     /// again.
-    former_dependencies: BTreeSet<Label>,
+    former_dependencies: SortedSet<Label>,
     first: Option<ProcessId>,
     last: Option<ProcessId>,
     state: State,
@@ -162,13 +161,13 @@ impl<F> Child<F> {
 
 /// The child table. [`Children::set_state`] keeps the indices up to date.
 pub(super) struct Children<F> {
-    entries: BTreeMap<ChildKey, Child<F>>,
-    labels: BTreeMap<Label, ChildKey>,
-    processes: BTreeMap<ProcessId, ChildKey>,
+    entries: SortedMap<ChildKey, Child<F>>,
+    labels: SortedMap<Label, ChildKey>,
+    processes: SortedMap<ProcessId, ChildKey>,
     /// The times of scheduled restarts.
-    restart_times: BTreeSet<(Timestamp, ChildKey)>,
+    restart_times: SortedSet<(Timestamp, ChildKey)>,
     /// The deadlines of starts and stops.
-    timeouts: BTreeSet<(Timestamp, ChildKey)>,
+    timeouts: SortedSet<(Timestamp, ChildKey)>,
     next_key: u64,
     active: usize,
     supervisors: usize,
@@ -177,11 +176,11 @@ pub(super) struct Children<F> {
 impl<F> Children<F> {
     pub(super) const fn new() -> Self {
         Self {
-            entries: BTreeMap::new(),
-            labels: BTreeMap::new(),
-            processes: BTreeMap::new(),
-            restart_times: BTreeSet::new(),
-            timeouts: BTreeSet::new(),
+            entries: SortedMap::new(),
+            labels: SortedMap::new(),
+            processes: SortedMap::new(),
+            restart_times: SortedSet::new(),
+            timeouts: SortedSet::new(),
             next_key: 0,
             active: 0,
             supervisors: 0,
@@ -213,7 +212,7 @@ impl<F> Children<F> {
             restarts: 0,
             info: None,
             limit_exceeded: None,
-            former_dependencies: BTreeSet::new(),
+            former_dependencies: SortedSet::new(),
             first: None,
             last: None,
             state: State::Stopped,

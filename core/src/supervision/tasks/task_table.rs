@@ -3,9 +3,8 @@
 //! The table performs no side effects: methods update it and return the actions to take.
 //! `P` is a payload stored with each task until it exits.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::error::StartTaskError;
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::Timestamp;
@@ -80,12 +79,12 @@ pub(super) struct Exited<P> {
 
 pub(super) struct TaskTable<P> {
     supervisor: ProcessId,
-    entries: BTreeMap<ProcessId, Entry<P>>,
+    entries: SortedMap<ProcessId, Entry<P>>,
     // The number of tasks being spawned, and those that exited before they were added.
     reserved: usize,
-    early: BTreeMap<ProcessId, ExitReason>,
+    early: SortedMap<ProcessId, ExitReason>,
     // The shutdown deadlines of stopping tasks, earliest first.
-    deadlines: BTreeSet<(Timestamp, ProcessId)>,
+    deadlines: SortedSet<(Timestamp, ProcessId)>,
     max_children: usize,
     started: u64,
     phase: Phase,
@@ -95,10 +94,10 @@ impl<P> TaskTable<P> {
     pub(super) const fn new(supervisor: ProcessId, max_children: usize) -> Self {
         Self {
             supervisor,
-            entries: BTreeMap::new(),
+            entries: SortedMap::new(),
             reserved: 0,
-            early: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
+            early: SortedMap::new(),
+            deadlines: SortedSet::new(),
             max_children,
             started: 0,
             phase: Phase::Open,

@@ -1,11 +1,12 @@
 //! A node, test-controlled children, and helpers that summarize their events.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use crate::collections::SortedMap;
 use crate::event::{Event, FailureEvent, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Node, ProcessId, StartInfo};
@@ -62,7 +63,7 @@ pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
 
 /// Makes children exit with reasons chosen by the test.
 #[derive(Clone, Default)]
-pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, PlannedExits>>>);
+pub(super) struct ChildControl(Arc<Mutex<SortedMap<String, PlannedExits>>>);
 
 #[derive(Default)]
 struct PlannedExits {
@@ -112,7 +113,7 @@ impl ChildControl {
 
 /// Scripted start outcomes for children, one per start; unscripted starts succeed.
 #[derive(Clone, Default)]
-pub(super) struct Starts(Arc<Mutex<BTreeMap<String, Vec<Start>>>>);
+pub(super) struct Starts(Arc<Mutex<SortedMap<String, Vec<Start>>>>);
 
 /// The outcome of one start.
 #[derive(Clone, Copy)]

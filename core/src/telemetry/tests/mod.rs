@@ -4,7 +4,6 @@
 mod outages;
 mod spans;
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use tracing::Level;
 
 use super::emit;
 use super::events::log_event;
+use crate::collections::SortedSet;
 use crate::event::{BootEvent, Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::failure::{FailureId, Severity};
 use crate::process::{ExitReason, ProcessId};
@@ -69,7 +69,7 @@ fn fields(seen: &LogLine) -> String {
 }
 
 /// Returns the event names found between `start` and `end`.
-fn names<'a>(source: &'a str, start: &str, end: char) -> BTreeSet<&'a str> {
+fn names<'a>(source: &'a str, start: &str, end: char) -> SortedSet<&'a str> {
     let names = source.split(start).skip(1);
     let names = names.filter_map(|rest| rest.split_once(end));
     let names = names.map(|(name, _)| name);

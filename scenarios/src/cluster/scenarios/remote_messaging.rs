@@ -1,7 +1,6 @@
 //! Processes on three nodes send, call, monitor and run tasks across the cluster, while
 //! receivers crash and stall.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::cluster::{
     Cluster, ClusterAddress, Down, Message, ReceiverError, Rejection, RemoteError, Task,
 };
+use steadfast::collections::SortedMap;
 use steadfast::process::{ExitReason, FullPolicy, Node, ProcessId, Reply};
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, NodeId, timeout};
 use steadfast::supervision::{Strategy, SupervisorSpec};
@@ -72,7 +72,7 @@ fn ensure(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce()
 }
 
 /// Checks order and duplicates without evidence, so also on real processes.
-fn check_order(context: &Context, last: &mut BTreeMap<ProcessId, u64>, (sender, number): Stamp) {
+fn check_order(context: &Context, last: &mut SortedMap<ProcessId, u64>, (sender, number): Stamp) {
     let last = last.insert(sender, number);
     ensure(context, last < Some(number), "once and in order", || {
         format!("message {number} of {sender} followed {last:?}")
@@ -89,7 +89,7 @@ async fn receive(context: Context, name: &'static str) -> Result<(), TestError> 
     // A name that is unique to the node never conflicts with another node's.
     let name = format!("{name}-{}", context.id().node.0);
     context.serve(NAMES, name, &address).await?;
-    let mut last = BTreeMap::new();
+    let mut last = SortedMap::new();
     while let Some(request) = mailbox.receive().await {
         match request {
             Request::Note(stamp, _) => check_order(&context, &mut last, stamp),
@@ -107,7 +107,7 @@ async fn receive(context: Context, name: &'static str) -> Result<(), TestError> 
 async fn subscribe(context: Context) -> Result<(), TestError> {
     let (address, mut mailbox) = context.mailbox(4, FullPolicy::Wait);
     context.serve(GROUPS, "all", &address).await?;
-    let mut last = BTreeMap::new();
+    let mut last = SortedMap::new();
     while let Some(Broadcast(stamp)) = mailbox.receive().await {
         check_order(&context, &mut last, stamp);
     }

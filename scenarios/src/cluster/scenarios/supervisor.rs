@@ -1,12 +1,12 @@
 //! Cluster children on three nodes are started, called, crashed and stopped, while nodes
 //! fail and restart gracefully.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{Child, ChildError, ChildType, Cluster, Message, Rejection, RemoteError};
+use steadfast::collections::SortedMap;
 use steadfast::coordination::FencingToken;
 use steadfast::process::{Node, ProcessSpec, Reply};
 use steadfast::runtime::{Clock as _, Entropy as _, Identity as _};
@@ -74,7 +74,9 @@ async fn poison(context: Context, child: Child) -> Result<(), TestError> {
 /// Checks that no record is lost, that no two instances share a token, and that the restart
 /// limit of the poisonous children holds across nodes.
 fn starts() -> impl Checker {
-    let note = |tokens: &mut BTreeMap<String, Vec<String>>, note: &str, findings: &mut Findings| {
+    let note = |tokens: &mut SortedMap<String, Vec<String>>,
+                note: &str,
+                findings: &mut Findings| {
         if note.starts_with("creates ") && tokens.insert(note.to_owned(), Vec::new()).is_some() {
             findings.violated("a_stored_child_is_created_once", note);
         }
@@ -98,12 +100,12 @@ fn starts() -> impl Checker {
         }
         tokens.push(token.to_owned());
     };
-    NoteChecker::new("cluster_starts", BTreeMap::new(), note, |_, _| {})
+    NoteChecker::new("cluster_starts", SortedMap::new(), note, |_, _| {})
 }
 
 async fn client(context: Context, length: Duration) -> Result<(), TestError> {
     let cluster = context.system()?.cluster()?.clone();
-    let (runtime, mut last) = (context.runtime(), BTreeMap::new());
+    let (runtime, mut last) = (context.runtime(), SortedMap::new());
     let (mut rng, until) = (runtime.stream("client"), runtime.now() + length);
     let name = format!("{POISON}-{}", context.id());
     // The client tolerates the errors that faults cause.

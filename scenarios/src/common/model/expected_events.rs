@@ -1,7 +1,6 @@
 //! A checker for the events that a client expects an operation to emit.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, FailureEvent};
 use steadfast_sim::World;
 use steadfast_sim::check::{Checker, Findings};
@@ -35,7 +34,7 @@ pub(crate) fn expect_counts(world: &World, domain: &str, counts: &[(&str, usize)
 
 #[derive(Default)]
 pub(crate) struct ExpectedEvents {
-    kinds: BTreeMap<EventKind, usize>,
+    kinds: SortedMap<EventKind, usize>,
     failures: Vec<String>,
 }
 

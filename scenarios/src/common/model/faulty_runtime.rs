@@ -1,11 +1,12 @@
 //! A wrapper around a simulated node's runtime that injects network and disk faults on
 //! demand.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::Event;
 use steadfast::process::ProcessId;
 use steadfast::runtime::{
@@ -35,7 +36,7 @@ pub(crate) struct Faults {
     pub(crate) inboxes: Option<Vec<InboxSender>>,
     pub(crate) disk_stalled_until: Timestamp,
     /// Number of send attempts per destination.
-    pub(crate) sent: BTreeMap<NodeId, usize>,
+    pub(crate) sent: SortedMap<NodeId, usize>,
 }
 
 #[derive(Clone)]

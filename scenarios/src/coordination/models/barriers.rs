@@ -1,10 +1,10 @@
 //! Barriers, counters and consensus over a store that loses responses and applies requests
 //! late.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::coordination::{
     Barrier, BarrierError, Consensus, Coordinator, Counter, CounterError, DoubleBarrier,
     DoubleBarrierGuard, Session, SessionOptions,
@@ -50,7 +50,7 @@ struct Model {
     coordinator: Coordinator,
     sessions: Vec<Session>,
     count: i64,
-    decisions: BTreeMap<u64, Value>,
+    decisions: SortedMap<u64, Value>,
 }
 
 impl Model {
@@ -284,7 +284,7 @@ async fn run(world: World, context: Context) -> Checked {
         coordinator,
         sessions,
         count: 0,
-        decisions: BTreeMap::new(),
+        decisions: SortedMap::new(),
     };
     for (action, mut rng) in operations(&world) {
         model.store.arm_random_fault(&mut rng);

@@ -2,9 +2,10 @@
 //! seen.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use steadfast::collections::SortedSet;
 use steadfast::coordination::{PnCounter, VectorClock};
 use steadfast_sim::{Scenario, World};
 
@@ -29,7 +30,7 @@ struct Replica {
     clock: VectorClock<usize>,
     counter: PnCounter<usize>,
     /// The origin replica, sequence number and amount of each update.
-    seen: BTreeSet<(usize, u64, i64)>,
+    seen: SortedSet<(usize, u64, i64)>,
 }
 
 fn run(world: &World) -> Checked {

@@ -1,10 +1,10 @@
 //! A client that proposes values in successive rounds, to the correct or a broken consensus
 //! implementation.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::coordination::{Consensus, Coordinator, Decision};
 use steadfast::process::Context;
 use steadfast::runtime::{BoxFuture, Clock as _, Entropy as _, timeout};
@@ -37,7 +37,7 @@ pub(crate) enum ConsensusImpl {
 
 /// The decision returned to clients so far, per instance.
 #[derive(Default)]
-struct Decided(Mutex<BTreeMap<String, Decision>>);
+struct Decided(Mutex<SortedMap<String, Decision>>);
 
 impl Decided {
     /// Returns the decision that is known before a call starts.

@@ -1,7 +1,8 @@
 //! PN counters and vector clocks that nodes merge without using a store.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::coordination::{Causality, PnCounter, VectorClock};
 use steadfast::runtime::{EntropyStream, Identity as _, NodeId};
 use steadfast_sim::SimRuntime;
@@ -14,12 +15,12 @@ use crate::common::{Mutex, fail};
 struct Replica {
     counter: PnCounter<NodeId>,
     clock: VectorClock<NodeId>,
-    seen: BTreeSet<(NodeId, u64, i64)>,
+    seen: SortedSet<(NodeId, u64, i64)>,
 }
 
 /// The replicas of all nodes. They survive node crashes.
 #[derive(Default)]
-pub(super) struct CrdtReplicas(Mutex<BTreeMap<NodeId, Replica>>);
+pub(super) struct CrdtReplicas(Mutex<SortedMap<NodeId, Replica>>);
 
 impl CrdtReplicas {
     /// Updates the node's replica or merges another one into it, then checks the counter

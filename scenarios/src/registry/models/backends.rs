@@ -1,10 +1,10 @@
 //! Checks a registry against a map model while it switches between all backends, with a
 //! replica on a second node.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use steadfast::collections::SortedMap;
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
 use steadfast::registry::consistent::ConsistentConfig;
@@ -103,7 +103,7 @@ struct Model {
     feeds: [ManualFeed; 2],
     is_connected: bool,
     holders: [ProcessId; 3],
-    tiers: BTreeMap<(&'static str, String, ProcessId), i64>,
+    tiers: SortedMap<(&'static str, String, ProcessId), i64>,
 }
 
 impl Model {
@@ -455,7 +455,7 @@ async fn run(world: World, context: Context) -> Checked {
         feeds,
         is_connected: false,
         holders: [holder(&context)?, holder(&context)?, holder(&context)?],
-        tiers: BTreeMap::new(),
+        tiers: SortedMap::new(),
         context,
     };
     model.connect(true);

@@ -1,10 +1,10 @@
 //! A consistent registry backed by a replicated store, under all faults except disk loss.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedSet;
 use steadfast::process::{Context, Node, ProcessId};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
@@ -44,7 +44,7 @@ struct Client {
     id: ProcessId,
     registry: Registry<SimRuntime>,
     recorder: HistoryRecorder,
-    held: BTreeSet<Label>,
+    held: SortedSet<Label>,
 }
 
 impl Client {
@@ -127,7 +127,7 @@ async fn run_client(context: Context<SimRuntime>, registry: Registry<SimRuntime>
         id,
         registry,
         recorder: HistoryRecorder::of_node(runtime, HISTORY),
-        held: BTreeSet::new(),
+        held: SortedSet::new(),
     };
     let names = names();
     let mut rng = runtime.stream(&format!("player {}", id.node));

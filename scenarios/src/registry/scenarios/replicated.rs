@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
@@ -171,7 +172,8 @@ fn plan_winner_crash(plan: &mut Plan) {
             rush.value = rng.between(0, VALUES - 1);
             plan.operations.push(rush);
         }
-        plan.operations.sort_by_key(|operation| operation.at);
+        plan.operations
+            .compact_sort_by_key(|operation| operation.at);
     }
     let nodes = u64::from(plan.topology.nodes);
     plan.episodes.push(Episode {

@@ -1,11 +1,11 @@
 //! A registry backend with one planted bug.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::task::Poll;
 
 use steadfast::Label;
+use steadfast::collections::{CompactSort, SortedMap};
 use steadfast::process::{Node, ProcessId};
 use steadfast::registry::{
     Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, EntryParts, Host as _, Keys,
@@ -28,11 +28,11 @@ type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
 struct BugState {
     first_caller: Option<ProcessId>,
     /// Cached lookup results, by scope and name.
-    cache: BTreeMap<(String, String), RegistryEntry>,
+    cache: SortedMap<(String, String), RegistryEntry>,
     /// Every entry ever registered, as it was at registration.
     index: Vec<RegistryEntry>,
     /// Every name ever registered, by process.
-    reverse: BTreeMap<ProcessId, Vec<RegistryKey>>,
+    reverse: SortedMap<ProcessId, Vec<RegistryKey>>,
     second_table: SecondTable,
 }
 
@@ -90,7 +90,7 @@ impl BrokenBackend {
         let names = state.reverse.entry(wanted.process).or_default();
         if !names.contains(&wanted.key) {
             names.push(wanted.key.clone());
-            names.sort();
+            names.compact_sort();
         }
         state.index.push(RegistryEntry::from(EntryParts {
             key: wanted.key.clone(),
@@ -186,7 +186,7 @@ impl BrokenBackend {
     fn found_by_index(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
         let state = self.state.lock();
         let entries = state.index.iter().rev();
-        let mut latest = BTreeMap::new();
+        let mut latest = SortedMap::new();
         for entry in entries.filter(|entry| *entry.key.scope == *scope) {
             latest.entry(entry.key.clone()).or_insert(entry.clone());
         }
@@ -399,7 +399,7 @@ impl Backend for BrokenBackend {
         let mut held = self.inner.held_by(process);
         if self.has_stale_rows() {
             held.extend(self.host_filter.stale_rows.held_by(process));
-            held.sort();
+            held.compact_sort();
             held.dedup();
         }
         held

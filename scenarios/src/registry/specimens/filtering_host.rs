@@ -1,9 +1,9 @@
 //! A proxy between a backend and its host that drops or alters notifications.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::RegistryEvent;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::registry::{Host, RegistryChange, RegistryKey, SharedHost};
@@ -22,8 +22,8 @@ pub(super) struct FilteringHost {
     bug: RegistryBug,
     silent: AtomicBool,
     changes: AtomicU64,
-    first_holders: Mutex<BTreeMap<RegistryKey, ProcessId>>,
-    losers: Mutex<BTreeMap<RegistryKey, ProcessId>>,
+    first_holders: Mutex<SortedMap<RegistryKey, ProcessId>>,
+    losers: Mutex<SortedMap<RegistryKey, ProcessId>>,
     pub(super) stale_rows: StaleRows,
 }
 
@@ -49,7 +49,7 @@ impl FilteringHost {
     }
 
     /// Returns the loser of the latest conflict over each name.
-    pub(super) fn losers(&self) -> BTreeMap<RegistryKey, ProcessId> {
+    pub(super) fn losers(&self) -> SortedMap<RegistryKey, ProcessId> {
         self.losers.lock().clone()
     }
 

@@ -1,13 +1,12 @@
 //! A backup table that duplicates the names of the first table.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Query, RegistryEntry, RegistryKey};
 
 /// The second table. It is written after the first one, and some write paths skip it.
 #[derive(Default)]
-pub(super) struct SecondTable(BTreeMap<RegistryKey, RegistryEntry>);
+pub(super) struct SecondTable(SortedMap<RegistryKey, RegistryEntry>);
 
 impl SecondTable {
     /// Mirrors a registration. Re-registration by the same process leaves the row

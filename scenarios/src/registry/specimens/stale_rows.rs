@@ -1,7 +1,6 @@
 //! Rows that remain visible on a node after their owner has released them.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::{CompactSort, SortedMap};
 use steadfast::registry::{Cause, Query, RegistryChange, RegistryEntry, RegistryKey};
 use steadfast::runtime::NodeId;
 
@@ -17,7 +16,7 @@ const QUEUE_CAPACITY: usize = 2;
 pub(super) struct StaleRows {
     me: NodeId,
     bug: RegistryBug,
-    rows: Mutex<BTreeMap<RegistryKey, RegistryEntry>>,
+    rows: Mutex<SortedMap<RegistryKey, RegistryEntry>>,
 }
 
 impl StaleRows {
@@ -53,7 +52,7 @@ impl StaleRows {
         let stale_rows = rows.values().filter(|row| *row.key.scope == *scope);
         let mut found: Vec<_> = others.chain(stale_rows.cloned()).collect();
         found.retain(|row| query.matches(row));
-        found.sort_by(|one, other| {
+        found.compact_sort_by(|one, other| {
             (&one.key.name, one.process).cmp(&(&other.key.name, other.process))
         });
         found.truncate(query.most().unwrap_or(usize::MAX));

@@ -1,9 +1,9 @@
 //! The settle phase of the registry scenarios, which runs after a quorum of nodes is
 //! healed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, Registry, RegistryKey};
 use steadfast::runtime::NodeId;
@@ -223,7 +223,7 @@ fn sees_all_clients(world: &World, clients: u64) -> bool {
         return false;
     };
     let fixture = world.shared_state::<Fixture>();
-    let holders: BTreeSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
+    let holders: SortedSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
     let quorum = world.core().into_iter();
     quorum
         .flat_map(|node| (0..clients).map(move |client| (node, client)))

@@ -1,10 +1,11 @@
 //! Shared state through which the workload finds the registries and clients of a run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::process::{Address, ProcessId};
 use steadfast::registry::{BackendSpec, Registry};
 use steadfast::runtime::{Incarnation, NodeId};
@@ -20,15 +21,15 @@ type ClientHandle = (ProcessId, Address<Command>);
 /// The registries and clients of one run.
 #[derive(Default)]
 pub(crate) struct Fixture {
-    registries: Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>,
-    clients: Mutex<BTreeMap<(NodeId, u64), ClientHandle>>,
+    registries: Mutex<SortedMap<NodeId, Registry<SimRuntime>>>,
+    clients: Mutex<SortedMap<(NodeId, u64), ClientHandle>>,
     watches: AtomicU64,
     /// The backends that each registry can switch to, and the kind of its shared backend.
-    switches: Mutex<BTreeMap<NodeId, (Switches, &'static str)>>,
+    switches: Mutex<SortedMap<NodeId, (Switches, &'static str)>>,
     /// The nodes whose backend reports itself unhealthy.
     unhealthy: Mutex<BTreeSet<NodeId>>,
     /// The critical sections that are currently occupied.
-    sections: Mutex<BTreeSet<Section>>,
+    sections: Mutex<SortedSet<Section>>,
 }
 
 /// A critical section, protected by a name lock on one incarnation of a node.

@@ -1,10 +1,10 @@
 //! The building blocks that core provides to runtime adapters, used in ways that the
 //! simulator does not cover.
 
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::{
     EntropyStream, FileName, Inbox, Message, NodeId, Offer, TaskEnd, supervised_task,
 };
@@ -132,7 +132,7 @@ fn shuffle(rng: &mut Rng) -> Checked {
     });
     expect_eq!(
         "orders of three items",
-        BTreeSet::from_iter(orders).len(),
+        SortedSet::from_iter(orders).len(),
         6,
     )
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::{NodeId, Port, Storage as _};
 use steadfast::store::{
     Backup, ChangeMembersError, FoundError, Limits, RaftOptions, RaftStatus, RaftStore, Revision,
@@ -141,7 +142,8 @@ impl<'a> Model<'a> {
                 && all.iter().all(agrees)
                 && let Some(leader) = all[0].leader
             {
-                self.members.sort_by_key(|member| member.id != leader);
+                self.members
+                    .compact_sort_by_key(|member| member.id != leader);
                 return Ok(());
             }
             if self.world.time() > deadline {

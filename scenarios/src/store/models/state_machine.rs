@@ -1,9 +1,9 @@
 //! The store's state machine with duplicate commands in the log, small limits, and snapshot
 //! restores.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::store::machine::{
     Command, Machine, Proposal, Refusal, Response, SessionId, SnapshotError, Stamp,
 };
@@ -56,7 +56,7 @@ impl Version {
 
 struct Session {
     id: SessionId,
-    responses: BTreeMap<u64, Result<Response, Refusal>>,
+    responses: SortedMap<u64, Result<Response, Refusal>>,
     forgotten: u64,
 }
 
@@ -68,7 +68,7 @@ struct Model {
     revision: u64,
     compacted: u64,
     /// Each lease, with the sequence number of its grant.
-    leases: BTreeMap<LeaseId, u64>,
+    leases: SortedMap<LeaseId, u64>,
     grants: u64,
     /// Ordered from least to most recently used.
     sessions: Vec<Session>,
@@ -104,7 +104,7 @@ impl Model {
                 - now.iter().map(Version::bytes).sum::<usize>();
             let is_valid = kept().count() <= self.limits.history_len_max
                 && bytes <= self.limits.history_bytes_max;
-            match BTreeSet::from_iter(kept().map(|it| it.revision))
+            match SortedSet::from_iter(kept().map(|it| it.revision))
                 .into_iter()
                 .nth(1)
             {
@@ -219,7 +219,7 @@ impl Model {
         }
         self.sessions.push(Session {
             id,
-            responses: BTreeMap::new(),
+            responses: SortedMap::new(),
             forgotten: 0,
         });
         let result = self.machine.apply(Command::OpenSession.into()).answer;
@@ -393,7 +393,7 @@ fn run(world: &World) -> Checked {
         versions: Vec::new(),
         revision: 1,
         compacted: 0,
-        leases: BTreeMap::new(),
+        leases: SortedMap::new(),
         grants: 0,
         sessions: Vec::new(),
         opened: 0,

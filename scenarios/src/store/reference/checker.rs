@@ -4,8 +4,7 @@
     reason = "the other calls and responses do not refer to the history"
 )]
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
@@ -66,26 +65,26 @@ struct WatchEvent {
 pub(crate) struct StoreResponses {
     bounds: Option<Bounds>,
     /// The changes of each revision, and the time at which a watch first reported them.
-    reported: BTreeMap<u64, (Vec<Change>, u64)>,
+    reported: SortedMap<u64, (Vec<Change>, u64)>,
     /// The full state at each revision, without gaps since the last resync.
-    rows: BTreeMap<u64, Rows>,
+    rows: SortedMap<u64, Rows>,
     known: u64,
     /// The oldest revision that the history limits retain, by current revision.
-    kept: BTreeMap<u64, u64>,
+    kept: SortedMap<u64, u64>,
     newest: u64,
     /// The highest requested and the highest acknowledged compaction revision.
     compaction_requested: u64,
     compacted: u64,
     /// The revisions that the store reported as its oldest.
     oldest_reported: Vec<u64>,
-    open: BTreeMap<String, Invocation>,
-    waiting: BTreeMap<(u64, String), (Invocation, Response, u64)>,
+    open: SortedMap<String, Invocation>,
+    waiting: SortedMap<(u64, String), (Invocation, Response, u64)>,
     watch_events: Vec<WatchEvent>,
     /// The call that created each revision, where known.
-    causes: BTreeMap<u64, String>,
+    causes: SortedMap<u64, String>,
     /// The revisions that may be the end of a lease, and whether that end would be
     /// premature.
-    lease_ends: BTreeMap<u64, bool>,
+    lease_ends: SortedMap<u64, bool>,
     leases: Leases,
     has_written: bool,
     has_faults: bool,
@@ -627,18 +626,18 @@ struct Matching<'a> {
     /// The calls that could have created each revision.
     candidates: Vec<Vec<&'a str>>,
     /// The revision of each assigned call, as an index into `candidates`.
-    assigned: BTreeMap<&'a str, usize>,
+    assigned: SortedMap<&'a str, usize>,
 }
 
 impl<'a> Matching<'a> {
     /// Adds a revision. Returns `false` if no assignment explains it and the earlier ones.
     fn add(&mut self, candidates: Vec<&'a str>) -> bool {
         self.candidates.push(candidates);
-        self.assign(self.candidates.len() - 1, &mut BTreeSet::new())
+        self.assign(self.candidates.len() - 1, &mut SortedSet::new())
     }
 
     /// Searches for an augmenting path.
-    fn assign(&mut self, revision: usize, visited: &mut BTreeSet<&'a str>) -> bool {
+    fn assign(&mut self, revision: usize, visited: &mut SortedSet<&'a str>) -> bool {
         for call in self.candidates[revision].clone() {
             let other = self.assigned.get(call).copied();
             if visited.insert(call) && other.is_none_or(|other| self.assign(other, visited)) {

@@ -5,7 +5,7 @@
     reason = "the other responses do not refer to leases"
 )]
 
-use std::collections::{BTreeMap, BTreeSet};
+use steadfast::collections::{SortedMap, SortedSet};
 
 use super::call::{Bounds, Rejection, Response};
 
@@ -27,15 +27,15 @@ struct Lease {
     /// it.
     is_uncertain: bool,
     /// The TTLs with which it may have been granted again.
-    others: BTreeSet<u64>,
+    others: SortedSet<u64>,
 }
 
 /// All granted leases.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
-    known: BTreeMap<u64, Lease>,
+    known: SortedMap<u64, Lease>,
     /// The leases whose revocation was requested.
-    revoked: BTreeSet<u64>,
+    revoked: SortedSet<u64>,
 }
 
 /// A description of what is wrong with a response, if anything.
@@ -106,7 +106,7 @@ impl Leases {
                     renewed: invoked_at,
                     gone: None,
                     is_uncertain: false,
-                    others: BTreeSet::new(),
+                    others: SortedSet::new(),
                 };
                 self.known.insert(*lease, known);
                 let is_other_id = wanted.is_some_and(|wanted| wanted != *lease);
@@ -134,7 +134,7 @@ impl Leases {
                     renewed: invoked_at,
                     gone: None,
                     is_uncertain: true,
-                    others: BTreeSet::new(),
+                    others: SortedSet::new(),
                 };
                 self.known.insert(*lease, known);
                 None

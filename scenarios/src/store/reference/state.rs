@@ -1,7 +1,8 @@
 //! A pure reference model of a store: a map from keys to rows.
 
 use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::collections::{CompactSort, SortedMap, SortedSet};
 
 use super::call::{
     Bounds, Call, Change, Condition, Done, Found, Keys, Operator, Property, ReadRequest, Row,
@@ -9,7 +10,7 @@ use super::call::{
 };
 
 /// The full state at one revision.
-pub(super) type Rows = BTreeMap<String, Row>;
+pub(super) type Rows = SortedMap<String, Row>;
 
 fn in_range<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
     rows.values().filter(|row| keys.contains(&row.key))
@@ -27,10 +28,10 @@ pub(super) fn find(rows: &Rows, search: &ReadRequest, revision: u64, bounds: &Bo
     match (search.by, search.descending) {
         (SortBy::Key, false) => {}
         (SortBy::Key, true) => found.reverse(),
-        (SortBy::Created, false) => found.sort_by_key(|row| row.created),
-        (SortBy::Created, true) => found.sort_by_key(|row| Reverse(row.created)),
-        (SortBy::Changed, false) => found.sort_by_key(|row| row.changed),
-        (SortBy::Changed, true) => found.sort_by_key(|row| Reverse(row.changed)),
+        (SortBy::Created, false) => found.compact_sort_by_key(|row| row.created),
+        (SortBy::Created, true) => found.compact_sort_by_key(|row| Reverse(row.created)),
+        (SortBy::Changed, false) => found.compact_sort_by_key(|row| row.changed),
+        (SortBy::Changed, true) => found.compact_sort_by_key(|row| Reverse(row.changed)),
     }
     let limit = search.limit.unwrap_or(usize::MAX).min(bounds.rows);
     let more = found.len() > limit;
@@ -198,7 +199,7 @@ fn is_valid_step(step: &Step, bounds: &Bounds) -> bool {
 
 /// Returns whether no key is put twice, or both put and deleted.
 fn writes_are_disjoint(steps: &[Step]) -> bool {
-    let mut puts = BTreeSet::new();
+    let mut puts = SortedSet::new();
     let once = steps.iter().all(|step| match step {
         Step::Put { key, .. } => puts.insert(key.clone()),
         Step::Delete(_) | Step::Read(_) => true,

@@ -1,10 +1,10 @@
 //! Workload that exercises the whole store API and records each request and response.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Identity as _, timeout};
 use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, WatchError};
@@ -57,7 +57,7 @@ struct Client<'a> {
     rng: EntropyStream,
     calls: u64,
     /// The last row that the client read for each key.
-    seen: BTreeMap<String, Row>,
+    seen: SortedMap<String, Row>,
     leases: Vec<u64>,
     newest: u64,
 }
@@ -70,7 +70,7 @@ impl<'a> Client<'a> {
             rng: runtime.stream(&name),
             name,
             calls: 0,
-            seen: BTreeMap::new(),
+            seen: SortedMap::new(),
             leases: Vec::new(),
             newest: 1,
         }

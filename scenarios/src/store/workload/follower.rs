@@ -1,8 +1,8 @@
 //! Followers: clients that watch the registers and record every change that they receive.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::process::Context;
 use steadfast::runtime::Clock as _;
 use steadfast::store::{Change, KeyRange, Store};
@@ -51,7 +51,7 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
 #[derive(Default)]
 pub(crate) struct Followers {
     /// The last reported version, by watch and register.
-    versions: BTreeMap<String, u64>,
+    versions: SortedMap<String, u64>,
     /// The number of client operations that succeeded. Faults can prevent all of them.
     successes: u32,
 }

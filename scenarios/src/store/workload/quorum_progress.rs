@@ -1,8 +1,9 @@
 //! A checker that requires commits whenever a quorum is running and connected.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 use steadfast_sim::check::{Checker, Findings};
@@ -28,11 +29,11 @@ pub(crate) struct QuorumProgress {
     limit: Duration,
     running: Nodes,
     /// The targets of the active cuts, by episode.
-    cuts: BTreeMap<u32, Target>,
+    cuts: SortedMap<u32, Target>,
     /// The voter sets of the last committed membership entry, and of those that may follow it.
-    memberships: BTreeMap<LogPosition, Vec<Nodes>>,
+    memberships: SortedMap<LogPosition, Vec<Nodes>>,
     /// The positions of the membership entries in each node's log, by index.
-    logs: BTreeMap<NodeId, BTreeMap<u64, LogPosition>>,
+    logs: SortedMap<NodeId, SortedMap<u64, LogPosition>>,
     committed: Option<LogPosition>,
     /// The quorum, and the time at which it formed or last committed.
     quorum: Option<(Nodes, u64)>,
@@ -44,9 +45,9 @@ impl QuorumProgress {
         Self {
             limit,
             running: Nodes::new(),
-            cuts: BTreeMap::new(),
-            memberships: BTreeMap::new(),
-            logs: BTreeMap::new(),
+            cuts: SortedMap::new(),
+            memberships: SortedMap::new(),
+            logs: SortedMap::new(),
             committed: None,
             quorum: None,
             is_finished: false,

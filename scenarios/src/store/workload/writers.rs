@@ -1,9 +1,9 @@
 //! Clients that write unique keys and renew leases, and the record of acknowledged writes.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{Key, LeaseError, Revision, Store, Value};
@@ -18,7 +18,7 @@ pub(super) const PREFIX: &str = "once/";
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     keys: AtomicU64,
-    writes: Mutex<BTreeMap<Key, (Revision, Value)>>,
+    writes: Mutex<SortedMap<Key, (Revision, Value)>>,
 }
 
 impl Acknowledged {
@@ -35,7 +35,7 @@ impl Acknowledged {
         true
     }
 
-    pub(super) fn all(&self) -> BTreeMap<Key, (Revision, Value)> {
+    pub(super) fn all(&self) -> SortedMap<Key, (Revision, Value)> {
         self.writes.lock().clone()
     }
 

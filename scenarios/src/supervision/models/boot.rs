@@ -1,6 +1,5 @@
 //! Boots random service graphs and checks start order, restarts, health and status.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -10,6 +9,7 @@ use steadfast::boot::{
     Boot, BootError, BootRef, BootSpec, BootState, Health, HealthCheck, PlanError,
     RestartServiceError, ServiceSpec, ServiceState,
 };
+use steadfast::collections::SortedSet;
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, ExitReason, Node};
 use steadfast::supervision::{Backoff, ChildSpec};
@@ -219,7 +219,7 @@ fn cycle(graph: &mut Graph, service: usize) -> Checked {
         .all(|pair| graph.needs[pair[0]].contains(&pair[1]));
     let is_cycle = is_path
         && path.len() > 1
-        && BTreeSet::from_iter(&path).len() == path.len() - 1
+        && SortedSet::from_iter(&path).len() == path.len() - 1
         && path.first() == path.last();
     expect_eq!(
         &format!("the error names a cycle: {path:?}"),

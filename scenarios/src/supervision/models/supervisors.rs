@@ -1,9 +1,9 @@
 //! Supervisors and tasks: backoff, limits, start errors, and calls from children.
 
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 
+use steadfast::collections::SortedSet;
 use steadfast::process::{
     Address, Context, ExitReason, FullPolicy, ProcessSpec, Signal, SpawnError,
 };
@@ -97,7 +97,7 @@ async fn backoff_delays(world: &World, context: &Context, rng: &mut Rng) -> Chec
     });
     let top = supervise(context.node(), child.backoff(backoff)).await?;
     starts.receive().await;
-    let (mut ceiling, mut shortened) = (backoff.base, BTreeSet::new());
+    let (mut ceiling, mut shortened) = (backoff.base, SortedSet::new());
     for count in 2..10 {
         kill(context.node(), &top, "child").await?;
         let killed = world.time();
@@ -315,7 +315,7 @@ async fn task_limit(context: &Context, rng: &mut Rng) -> Checked {
             start(),
             Err(StartTaskError::MaxChildren { limit }),
         )?;
-        let names = BTreeSet::from_iter(tasks.tasks().into_iter().map(|(process, _)| process));
+        let names = SortedSet::from_iter(tasks.tasks().into_iter().map(|(process, _)| process));
         expect_eq!("tasks", (tasks.task_count(), names.len()), (limit, limit))?;
         context.sleep(ms(15)).await;
     }

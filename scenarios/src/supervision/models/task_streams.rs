@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use steadfast::collections::CompactSort;
 use steadfast::process::{Context, Signal};
 use steadfast::supervision::tasks::{
     LateTasks, OnTimeout, StreamOptions, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
@@ -46,12 +47,12 @@ impl Model<'_> {
     async fn stream(&self, rng: &mut Rng) -> Checked {
         let (mut free_at, is_ordered) = (vec![0; rng.between(1, 4) as usize], rng.chance(0.5));
         let mut expected = self.inputs.map(|seconds| {
-            free_at.sort_unstable();
+            free_at.compact_sort();
             free_at[0] += seconds;
             (free_at[0], seconds)
         });
         if !is_ordered {
-            expected.sort_unstable();
+            expected.compact_sort();
         }
         let options = StreamOptions::new(free_at.len())
             .ordered(is_ordered)

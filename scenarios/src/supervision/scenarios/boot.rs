@@ -1,6 +1,5 @@
 //! Services with dependencies fail to start, crash and fail their health checks.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use steadfast::boot::{
     Boot as Services, BootRef, BootSpec, BootState, Health, HealthCheck, RestartServiceError,
     ServiceSpec, ServiceState, ServiceStatus,
 };
+use steadfast::collections::SortedMap;
 use steadfast::event::HealthStatus;
 use steadfast::process::{Context, ExitReason, Node, ProcessId};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
@@ -55,10 +55,10 @@ enum Condition {
 
 #[derive(Default)]
 struct State {
-    conditions: BTreeMap<(NodeId, Label), Condition>,
+    conditions: SortedMap<(NodeId, Label), Condition>,
     /// Number of upcoming starts that fail, per service.
-    start_failures: BTreeMap<(NodeId, Label), u64>,
-    boots: BTreeMap<NodeId, BootRef<SimRuntime>>,
+    start_failures: SortedMap<(NodeId, Label), u64>,
+    boots: SortedMap<NodeId, BootRef<SimRuntime>>,
 }
 
 /// The service state that the plan has injected, for all nodes.

@@ -1,11 +1,11 @@
 //! One agent fails repeatedly; its own restart limit stops it without affecting its
 //! siblings.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Node, ProcessId};
 use steadfast::supervision::{ChildSpec, Restart, RestartLimit, Strategy, SupervisorSpec};
@@ -99,7 +99,7 @@ async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
 /// Checks that a child that never failed is not stopped because a sibling failed.
 #[derive(Default)]
 struct Bystanders {
-    failed: BTreeMap<ProcessId, BTreeSet<Label>>,
+    failed: SortedMap<ProcessId, SortedSet<Label>>,
     stopping: bool,
 }
 

@@ -1,10 +1,10 @@
 //! Processes exercise all link, monitor, exit, kill and mailbox operations on each other.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::process::{
     Context, ExitReason, FullPolicy, MonitorRef, Next, Node, ProcessId, ProcessSpec, Signal,
 };
@@ -41,7 +41,7 @@ type ActorHandle = (ProcessId, CheckedAddress<Command>);
 /// The actor processes of a run.
 #[derive(Default)]
 struct Actors {
-    known: Mutex<BTreeMap<u64, ActorHandle>>,
+    known: Mutex<SortedMap<u64, ActorHandle>>,
     /// The durable mailbox of the first actor.
     durable: Mutex<Option<CheckedDurableMailbox<Command>>>,
     envelopes: AtomicU64,

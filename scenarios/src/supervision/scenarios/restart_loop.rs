@@ -1,10 +1,10 @@
 //! A child repeatedly fails to start, and its supervisor must stay responsive.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorCallError, SupervisorSpec};
@@ -16,7 +16,7 @@ use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
 /// Number of upcoming starts that fail, per node.
 #[derive(Default)]
-struct StartFailures(Mutex<BTreeMap<NodeId, Arc<AtomicU64>>>);
+struct StartFailures(Mutex<SortedMap<NodeId, Arc<AtomicU64>>>);
 
 impl StartFailures {
     fn of(&self, node: NodeId) -> Arc<AtomicU64> {

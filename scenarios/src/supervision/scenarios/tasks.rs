@@ -1,11 +1,11 @@
 //! Tasks panic, hang, and are awaited, cancelled and dropped. The outcome of each task is
 //! known in advance and compared with the actual result.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, Node, ProcessId, Signal};
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream};
@@ -31,7 +31,7 @@ struct Rounds(AtomicU64);
 
 /// Number of running tasks per stream.
 #[derive(Default)]
-struct Running(Mutex<BTreeMap<u64, usize>>);
+struct Running(Mutex<SortedMap<u64, usize>>);
 
 /// A guard that counts one running task of a stream.
 struct RunningGuard(Arc<Running>, u64);
@@ -124,7 +124,7 @@ struct Caller {
     tasks: TaskSupervisorRef<SimRuntime>,
     rng: EntropyStream,
     /// Linked tasks whose failures may arrive as exit signals.
-    linked: BTreeSet<ProcessId>,
+    linked: SortedSet<ProcessId>,
 }
 
 impl Caller {
@@ -394,7 +394,7 @@ async fn run_tasks(
         context,
         tasks,
         rng,
-        linked: BTreeSet::new(),
+        linked: SortedSet::new(),
     };
     loop {
         let pause = Duration::from_millis(20 + caller.rng.below(100));

@@ -1,11 +1,12 @@
 //! A hand-written supervisor with one planted bug. It emits the same events as the real
 //! supervisor, and passes every check if no bug is selected.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::{Clock as _, Observer as _, Timestamp, timeout};
@@ -54,7 +55,7 @@ struct Child {
 struct BrokenSupervisor {
     context: Context<SimRuntime>,
     bug: Option<SupervisorBug>,
-    children: BTreeMap<Label, Child>,
+    children: SortedMap<Label, Child>,
     restarts: VecDeque<Timestamp>,
 }
 
@@ -63,7 +64,7 @@ async fn supervise(
     context: Context<SimRuntime>,
     bug: Option<SupervisorBug>,
 ) -> Result<ExitReason, ExitReason> {
-    let children = BTreeMap::new();
+    let children = SortedMap::new();
     let mut supervisor = BrokenSupervisor {
         context,
         bug,

@@ -1,13 +1,14 @@
 //! Mailboxes paired with a reference model. Each result is compared with the model
 //! immediately.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::{Arc, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::process::{
     Address, CallError, Context, DeliveryError, DurableMailbox, FullPolicy, Mailbox, Next, Reply,
 };
@@ -46,7 +47,7 @@ struct Model {
     /// Messages whose senders are waiting for capacity.
     waiting: VecDeque<u64>,
     discarded: u64,
-    replied: BTreeSet<u64>,
+    replied: SortedSet<u64>,
     mismatches: Vec<String>,
 }
 
@@ -125,7 +126,7 @@ impl Shared {
             queue: VecDeque::new(),
             waiting: VecDeque::new(),
             discarded: 0,
-            replied: BTreeSet::new(),
+            replied: SortedSet::new(),
             mismatches: Vec::new(),
         })))
     }

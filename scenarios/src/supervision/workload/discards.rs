@@ -1,7 +1,6 @@
 //! A checker for the counts of messages that mailboxes discard.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast_sim::check::{Checker, Findings};
@@ -20,7 +19,7 @@ pub(crate) fn note(process: ProcessId, discarded: u64) -> String {
 #[derive(Default)]
 pub(crate) struct Discards {
     /// The last count that each process emitted, keyed by its name in notes.
-    emitted: BTreeMap<String, u64>,
+    emitted: SortedMap<String, u64>,
 }
 
 impl Checker for Discards {

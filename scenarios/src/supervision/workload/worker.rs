@@ -1,9 +1,9 @@
 //! Worker processes that execute a plan's commands, and the shared state that locates them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::process::{Address, Context, ExitReason, FullPolicy, Next, Signal};
 use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::supervision::{
@@ -50,7 +50,7 @@ impl Command {
 /// The workers of one run.
 #[derive(Default)]
 pub(crate) struct Workers {
-    workers: Mutex<BTreeMap<(NodeId, Label), Address<Command>>>,
+    workers: Mutex<SortedMap<(NodeId, Label), Address<Command>>>,
 }
 
 impl Workers {

@@ -1,9 +1,10 @@
 //! Checks that each cluster child runs exactly once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
@@ -39,22 +40,22 @@ const RECOVERY: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub struct ClusterChildren {
     /// The live processes with the path [`HOST`].
-    parents: BTreeMap<ProcessId, ()>,
+    parents: SortedMap<ProcessId, ()>,
     /// The child of each live instance.
-    instances: BTreeMap<ProcessId, RegistryKey>,
+    instances: SortedMap<ProcessId, RegistryKey>,
     /// The newest instance of each child, which may have exited.
-    newest: BTreeMap<RegistryKey, ProcessId>,
+    newest: SortedMap<RegistryKey, ProcessId>,
     /// Live instances that have a successor, and the time at which that started.
-    replaced: BTreeMap<ProcessId, (ProcessId, u64)>,
+    replaced: SortedMap<ProcessId, (ProcessId, u64)>,
     /// The newest known revision of each child, and whether it need not run.
-    wanted: BTreeMap<RegistryKey, (u64, bool)>,
+    wanted: SortedMap<RegistryKey, (u64, bool)>,
     /// The wanted children that had no instance at the last inspection, and since when.
-    missing: BTreeMap<RegistryKey, u64>,
+    missing: SortedMap<RegistryKey, u64>,
     inspected: u64,
-    hosts: BTreeMap<ProcessId, Vec<Label>>,
+    hosts: SortedMap<ProcessId, Vec<Label>>,
     session_ttl: Duration,
-    sessions: BTreeSet<LeaseId>,
-    faults: BTreeSet<u32>,
+    sessions: SortedSet<LeaseId>,
+    faults: SortedSet<u32>,
     down: BTreeSet<NodeId>,
     drift: u64,
     is_disabled: bool,
@@ -66,17 +67,17 @@ impl ClusterChildren {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            parents: BTreeMap::new(),
-            instances: BTreeMap::new(),
-            newest: BTreeMap::new(),
-            replaced: BTreeMap::new(),
-            wanted: BTreeMap::new(),
-            missing: BTreeMap::new(),
+            parents: SortedMap::new(),
+            instances: SortedMap::new(),
+            newest: SortedMap::new(),
+            replaced: SortedMap::new(),
+            wanted: SortedMap::new(),
+            missing: SortedMap::new(),
             inspected: 0,
-            hosts: BTreeMap::new(),
+            hosts: SortedMap::new(),
             session_ttl: Duration::ZERO,
-            sessions: BTreeSet::new(),
-            faults: BTreeSet::new(),
+            sessions: SortedSet::new(),
+            faults: SortedSet::new(),
             down: BTreeSet::new(),
             drift: 0,
             is_disabled: false,

@@ -1,8 +1,9 @@
 //! Checks that each node's membership events are consistent.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, MembershipEvent, ProcessEvent};
 use steadfast::runtime::{Incarnation, NodeId};
 
@@ -26,19 +27,19 @@ pub struct Membership {
     agreeing: bool,
     punctual: bool,
     /// The active faults, and the time of the last fault or deliberate change.
-    faults: BTreeSet<u32>,
+    faults: SortedSet<u32>,
     disturbed: u64,
     down: BTreeSet<NodeId>,
-    started: BTreeMap<NodeId, Incarnation>,
+    started: SortedMap<NodeId, Incarnation>,
     core: Vec<NodeId>,
-    views: BTreeMap<NodeId, View>,
+    views: SortedMap<NodeId, View>,
 }
 
 /// The membership view of one incarnation of a node.
 #[derive(Debug, Default)]
 struct View {
-    up: BTreeMap<NodeId, Up>,
-    latest: BTreeMap<NodeId, Incarnation>,
+    up: SortedMap<NodeId, Up>,
+    latest: SortedMap<NodeId, Incarnation>,
 }
 
 #[derive(Debug, Clone, Copy)]

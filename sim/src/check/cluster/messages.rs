@@ -1,7 +1,8 @@
 //! Checks the delivery of messages between nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, FailureEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -28,10 +29,10 @@ const HISTORY_MAX: usize = 8_192;
 #[derive(Debug, Default)]
 pub struct RemoteMessages {
     /// The recent requests of each sender, and the receiver of each that was delivered.
-    requests: BTreeMap<Member, BTreeMap<u64, Option<ProcessId>>>,
+    requests: SortedMap<Member, SortedMap<u64, Option<ProcessId>>>,
     /// The last message of each sender that each live process has received.
-    last: BTreeMap<ProcessId, BTreeMap<Member, u64>>,
-    casts: BTreeMap<Member, Casts>,
+    last: SortedMap<ProcessId, SortedMap<Member, u64>>,
+    casts: SortedMap<Member, Casts>,
     /// The nodes that have emitted evidence, which a wrapped runtime does not.
     audited: BTreeSet<NodeId>,
     /// Whether a request went to a node without evidence, whose deliveries are unknown.
@@ -43,7 +44,7 @@ pub struct RemoteMessages {
 #[derive(Debug, Default)]
 struct Casts {
     /// The most recent ones that no mailbox has accepted, each with its caller.
-    undelivered: BTreeMap<u64, Option<ProcessId>>,
+    undelivered: SortedMap<u64, Option<ProcessId>>,
     /// The number that incidents have reported as failed.
     reported: usize,
 }

@@ -1,9 +1,9 @@
 //! Checks that a task does not outlive its caller on another node, and that monitors report only
 //! real exits.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::membership::Member;
 use steadfast::process::ProcessId;
@@ -39,10 +39,10 @@ struct Running {
 /// The bound is extended by the pauses and clock faults of both nodes.
 #[derive(Debug)]
 pub struct RemoteTasks {
-    running: BTreeMap<ProcessId, Running>,
-    released: BTreeSet<(u64, Member)>,
-    down: BTreeSet<Member>,
-    live: BTreeMap<ProcessId, ()>,
+    running: SortedMap<ProcessId, Running>,
+    released: SortedSet<(u64, Member)>,
+    down: SortedSet<Member>,
+    live: SortedMap<ProcessId, ()>,
     /// A live process whose exit a monitor has reported.
     misreported: Option<ProcessId>,
     clocks: ClockTolerance,
@@ -53,10 +53,10 @@ impl RemoteTasks {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            running: BTreeMap::new(),
-            released: BTreeSet::new(),
-            down: BTreeSet::new(),
-            live: BTreeMap::new(),
+            running: SortedMap::new(),
+            released: SortedSet::new(),
+            down: SortedSet::new(),
+            live: SortedMap::new(),
             misreported: None,
             clocks: ClockTolerance::new(),
         }

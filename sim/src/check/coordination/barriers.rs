@@ -1,8 +1,7 @@
 //! Checks that no waiter passes a held barrier.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{BarrierEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
@@ -37,7 +36,7 @@ struct Barrier {
 /// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
 #[derive(Debug, Default)]
 pub struct Barriers {
-    barriers: BTreeMap<Label, Barrier>,
+    barriers: SortedMap<Label, Barrier>,
 }
 
 impl Barriers {
@@ -45,7 +44,7 @@ impl Barriers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            barriers: BTreeMap::new(),
+            barriers: SortedMap::new(),
         }
     }
 

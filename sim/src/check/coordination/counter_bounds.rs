@@ -1,8 +1,7 @@
 //! Checks that counter reads lie between the acknowledged and the attempted additions.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 
 use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
@@ -60,8 +59,8 @@ enum Call {
 #[derive(Debug)]
 pub struct CounterBounds {
     history: &'static str,
-    totals: BTreeMap<Label, Total>,
-    calls: BTreeMap<Label, (Label, Call)>,
+    totals: SortedMap<Label, Total>,
+    calls: SortedMap<Label, (Label, Call)>,
 }
 
 impl CounterBounds {
@@ -70,8 +69,8 @@ impl CounterBounds {
     pub const fn new(history: &'static str) -> Self {
         Self {
             history,
-            totals: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            totals: SortedMap::new(),
+            calls: SortedMap::new(),
         }
     }
 

@@ -1,8 +1,7 @@
 //! Checks that every result of a counter call has a matching event.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{CoordinationEvent, CounterEvent};
 use steadfast::runtime::NodeId;
 
@@ -23,9 +22,9 @@ use crate::trace::Record;
 #[derive(Debug)]
 pub struct CounterFacts {
     history: &'static str,
-    calls: BTreeMap<Label, Entry>,
-    last: BTreeMap<(NodeId, Label), CounterEvent>,
-    values: BTreeMap<(Label, u64), i64>,
+    calls: SortedMap<Label, Entry>,
+    last: SortedMap<(NodeId, Label), CounterEvent>,
+    values: SortedMap<(Label, u64), i64>,
 }
 
 const fn counter(event: &CounterEvent) -> &Label {
@@ -72,9 +71,9 @@ impl CounterFacts {
     pub const fn new(history: &'static str) -> Self {
         Self {
             history,
-            calls: BTreeMap::new(),
-            last: BTreeMap::new(),
-            values: BTreeMap::new(),
+            calls: SortedMap::new(),
+            last: SortedMap::new(),
+            values: SortedMap::new(),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Checks consensus: all nodes learn the same value, and that value was proposed.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{ConsensusEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
@@ -50,7 +50,7 @@ struct Decision {
 #[derive(Debug, Default)]
 struct Instance {
     /// For each value, the number of proposals that may have been or may still be chosen.
-    proposals: BTreeMap<Label, u64>,
+    proposals: SortedMap<Label, u64>,
     decision: Option<Decision>,
 }
 
@@ -68,10 +68,10 @@ struct Instance {
 /// instances and proposed values.
 #[derive(Debug, Default)]
 pub struct Decisions {
-    instances: BTreeMap<Label, Instance>,
-    indices: BTreeMap<Revision, Label>,
+    instances: SortedMap<Label, Instance>,
+    indices: SortedMap<Revision, Label>,
     /// Whether each node's last event for an instance was a decision.
-    last: BTreeMap<(NodeId, Label), bool>,
+    last: SortedMap<(NodeId, Label), bool>,
 }
 
 impl Decisions {
@@ -79,9 +79,9 @@ impl Decisions {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            instances: BTreeMap::new(),
-            indices: BTreeMap::new(),
-            last: BTreeMap::new(),
+            instances: SortedMap::new(),
+            indices: SortedMap::new(),
+            last: SortedMap::new(),
         }
     }
 

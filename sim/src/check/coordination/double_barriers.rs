@@ -1,11 +1,11 @@
 //! Checks that no participant enters a double barrier before all have arrived, or leaves
 //! before all are leaving.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{BarrierEvent, CoordinationEvent, SessionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
@@ -70,11 +70,11 @@ const GENERATIONS_MAX: usize = 1_024;
 /// of the run.
 #[derive(Debug, Default)]
 pub struct DoubleBarriers {
-    barriers: BTreeMap<Label, BTreeMap<Revision, Generation>>,
+    barriers: SortedMap<Label, SortedMap<Revision, Generation>>,
     /// The live sessions and their nodes.
-    sessions: BTreeMap<LeaseId, NodeId>,
+    sessions: SortedMap<LeaseId, NodeId>,
     /// Sessions that may have been counted without an event, and when each was last seen.
-    unconfirmed: BTreeMap<LeaseId, u64>,
+    unconfirmed: SortedMap<LeaseId, u64>,
     /// The time of the latest record.
     now: u64,
     /// Whether the workload is unknown, so that only attendance can be checked.
@@ -86,9 +86,9 @@ impl DoubleBarriers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            barriers: BTreeMap::new(),
-            sessions: BTreeMap::new(),
-            unconfirmed: BTreeMap::new(),
+            barriers: SortedMap::new(),
+            sessions: SortedMap::new(),
+            unconfirmed: SortedMap::new(),
             now: 0,
             is_lenient: false,
         }
@@ -133,7 +133,7 @@ impl DoubleBarriers {
         session: LeaseId,
     ) -> impl Iterator<Item = (&mut Participant, Option<u64>)> {
         let generations = self.barriers.get_mut(barrier);
-        let generations = generations.into_iter().flat_map(BTreeMap::values_mut);
+        let generations = generations.into_iter().flat_map(SortedMap::values_mut);
         generations.filter_map(move |generation| {
             let reset = generation.reset;
             let participant = generation.members.get_mut(&session)?;
@@ -293,7 +293,7 @@ impl DoubleBarriers {
             }
             SessionEvent::Ended { session, .. } => {
                 // A crash can still come before a waiter is notified of the session's end.
-                let mut generations = self.barriers.values().flat_map(BTreeMap::values);
+                let mut generations = self.barriers.values().flat_map(SortedMap::values);
                 if !generations.any(|it| it.members.get(session) == Some(&Participant::Waiting)) {
                     self.sessions.remove(session);
                 }
@@ -309,7 +309,7 @@ impl DoubleBarriers {
         for session in lost {
             self.unconfirmed.insert(session, now);
             let generations = self.barriers.values_mut();
-            for generation in generations.flat_map(BTreeMap::values_mut) {
+            for generation in generations.flat_map(SortedMap::values_mut) {
                 if let Some(participant) = generation.members.get_mut(&session) {
                     participant.node_crashed();
                 }
@@ -338,7 +338,7 @@ fn check_reset_delay(
 fn check_attendance(
     (barrier, name): (&Label, Revision),
     generation: &Generation,
-    unconfirmed: &BTreeMap<LeaseId, u64>,
+    unconfirmed: &SortedMap<LeaseId, u64>,
     is_lenient: bool,
     findings: &mut Findings,
 ) {

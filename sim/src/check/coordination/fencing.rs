@@ -1,9 +1,9 @@
 //! Checks that a guarded resource rejects stale fencing tokens.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
 use super::input::Input;
@@ -46,9 +46,9 @@ impl<'a> Use<'a> {
 /// Memory is bounded by one token per name.
 #[derive(Debug, Default)]
 pub struct Fencing {
-    highest: BTreeMap<String, u64>,
+    highest: SortedMap<String, u64>,
     /// The names that have been granted, if only those are checked.
-    granted: Option<BTreeSet<Label>>,
+    granted: Option<SortedSet<Label>>,
 }
 
 impl Fencing {
@@ -56,7 +56,7 @@ impl Fencing {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            highest: BTreeMap::new(),
+            highest: SortedMap::new(),
             granted: None,
         }
     }
@@ -65,8 +65,8 @@ impl Fencing {
     /// an unrelated note is not taken for a [`Use`].
     pub(crate) const fn of_granted_names() -> Self {
         Self {
-            highest: BTreeMap::new(),
-            granted: Some(BTreeSet::new()),
+            highest: SortedMap::new(),
+            granted: Some(SortedSet::new()),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The state of one generation of a double barrier.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
+use steadfast::collections::SortedMap;
 use steadfast::store::LeaseId;
 
 /// The state of a participant that was counted.
@@ -78,13 +78,13 @@ impl fmt::Display for Participant {
 pub(super) struct Generation {
     pub(super) expected: u64,
     /// Every participant that was ever counted.
-    pub(super) members: BTreeMap<LeaseId, Participant>,
+    pub(super) members: SortedMap<LeaseId, Participant>,
     /// Number of participants that have passed, and the time of the last pass.
     pub(super) passed: u64,
     pub(super) last_passed: Option<u64>,
     /// The participants that appeared to be waiting when another left, each with the
     /// violation to report if it passes.
-    pub(super) left_behind: BTreeMap<LeaseId, String>,
+    pub(super) left_behind: SortedMap<LeaseId, String>,
     /// The time of the reset, if any.
     pub(super) reset: Option<u64>,
 }

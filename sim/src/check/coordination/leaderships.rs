@@ -1,8 +1,7 @@
 //! Checks that an election has one leader at a time and that terms increase.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::coordination::FencingToken;
 use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::runtime::NodeId;
@@ -26,7 +25,7 @@ struct Election {
     /// The highest term so far.
     term: Option<FencingToken>,
     /// Sessions whose leadership was resumed by another, and that have yet to emit its end.
-    succeeded: BTreeSet<LeaseId>,
+    succeeded: SortedSet<LeaseId>,
 }
 
 /// Checks that leaderships do not overlap. Assumes that no node is paused and that clock
@@ -43,7 +42,7 @@ struct Election {
 /// detect its loss late. Memory is bounded by one leader per election.
 #[derive(Debug, Default)]
 pub struct Leaderships {
-    elections: BTreeMap<Label, Election>,
+    elections: SortedMap<Label, Election>,
     late: LateLosses<(Label, LeaseId)>,
 }
 
@@ -52,7 +51,7 @@ impl Leaderships {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            elections: BTreeMap::new(),
+            elections: SortedMap::new(),
             late: LateLosses::new(),
         }
     }

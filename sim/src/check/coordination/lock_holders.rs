@@ -1,8 +1,7 @@
 //! Checks mutual exclusion for each kind of lock.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::coordination::{FencingToken, LockKind};
 use steadfast::event::{CoordinationEvent, LockEvent, SessionEvent};
 use steadfast::runtime::NodeId;
@@ -39,7 +38,7 @@ struct Hold {
 /// A lock's holders by token, and its highest tokens so far.
 #[derive(Debug, Default)]
 struct Lock {
-    holders: BTreeMap<FencingToken, Hold>,
+    holders: SortedMap<FencingToken, Hold>,
     /// The highest token of an exclusive holder.
     exclusive: Option<FencingToken>,
     /// The highest token of any holder.
@@ -89,7 +88,7 @@ impl Lock {
 /// its loss late. Memory is bounded by the current holders and one token per lock.
 #[derive(Debug, Default)]
 pub struct LockHolders {
-    locks: BTreeMap<(Family, Label), Lock>,
+    locks: SortedMap<(Family, Label), Lock>,
     late: LateLosses<(Family, Label, FencingToken)>,
 }
 
@@ -98,7 +97,7 @@ impl LockHolders {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            locks: BTreeMap::new(),
+            locks: SortedMap::new(),
             late: LateLosses::new(),
         }
     }

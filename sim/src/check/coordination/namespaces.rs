@@ -1,7 +1,6 @@
 //! Applies a checker of mutual exclusion wherever its preconditions hold.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::coordination::{LossCause, SessionEnd};
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
 use steadfast::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
@@ -23,7 +22,7 @@ pub(crate) struct PerNamespace<C> {
     new: fn() -> C,
     name: &'static str,
     /// The key is `None` for the events of runtimes that are not audited.
-    instances: BTreeMap<Option<Namespace>, Instance<C>>,
+    instances: SortedMap<Option<Namespace>, Instance<C>>,
     /// The namespace of the next coordination event.
     next: Option<Namespace>,
     is_disturbed: bool,
@@ -33,9 +32,9 @@ struct Instance<C> {
     checker: C,
     is_used: bool,
     is_disabled: bool,
-    live: BTreeSet<LeaseId>,
+    live: SortedSet<LeaseId>,
     /// All sessions of the run, if the store is unidentified.
-    seen: BTreeSet<LeaseId>,
+    seen: SortedSet<LeaseId>,
     withheld: Option<Violation>,
 }
 
@@ -67,8 +66,8 @@ impl<C: Checker> Instance<C> {
             checker,
             is_used: false,
             is_disabled: false,
-            live: BTreeSet::new(),
-            seen: BTreeSet::new(),
+            live: SortedSet::new(),
+            seen: SortedSet::new(),
             withheld: None,
         }
     }
@@ -109,7 +108,7 @@ impl<C: Checker> PerNamespace<C> {
         Self {
             new,
             name: checker.name(),
-            instances: BTreeMap::from([(None, Instance::new(checker))]),
+            instances: SortedMap::from([(None, Instance::new(checker))]),
             next: None,
             is_disturbed: false,
         }

@@ -1,8 +1,7 @@
 //! Checks that the observers of an election agree and that their views are monotonic.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::coordination::FencingToken;
 use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::runtime::NodeId;
@@ -34,8 +33,8 @@ const COMPARED_MAX: usize = 1_024;
 /// Memory is bounded by the number of observers and 1,024 observations per election.
 #[derive(Debug, Default)]
 pub struct Observers {
-    observers: BTreeMap<(NodeId, Label, u64), Observation>,
-    leaders: BTreeMap<Label, BTreeMap<Revision, Option<FencingToken>>>,
+    observers: SortedMap<(NodeId, Label, u64), Observation>,
+    leaders: SortedMap<Label, SortedMap<Revision, Option<FencingToken>>>,
 }
 
 fn leader(term: Option<FencingToken>) -> String {
@@ -47,8 +46,8 @@ impl Observers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            observers: BTreeMap::new(),
-            leaders: BTreeMap::new(),
+            observers: SortedMap::new(),
+            leaders: SortedMap::new(),
         }
     }
 

@@ -1,11 +1,11 @@
 //! Checks that the events of each lock request, candidacy and session form a valid
 //! lifecycle.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::coordination::FencingToken;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent, SessionEvent};
 use steadfast::runtime::NodeId;
@@ -101,12 +101,12 @@ enum EntryEvent {
 /// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]
 pub struct RequestLifecycle {
-    sessions: BTreeMap<LeaseId, (NodeId, SessionState)>,
+    sessions: SortedMap<LeaseId, (NodeId, SessionState)>,
     /// The time of each session's last request for a name.
-    requested: BTreeMap<(Label, LeaseId), u64>,
-    entries: BTreeMap<(Label, LeaseId, FencingToken), State>,
+    requested: SortedMap<(Label, LeaseId), u64>,
+    entries: SortedMap<(Label, LeaseId, FencingToken), State>,
     /// The last event for each name and session.
-    last: BTreeMap<(Label, LeaseId), &'static str>,
+    last: SortedMap<(Label, LeaseId), &'static str>,
     /// Whether events may be recorded later than the time that they report.
     is_real: bool,
 }
@@ -124,10 +124,10 @@ impl RequestLifecycle {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            sessions: BTreeMap::new(),
-            requested: BTreeMap::new(),
-            entries: BTreeMap::new(),
-            last: BTreeMap::new(),
+            sessions: SortedMap::new(),
+            requested: SortedMap::new(),
+            entries: SortedMap::new(),
+            last: SortedMap::new(),
             is_real: false,
         }
     }

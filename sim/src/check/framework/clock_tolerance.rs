@@ -9,9 +9,9 @@
 //! and concurrent events on different nodes are ordered only by the clock, so the bounds
 //! are wider.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::records::note_text;
@@ -78,7 +78,7 @@ struct Pauses {
 #[derive(Debug)]
 pub(crate) struct ClockTolerance {
     faults: Vec<ClockFault>,
-    pauses: BTreeMap<NodeId, Pauses>,
+    pauses: SortedMap<NodeId, Pauses>,
     /// Allowed lateness of a fault-free node.
     slack: Duration,
     /// Maximum delay between an event and its record.
@@ -90,7 +90,7 @@ impl ClockTolerance {
     pub(crate) const fn new() -> Self {
         Self {
             faults: Vec::new(),
-            pauses: BTreeMap::new(),
+            pauses: SortedMap::new(),
             slack: SLACK,
             delay: Duration::ZERO,
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 
 use super::bounds::Bounds;
 use super::model::Model;
@@ -28,7 +29,7 @@ const SWEEP_STEPS: u64 = 3_000_000;
 
 /// The operations of each object.
 type Objects<'a, M> =
-    BTreeMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
+    SortedMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
 
 /// Maximum number of non-linearizable keys that get a witness.
 const EXPLAINED_MAX: usize = 5;
@@ -72,7 +73,7 @@ pub(super) fn check_keys<M: Model>(
     bounds: Bounds,
     every: bool,
 ) -> EveryKey {
-    let mut objects: Objects<'_, M> = BTreeMap::new();
+    let mut objects: Objects<'_, M> = SortedMap::new();
     for operation in history.operations() {
         let object = model.partition(operation);
         objects.entry(object).or_default().push(operation);

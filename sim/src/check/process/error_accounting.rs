@@ -1,8 +1,7 @@
 //! Error accounting: every failure is settled exactly once.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::{FailureId, Settlement};
 use steadfast::process::ProcessId;
@@ -34,9 +33,9 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// senders of abnormal exit signals.
 #[derive(Default)]
 pub struct ErrorAccounting {
-    open: BTreeMap<FailureId, OpenFailure>,
-    delivered: BTreeMap<(NodeId, Incarnation), Ordinals>,
-    receipts: BTreeMap<(NodeId, Incarnation), Receipts>,
+    open: SortedMap<FailureId, OpenFailure>,
+    delivered: SortedMap<(NodeId, Incarnation), Ordinals>,
+    receipts: SortedMap<(NodeId, Incarnation), Receipts>,
     /// The process that settles the next failure, and whether its thread is unwinding.
     settling: Option<(Option<ProcessId>, bool)>,
     stopping: bool,
@@ -53,7 +52,7 @@ struct OpenFailure {
 #[derive(Default)]
 struct Ordinals {
     contiguous: u64,
-    above: BTreeSet<u64>,
+    above: SortedSet<u64>,
 }
 
 impl ErrorAccounting {
@@ -153,21 +152,19 @@ impl ErrorAccounting {
         &mut self,
         node: NodeId,
         incarnation: Incarnation,
-    ) -> BTreeMap<FailureId, OpenFailure> {
+    ) -> SortedMap<FailureId, OpenFailure> {
         self.delivered.remove(&(node, incarnation));
         let id = |incarnation, ordinal| FailureId {
             node,
             incarnation,
             ordinal,
         };
-        let mut own = self.open.split_off(&id(incarnation, 0));
         let next = Incarnation(incarnation.0.saturating_add(1));
-        let mut later = own.split_off(&id(next, 0));
-        self.open.append(&mut later);
-        own
+        let own = id(incarnation, 0)..id(next, 0);
+        self.open.extract_if(own, |_, _| true).collect()
     }
 
-    fn report_open(open: &BTreeMap<FailureId, OpenFailure>, when: &str, findings: &mut Findings) {
+    fn report_open(open: &SortedMap<FailureId, OpenFailure>, when: &str, findings: &mut Findings) {
         let Some((failure, first)) = open.first_key_value() else {
             return;
         };

@@ -1,9 +1,9 @@
 //! Checks that every exit is final and is observed exactly once, by the right supervisor.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::{Incarnation, NodeId};
@@ -28,7 +28,7 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 /// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded
 /// by the number of live processes.
 pub struct Exits {
-    nodes: BTreeMap<(NodeId, Incarnation), NodeState>,
+    nodes: SortedMap<(NodeId, Incarnation), NodeState>,
     pending: Deadlines<ProcessId>,
     clocks: ClockTolerance,
 }
@@ -37,10 +37,10 @@ pub struct Exits {
 struct NodeState {
     /// The highest local process ID so far.
     last: u64,
-    alive: BTreeMap<u64, LiveProcess>,
-    supervisors: BTreeSet<u64>,
+    alive: SortedMap<u64, LiveProcess>,
+    supervisors: SortedSet<u64>,
     /// Exits that the supervisor has not observed yet.
-    pending: BTreeMap<u64, PendingExit>,
+    pending: SortedMap<u64, PendingExit>,
 }
 
 struct LiveProcess {
@@ -63,7 +63,7 @@ impl Exits {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            nodes: BTreeMap::new(),
+            nodes: SortedMap::new(),
             pending: Deadlines::new(),
             clocks: ClockTolerance::new(),
         }

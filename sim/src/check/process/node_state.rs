@@ -1,8 +1,7 @@
 //! The live processes and tasks of a node.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::Incarnation;
 
 /// The processes and raw tasks of a node's current incarnation.
@@ -11,8 +10,8 @@ pub(super) struct NodeState {
     pub(super) incarnation: Option<Incarnation>,
     /// The last terminated incarnation, and how it terminated.
     pub(super) terminated: Option<(Incarnation, &'static str)>,
-    pub(super) processes: BTreeMap<u64, Process>,
-    pub(super) tasks: BTreeMap<u64, Task>,
+    pub(super) processes: SortedMap<u64, Process>,
+    pub(super) tasks: SortedMap<u64, Task>,
     /// Processes whose task has not been spawned yet.
     pub(super) awaiting_task: Vec<(u64, Label)>,
 }
@@ -20,7 +19,7 @@ pub(super) struct NodeState {
 pub(super) struct Process {
     pub(super) parent: Option<u64>,
     pub(super) path: Label,
-    pub(super) children: BTreeSet<u64>,
+    pub(super) children: SortedSet<u64>,
     pub(super) task: Option<u64>,
 }
 
@@ -30,7 +29,7 @@ pub(super) struct Task {
     /// The process that this task runs, while that process is alive.
     pub(super) process: Option<u64>,
     /// The live raw tasks that this task spawned.
-    pub(super) owned: BTreeSet<u64>,
+    pub(super) owned: SortedSet<u64>,
     pub(super) owner: Option<u64>,
     /// The time at which its owner or its process terminated.
     pub(super) since: Option<u64>,
@@ -66,15 +65,12 @@ impl NodeState {
         Some(local)
     }
 
-    pub(super) fn list_processes<'a>(
-        &self,
-        locals: impl ExactSizeIterator<Item = &'a u64>,
-    ) -> String {
+    pub(super) fn list_processes<'a>(&self, locals: impl Iterator<Item = &'a u64>) -> String {
         let name = |local: &u64| match self.processes.get(local) {
             Some(process) => format!("{} ({local})", process.path),
             None => local.to_string(),
         };
-        list(locals, name)
+        list(Vec::from_iter(locals).into_iter(), name)
     }
 
     pub(super) fn list_alive(&self) -> Option<String> {

@@ -1,9 +1,9 @@
 //! Checks that no process or task outlives its parent or owner.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{BootEvent, Event, FailureEvent, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{Evidence, WorkEvidence};
@@ -40,7 +40,7 @@ use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 /// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
 /// node. Memory is bounded by the number of live processes and tasks.
 pub struct Orphans {
-    nodes: BTreeMap<NodeId, NodeState>,
+    nodes: SortedMap<NodeId, NodeState>,
     grace: Deadlines<TaskId>,
     owners: Owners,
     clocks: ClockTolerance,
@@ -51,7 +51,7 @@ impl Orphans {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            nodes: BTreeMap::new(),
+            nodes: SortedMap::new(),
             grace: Deadlines::new(),
             owners: Owners::new(),
             clocks: ClockTolerance::new(),
@@ -105,7 +105,7 @@ impl Orphans {
         let entry = Process {
             parent: parent.map(|parent| parent.local),
             path: path.clone(),
-            children: BTreeSet::new(),
+            children: SortedSet::new(),
             task: None,
         };
         state.processes.insert(process.local, entry);
@@ -197,7 +197,7 @@ impl Orphans {
             name: name.clone(),
             place: place.clone(),
             process,
-            owned: BTreeSet::new(),
+            owned: SortedSet::new(),
             owner: owner.map(|owner| owner.ordinal),
             since: None,
         };

@@ -1,10 +1,10 @@
 //! The part of the orphan checker that ties a process to the handle, wait or call that owns
 //! it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
@@ -14,7 +14,7 @@ use crate::trace::{Record, TraceEvent};
 
 /// The live processes that are not being stopped.
 pub(super) struct Owners {
-    running: BTreeMap<ProcessId, Running>,
+    running: SortedMap<ProcessId, Running>,
     due: Deadlines<ProcessId>,
 }
 
@@ -27,7 +27,7 @@ struct Running {
 impl Owners {
     pub(super) const fn new() -> Self {
         Self {
-            running: BTreeMap::new(),
+            running: SortedMap::new(),
             due: Deadlines::new(),
         }
     }

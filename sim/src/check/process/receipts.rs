@@ -3,9 +3,8 @@
 //! Every demand is opened by evidence, so nothing is demanded of a runtime that is not
 //! audited.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::ProcessEvent;
 use steadfast::failure::{FailureId, Settlement};
 use steadfast::process::{ExitReason, ProcessId};
@@ -19,21 +18,21 @@ const ESCALATED: &str = "an_escalated_failure_is_received";
 /// The failures of one incarnation that have yet to reach a receiver.
 #[derive(Default)]
 pub(super) struct Receipts {
-    processes: BTreeMap<ProcessId, Process>,
+    processes: SortedMap<ProcessId, Process>,
     /// Escalated failures, each with the process that escalated it and its message.
-    escalated: BTreeMap<FailureId, (ProcessId, Label)>,
+    escalated: SortedMap<FailureId, (ProcessId, Label)>,
     /// Failures that were returned to a caller that has yet to read them.
-    returned: BTreeMap<FailureId, Label>,
+    returned: SortedMap<FailureId, Label>,
     /// Failures that are about to be returned to such a caller.
-    in_transit: BTreeSet<FailureId>,
+    in_transit: SortedSet<FailureId>,
     /// Failures that are about to be escalated through the link of a process.
-    linked: BTreeMap<FailureId, ProcessId>,
+    linked: SortedMap<FailureId, ProcessId>,
     /// The senders of abnormal exit signals that a live process has received.
-    signalled_by: BTreeSet<ProcessId>,
+    signalled_by: SortedSet<ProcessId>,
     /// The processes that report their failed children without holding the failure.
-    reporters: BTreeSet<ProcessId>,
+    reporters: SortedSet<ProcessId>,
     /// Failed processes, each with its parent, which has not received the exit, and the reason.
-    unreceived_exits: BTreeMap<ProcessId, (ProcessId, String)>,
+    unreceived_exits: SortedMap<ProcessId, (ProcessId, String)>,
 }
 
 #[derive(Default)]

@@ -1,10 +1,11 @@
 //! Checks the semantics of links, monitors and exit requests.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, MonitorRef, ProcessId, Signal};
 use steadfast::runtime::NodeId;
@@ -195,9 +196,9 @@ impl fmt::Display for SignalNote {
 /// A process must receive its signals within half a second. Memory is bounded by the number
 /// of recording processes and their pending signals.
 pub struct Signals {
-    processes: BTreeMap<ProcessId, Process>,
+    processes: SortedMap<ProcessId, Process>,
     /// The exit reasons of the recording processes.
-    ended: BTreeMap<ProcessId, ExitReason>,
+    ended: SortedMap<ProcessId, ExitReason>,
     clocks: ClockTolerance,
     core: Vec<NodeId>,
 }
@@ -207,9 +208,9 @@ struct Process {
     parent: Option<ProcessId>,
     records_notes: bool,
     traps: bool,
-    links: BTreeSet<ProcessId>,
+    links: SortedSet<ProcessId>,
     /// The processes that monitor this one.
-    monitors: BTreeMap<MonitorRef, ProcessId>,
+    monitors: SortedMap<MonitorRef, ProcessId>,
     /// Pending signals, each with the record index and time of its cause.
     signals: VecDeque<(u64, u64, ToldSignal)>,
     /// The reason that its body returned.
@@ -230,8 +231,8 @@ impl Signals {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            processes: BTreeMap::new(),
-            ended: BTreeMap::new(),
+            processes: SortedMap::new(),
+            ended: SortedMap::new(),
             clocks: ClockTolerance::new(),
             core: Vec::new(),
         }

@@ -1,8 +1,9 @@
 //! Checks log matching and the durability of committed entries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 
@@ -21,22 +22,22 @@ const fn author(position: LogPosition) -> Author {
 /// The state of one store across all nodes.
 #[derive(Debug, Default)]
 struct Log {
-    disks: BTreeMap<NodeId, Disk>,
+    disks: SortedMap<NodeId, Disk>,
     /// The contents of wiped disks. A leader still counts entries that were acknowledged
     /// before the wipe.
-    lost: BTreeMap<NodeId, Disk>,
+    lost: SortedMap<NodeId, Disk>,
     /// The nodes whose files were corrupted. They may restart without some entries.
     corrupted: BTreeSet<NodeId>,
     /// The content at each position, and the author of the preceding entry.
-    written: BTreeMap<LogPosition, (u64, Option<Author>)>,
+    written: SortedMap<LogPosition, (u64, Option<Author>)>,
     /// The entries that some node has treated as committed, without gaps.
-    committed: BTreeMap<u64, LogEntry>,
+    committed: SortedMap<u64, LogEntry>,
     /// For each of those entries, the latest leader that may have committed it.
-    committers: BTreeMap<u64, Option<Author>>,
+    committers: SortedMap<u64, Option<Author>>,
     /// The latest leader that has been elected or has committed.
     latest_leader: Option<Author>,
     /// Nodes that truncated a committed entry and must install a snapshot next.
-    truncated_committed: BTreeMap<NodeId, LogEntry>,
+    truncated_committed: SortedMap<NodeId, LogEntry>,
     /// The voters of the last committed configuration entry.
     voters: Voters,
 }
@@ -57,7 +58,7 @@ struct Log {
 /// Memory is bounded by the number of entries in the run.
 #[derive(Debug, Default)]
 pub struct RaftLogs {
-    logs: BTreeMap<Label, Log>,
+    logs: SortedMap<Label, Log>,
 }
 
 impl RaftLogs {
@@ -65,7 +66,7 @@ impl RaftLogs {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            logs: BTreeMap::new(),
+            logs: SortedMap::new(),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Checks that every leader is elected by a majority and that no vote is retracted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
 
@@ -17,19 +18,19 @@ type Candidacy = (u64, NodeId);
 #[derive(Debug, Default)]
 struct Votes {
     /// The nodes that voted for each candidacy.
-    voted: BTreeMap<Candidacy, BTreeSet<NodeId>>,
+    voted: SortedMap<Candidacy, BTreeSet<NodeId>>,
     /// The latest vote of each node.
-    last: BTreeMap<NodeId, Candidacy>,
+    last: SortedMap<NodeId, Candidacy>,
     /// The nodes whose files were corrupted. They may restart in an earlier term.
     corrupted: BTreeSet<NodeId>,
     /// The configuration changes in each node's log, by index.
-    changes: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
+    changes: SortedMap<NodeId, SortedMap<u64, Voters>>,
     /// The changes that some node has applied.
-    committed: BTreeMap<u64, Voters>,
+    committed: SortedMap<u64, Voters>,
     /// The voters of each candidacy, according to the candidate's log when it started.
-    needed: BTreeMap<Candidacy, Voters>,
+    needed: SortedMap<Candidacy, Voters>,
     /// The last term in which each node became leader since it started.
-    led: BTreeMap<NodeId, u64>,
+    led: SortedMap<NodeId, u64>,
 }
 
 /// Checks Raft's election safety, in the variant where a term may have several successive
@@ -45,7 +46,7 @@ struct Votes {
 /// Memory is bounded by the number of votes and configuration changes in the run.
 #[derive(Debug, Default)]
 pub struct RaftTerms {
-    stores: BTreeMap<Label, Votes>,
+    stores: SortedMap<Label, Votes>,
 }
 
 impl RaftTerms {
@@ -53,7 +54,7 @@ impl RaftTerms {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            stores: BTreeMap::new(),
+            stores: SortedMap::new(),
         }
     }
 }

@@ -1,9 +1,8 @@
 //! Checks that the healed quorum converges on one view of a registry, without stale
 //! entries.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, RegistryKey};
@@ -31,8 +30,8 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 pub struct Agreement {
     registry: Label,
     views: Views,
-    up: BTreeMap<NodeId, Incarnation>,
-    alive: BTreeSet<ProcessId>,
+    up: SortedMap<NodeId, Incarnation>,
+    alive: SortedSet<ProcessId>,
     core: Vec<NodeId>,
 }
 
@@ -42,8 +41,8 @@ impl Agreement {
         Self {
             registry: registry.into(),
             views: Views::new(),
-            up: BTreeMap::new(),
-            alive: BTreeSet::new(),
+            up: SortedMap::new(),
+            alive: SortedSet::new(),
             core: Vec::new(),
         }
     }
@@ -113,7 +112,7 @@ impl Agreement {
     }
 
     /// Returns the names that a node outside the core competes for.
-    fn disputed(&self) -> BTreeSet<RegistryKey> {
+    fn disputed(&self) -> SortedSet<RegistryKey> {
         let views = self.views.iter();
         views
             .filter(|(_, registry, _)| **registry == self.registry)
@@ -126,7 +125,7 @@ impl Agreement {
     fn rows<'a>(
         &self,
         view: &'a View,
-        disputed: &BTreeSet<RegistryKey>,
+        disputed: &SortedSet<RegistryKey>,
     ) -> Vec<(&'a RegistryKey, ProcessId, &'a Metadata)> {
         let rows = view
             .iter()

@@ -1,7 +1,6 @@
 //! Checks that registry query results match a scan of the model.
 
-use std::collections::BTreeSet;
-
+use steadfast::collections::{CompactSort, SortedSet};
 use steadfast::registry::{Metadata, RegistryKey};
 
 use super::query::Asked;
@@ -121,7 +120,7 @@ pub(super) fn scan(view: &View, scope: &str, asked: &Asked) -> Vec<Row> {
         })
         .collect();
     // The sort is stable, so the joins of one process keep their order.
-    rows.sort_by(|one, other| (&one.name, one.process).cmp(&(&other.name, other.process)));
+    rows.compact_sort_by(|one, other| (&one.name, one.process).cmp(&(&other.name, other.process)));
     rows.truncate(asked.limit.unwrap_or(usize::MAX));
     rows
 }
@@ -134,7 +133,7 @@ pub(super) fn list(rows: &[Row]) -> String {
         texts.push(format!("{more} more"));
     }
     // Include a count, or results that differ only after the cutoff would look the same.
-    let distinct: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
+    let distinct: SortedSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
     format!("{} [{}]", distinct.len(), texts.join(", "))
 }
 

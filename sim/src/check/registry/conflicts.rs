@@ -1,9 +1,8 @@
 //! Checks that when a name is held on both sides of a partition, exactly one holder keeps
 //! it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, RegistryKey};
@@ -29,13 +28,13 @@ type Name = (Label, RegistryKey);
 /// is bounded by the number of live processes and of names that they hold or have lost.
 #[derive(Default)]
 pub struct Conflicts {
-    alive: BTreeSet<ProcessId>,
-    claims: BTreeMap<Name, BTreeMap<ProcessId, Claimant>>,
-    names: BTreeMap<ProcessId, BTreeSet<Name>>,
+    alive: SortedSet<ProcessId>,
+    claims: SortedMap<Name, SortedMap<ProcessId, Claimant>>,
+    names: SortedMap<ProcessId, SortedSet<Name>>,
     /// Losses for which only one of the two events has been emitted.
-    unpaired: BTreeSet<(ProcessId, Name)>,
+    unpaired: SortedSet<(ProcessId, Name)>,
     /// Notified losses of processes that have not requested the name again.
-    lost: BTreeSet<(ProcessId, Name)>,
+    lost: SortedSet<(ProcessId, Name)>,
 }
 
 #[derive(Clone, Copy)]
@@ -60,11 +59,11 @@ impl Conflicts {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            alive: BTreeSet::new(),
-            claims: BTreeMap::new(),
-            names: BTreeMap::new(),
-            unpaired: BTreeSet::new(),
-            lost: BTreeSet::new(),
+            alive: SortedSet::new(),
+            claims: SortedMap::new(),
+            names: SortedMap::new(),
+            unpaired: SortedSet::new(),
+            lost: SortedSet::new(),
         }
     }
 
@@ -194,7 +193,7 @@ impl Conflicts {
     /// process that could have kept the name.
     fn losing_chain(
         &self,
-        claims: &BTreeMap<ProcessId, Claimant>,
+        claims: &SortedMap<ProcessId, Claimant>,
         first: ProcessId,
     ) -> Option<Vec<ProcessId>> {
         let mut losers = Vec::new();

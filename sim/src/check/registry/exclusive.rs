@@ -1,8 +1,7 @@
 //! Checks that a name claimed in a store has one holder across all nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
@@ -35,9 +34,9 @@ const RESUME_GRACE: u64 = 1_000_000;
 #[derive(Default)]
 pub struct Exclusive {
     views: Views,
-    leaving: BTreeSet<(ProcessId, Label, RegistryKey)>,
+    leaving: SortedSet<(ProcessId, Label, RegistryKey)>,
     /// Paused and recently resumed nodes, with the time until which they are exempt.
-    paused: BTreeMap<NodeId, u64>,
+    paused: SortedMap<NodeId, u64>,
 }
 
 impl Exclusive {
@@ -46,8 +45,8 @@ impl Exclusive {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            leaving: BTreeSet::new(),
-            paused: BTreeMap::new(),
+            leaving: SortedSet::new(),
+            paused: SortedMap::new(),
         }
     }
 

@@ -1,8 +1,7 @@
 //! Checks that a restarted child's predecessor holds no names.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
@@ -21,7 +20,7 @@ use crate::trace::{Record, TraceEvent};
 #[derive(Default)]
 pub struct Handover {
     views: Views,
-    latest: BTreeMap<(ProcessId, Label), ProcessId>,
+    latest: SortedMap<(ProcessId, Label), ProcessId>,
 }
 
 impl Handover {
@@ -30,7 +29,7 @@ impl Handover {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            latest: BTreeMap::new(),
+            latest: SortedMap::new(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! Checks that no exited process is registered on its own node.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::Cause;
@@ -26,10 +25,10 @@ use crate::trace::{Record, TraceEvent};
 #[derive(Default)]
 pub struct NoDeadHolders {
     views: Views,
-    alive: BTreeSet<ProcessId>,
+    alive: SortedSet<ProcessId>,
     /// For each node, the process that was unregistered as exited and whose exit must
     /// follow.
-    exiting: BTreeMap<NodeId, ProcessId>,
+    exiting: SortedMap<NodeId, ProcessId>,
 }
 
 impl NoDeadHolders {
@@ -38,8 +37,8 @@ impl NoDeadHolders {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            alive: BTreeSet::new(),
-            exiting: BTreeMap::new(),
+            alive: SortedSet::new(),
+            exiting: SortedMap::new(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! Checks that a rejected registration names the actual holder.
 
-use std::collections::BTreeSet;
-
+use steadfast::collections::SortedSet;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
@@ -21,7 +20,7 @@ use crate::trace::{Record, TraceEvent};
 #[derive(Default)]
 pub struct Refusals {
     views: Views,
-    held: BTreeSet<(ProcessId, RegistryKey)>,
+    held: SortedSet<(ProcessId, RegistryKey)>,
 }
 
 impl Refusals {
@@ -30,7 +29,7 @@ impl Refusals {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            held: BTreeSet::new(),
+            held: SortedSet::new(),
         }
     }
 

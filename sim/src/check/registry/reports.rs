@@ -1,8 +1,7 @@
 //! Checks that a registry's events about its backend and peers match its view.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, HealthStatus, RegistryEvent};
 use steadfast::runtime::NodeId;
 
@@ -23,7 +22,7 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 #[derive(Default)]
 pub struct Reports {
     views: Views,
-    health: BTreeMap<(NodeId, Label), HealthStatus>,
+    health: SortedMap<(NodeId, Label), HealthStatus>,
 }
 
 impl Reports {
@@ -32,7 +31,7 @@ impl Reports {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            health: BTreeMap::new(),
+            health: SortedMap::new(),
         }
     }
 

@@ -1,8 +1,7 @@
 //! One node's view of one registry, built from its events.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::RegistryEvent;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey};
@@ -32,13 +31,13 @@ fn inconsistency(invariant: &'static str, detail: String) -> Inconsistency {
 #[derive(Debug, Default)]
 pub(super) struct View {
     pub(super) backend: Option<Label>,
-    scopes: BTreeMap<Label, Keys>,
+    scopes: SortedMap<Label, Keys>,
     /// Registrations by scope and name, in insertion order.
-    names: BTreeMap<RegistryKey, Vec<Registration>>,
+    names: SortedMap<RegistryKey, Vec<Registration>>,
     /// Number of registrations per process.
-    counts: BTreeMap<ProcessId, usize>,
+    counts: SortedMap<ProcessId, usize>,
     /// The latest revision of each node's registrations.
-    revisions: BTreeMap<NodeId, u64>,
+    revisions: SortedMap<NodeId, u64>,
 }
 
 impl View {
@@ -284,7 +283,7 @@ impl View {
     }
 }
 
-fn decrement(counts: &mut BTreeMap<ProcessId, usize>, process: ProcessId) {
+fn decrement(counts: &mut SortedMap<ProcessId, usize>, process: ProcessId) {
     if let Some(count) = counts.get_mut(&process) {
         *count -= 1;
         if *count == 0 {

@@ -1,8 +1,9 @@
 //! Checks that a subscriber receives every change exactly once and in order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, RegistryKey};
@@ -30,7 +31,7 @@ use crate::trace::{Record, TraceEvent};
 #[derive(Default)]
 pub struct Watchers {
     views: Views,
-    watches: BTreeMap<(NodeId, u64), Watch>,
+    watches: SortedMap<(NodeId, u64), Watch>,
 }
 
 struct Watch {
@@ -47,7 +48,7 @@ impl Watchers {
     pub const fn new() -> Self {
         Self {
             views: Views::new(),
-            watches: BTreeMap::new(),
+            watches: SortedMap::new(),
         }
     }
 

@@ -1,10 +1,10 @@
 //! Checks that services start after their dependencies and that boot events are accurate.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{BootEvent, Event, HealthStatus, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
@@ -155,7 +155,7 @@ impl fmt::Display for BootNote {
 /// Memory is bounded by the number of services on all nodes.
 #[derive(Default)]
 pub struct Boots {
-    boots: BTreeMap<NodeId, Boot>,
+    boots: SortedMap<NodeId, Boot>,
 }
 
 #[derive(Default)]
@@ -167,7 +167,7 @@ struct Boot {
     state: Option<BootStateNote>,
     begun: Vec<Label>,
     phases_begun: usize,
-    services: BTreeMap<Label, Service>,
+    services: SortedMap<Label, Service>,
     /// The boot event that must be emitted next.
     expected_event: Option<BootEvent>,
     /// The service reported as restarted, and the dependency that caused it.
@@ -194,7 +194,7 @@ impl Boots {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            boots: BTreeMap::new(),
+            boots: SortedMap::new(),
         }
     }
 

@@ -1,8 +1,7 @@
 //! Checks that supervisors report every child failure.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent, SupervisionEvent};
 use steadfast::failure::{FailureId, Severity};
 use steadfast::process::{ExitReason, ProcessId};
@@ -24,16 +23,16 @@ use crate::trace::{Record, TraceEvent};
 /// requested. Memory is bounded by the number of supervised children.
 #[derive(Default)]
 pub struct ChildFailures {
-    supervisors: BTreeMap<ProcessId, Supervisor>,
-    open: BTreeMap<FailureId, ProcessId>,
+    supervisors: SortedMap<ProcessId, Supervisor>,
+    open: SortedMap<FailureId, ProcessId>,
 }
 
 #[derive(Default)]
 struct Supervisor {
     /// Whether the children are tasks, which are killed on request and on timeout.
     tasks: bool,
-    started: BTreeSet<ProcessId>,
-    stops: BTreeMap<ProcessId, Stop>,
+    started: SortedSet<ProcessId>,
+    stops: SortedMap<ProcessId, Stop>,
     /// Numbers of child failures observed and of failures delivered.
     observed: u64,
     delivered: u64,
@@ -53,8 +52,8 @@ impl ChildFailures {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            supervisors: BTreeMap::new(),
-            open: BTreeMap::new(),
+            supervisors: SortedMap::new(),
+            open: SortedMap::new(),
         }
     }
 

@@ -1,8 +1,7 @@
 //! A model of a supervisor's ordered child list.
 
-use std::collections::BTreeSet;
-
 use steadfast::Label;
+use steadfast::collections::SortedSet;
 use steadfast::process::ProcessId;
 use steadfast::supervision::{Restart, Strategy};
 
@@ -46,7 +45,7 @@ struct GroupRestart {
     stopped: Option<Label>,
     /// Set once the failed child has started: the children still to start, and the latest
     /// one started.
-    starting: Option<(BTreeSet<Label>, Label)>,
+    starting: Option<(SortedSet<Label>, Label)>,
 }
 
 impl ChildList {
@@ -303,7 +302,7 @@ impl ChildList {
     }
 
     /// Returns the children that start after the failed child in the same restart.
-    fn followers(&self, position: usize, group: &GroupRestart) -> BTreeSet<Label> {
+    fn followers(&self, position: usize, group: &GroupRestart) -> SortedSet<Label> {
         let later = self.children[position..].iter().skip(1);
         let follows = |child: &&Child| match self.strategy {
             Strategy::OneForOne => false,

@@ -1,8 +1,7 @@
 //! Checks that children start in order, stop in reverse order, and restart only if
 //! required.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 
@@ -28,7 +27,7 @@ use crate::trace::{Record, TraceEvent};
 /// siblings are checked. Memory is bounded by the number of children of static supervisors.
 #[derive(Default)]
 pub struct ChildOrder {
-    supervisors: BTreeMap<ProcessId, ChildList>,
+    supervisors: SortedMap<ProcessId, ChildList>,
 }
 
 impl ChildOrder {

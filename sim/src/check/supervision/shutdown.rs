@@ -1,9 +1,9 @@
 //! Checks that every shutdown completes within its timeout.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
@@ -29,10 +29,10 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// request that emits no event, so its kills never count as early. Memory is bounded by the
 /// number of live processes.
 pub struct Shutdown {
-    alive: BTreeMap<ProcessId, LiveProcess>,
-    stops: BTreeMap<ProcessId, Stop>,
+    alive: SortedMap<ProcessId, LiveProcess>,
+    stops: SortedMap<ProcessId, Stop>,
     due: Deadlines<ProcessId>,
-    nodes: BTreeMap<NodeId, (Incarnation, u64)>,
+    nodes: SortedMap<NodeId, (Incarnation, u64)>,
     clocks: ClockTolerance,
     stopping: bool,
 }
@@ -56,10 +56,10 @@ impl Shutdown {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            alive: BTreeMap::new(),
-            stops: BTreeMap::new(),
+            alive: SortedMap::new(),
+            stops: SortedMap::new(),
             due: Deadlines::new(),
-            nodes: BTreeMap::new(),
+            nodes: SortedMap::new(),
             clocks: ClockTolerance::new(),
             stopping: false,
         }

@@ -1,8 +1,7 @@
 //! Renders the records that led to a failure.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::{CompactSort, SortedMap};
 
 use super::relevance::Ranked;
 use crate::check::Claims;
@@ -23,7 +22,7 @@ pub struct Explanation {
     shown: Vec<Shown>,
     indices: Vec<u64>,
     /// Number of records in the trace, by domain.
-    counts: BTreeMap<Domain, u64>,
+    counts: SortedMap<Domain, u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,18 +36,18 @@ impl Explanation {
     pub(super) fn new(
         records: &[Record],
         mut ranked: Vec<Ranked>,
-        remarks: &BTreeMap<usize, String>,
+        remarks: &SortedMap<usize, String>,
         ids: bool,
     ) -> Self {
         ranked.truncate(RECORDS_MAX);
-        ranked.sort_unstable_by_key(|ranked| ranked.position);
+        ranked.compact_sort_by_key(|ranked| ranked.position);
         let mut ranked = ranked.into_iter().peekable();
         let options = Options {
             ids,
             ..Options::STORY.only(Domains::ALL)
         };
         let mut renderer = Renderer::new(options).quoted();
-        let (mut shown, mut indices, mut counts) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let (mut shown, mut indices, mut counts) = (Vec::new(), Vec::new(), SortedMap::new());
         for (position, record) in records.iter().enumerate() {
             let domain = domain(&record.event);
             *counts.entry(domain).or_default() += 1;
@@ -89,9 +88,9 @@ impl Explanation {
     pub fn lines(&self, max: usize) -> Vec<String> {
         let room = max.saturating_sub(1);
         let mut by_score: Vec<usize> = (0..self.shown.len()).collect();
-        by_score.sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].score));
+        by_score.compact_sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].score));
         by_score.truncate(room);
-        by_score.sort_unstable();
+        by_score.compact_sort();
         let mut left = self.counts.clone();
         let mut lines = Vec::with_capacity(by_score.len() + 1);
         for shown in by_score.into_iter().map(|shown| &self.shown[shown]) {
@@ -139,7 +138,7 @@ pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
 }
 
 /// Summarizes the omitted records: their total and their most common domains.
-fn omitted_summary(left: &BTreeMap<Domain, u64>) -> Option<String> {
+fn omitted_summary(left: &SortedMap<Domain, u64>) -> Option<String> {
     let all: u64 = left.values().sum();
     if all == 0 {
         return None;
@@ -148,7 +147,7 @@ fn omitted_summary(left: &BTreeMap<Domain, u64>) -> Option<String> {
         .iter()
         .map(|(domain, count)| (*count, *domain))
         .collect();
-    domains.sort_unstable_by_key(|(count, domain)| (std::cmp::Reverse(*count), *domain));
+    domains.compact_sort_by_key(|(count, domain)| (std::cmp::Reverse(*count), *domain));
     let most: Vec<String> = domains
         .iter()
         .filter(|(count, _)| *count > 0)

@@ -18,7 +18,7 @@ mod subject;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use steadfast::collections::SortedMap;
 
 use self::mentions::Mentions;
 use crate::history::history_of;
@@ -58,7 +58,7 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
         | Outcome::Panicked { .. } => None,
     };
     let end = end.unwrap_or(last);
-    let mut remarks: BTreeMap<usize, String> = BTreeMap::new();
+    let mut remarks: SortedMap<usize, String> = SortedMap::new();
     let ranked = if matches!(outcome, Outcome::Stalled { .. }) {
         let unfinished = pending::pending_operations(records);
         let ranked = relevance::rank(records, end, &mentions, unfinished.keys().copied());

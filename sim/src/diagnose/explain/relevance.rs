@@ -1,7 +1,8 @@
 //! Ranks records by their relevance to a failure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use steadfast::collections::{CompactSort, SortedMap, SortedSet};
 use steadfast::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, ProcessEvent,
     RegistryEvent, SessionEvent, StoreEvent, SupervisionEvent,
@@ -64,7 +65,7 @@ struct Subjects {
 
 impl Subjects {
     fn of(records: &[Record], mentions: &Mentions) -> Self {
-        let mut numbers: BTreeMap<Subject<'_>, usize> = BTreeMap::new();
+        let mut numbers: SortedMap<Subject<'_>, usize> = SortedMap::new();
         let mut found = Self {
             counts: Vec::new(),
             shares: Vec::new(),
@@ -120,7 +121,7 @@ pub(super) fn rank(
     if direct.get(end).is_some_and(|score| *score > 0) {
         direct[end] += NAMED;
     }
-    let direct_matches: BTreeSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
+    let direct_matches: SortedSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
     // If the failure identifies its records, there is no need to infer related subjects.
     if mentions.records.is_empty() {
         for (position, subject) in &subjects.links {
@@ -294,7 +295,7 @@ fn add_disruptions(
     mentions: &Mentions,
     score: &mut [u32],
 ) {
-    let effective: BTreeSet<u32> = records
+    let effective: SortedSet<u32> = records
         .iter()
         .filter_map(|record| {
             let TraceEvent::Fault(FaultEvent::Effective { episode }) = record.event else {
@@ -303,8 +304,8 @@ fn add_disruptions(
             Some(episode)
         })
         .collect();
-    let mut later: BTreeMap<(Option<NodeId>, Disruption), u32> = BTreeMap::new();
-    let mut healed: BTreeMap<u32, usize> = BTreeMap::new();
+    let mut later: SortedMap<(Option<NodeId>, Disruption), u32> = SortedMap::new();
+    let mut healed: SortedMap<u32, usize> = SortedMap::new();
     for (position, record) in records.iter().enumerate().rev() {
         let is_stop = matches!(record.event, TraceEvent::Node(NodeEvent::Stopping { .. }));
         let stop = (is_stop && mentions.are_exact).then_some(Disruption::Crash);
@@ -372,7 +373,7 @@ fn is_ordinary_result(reason: &str) -> bool {
     endings.iter().any(|ending| reason.ends_with(ending))
 }
 
-fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruption> {
+fn disruption(event: &TraceEvent, effective: &SortedSet<u32>) -> Option<Disruption> {
     match event {
         TraceEvent::Node(event) => match event {
             NodeEvent::Crashed { .. } => Some(Disruption::Crash),
@@ -441,7 +442,7 @@ fn best(score: &[u32], max: usize) -> Vec<usize> {
     let mut positions: Vec<usize> = (0..score.len())
         .filter(|position| score[*position] > 0)
         .collect();
-    positions.sort_unstable_by_key(|position| std::cmp::Reverse((score[*position], *position)));
+    positions.compact_sort_by_key(|position| std::cmp::Reverse((score[*position], *position)));
     positions.truncate(max);
     positions
 }

@@ -1,7 +1,8 @@
 //! Short descriptions of plans and fault episodes.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
+
+use steadfast::collections::SortedMap;
 
 use crate::fault::{Episode, Start, Trigger};
 use crate::plan::{Limits, Plan, Topology};
@@ -12,7 +13,7 @@ use crate::trace::render::{describe_parameters, describe_target};
 pub fn describe_plan(plan: &Plan) -> String {
     let mut text = count(u64::from(plan.topology.nodes), "node");
     if !plan.operations.is_empty() {
-        let mut actions: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut actions: SortedMap<&str, u64> = SortedMap::new();
         for operation in &plan.operations {
             *actions.entry(&operation.action).or_default() += 1;
         }

@@ -1,8 +1,7 @@
 //! Event descriptions for diagrams.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 
 use super::chart::{call, history_entry};
 use crate::history::{Entry, Kind};
@@ -14,14 +13,14 @@ use crate::trace::render::{Marks, Name, Options, Renderer};
 pub(super) struct Describer {
     renderer: Renderer,
     /// The latest invocation of each client in each history.
-    invocations: BTreeMap<(Label, Label), Entry>,
+    invocations: SortedMap<(Label, Label), Entry>,
 }
 
 impl Describer {
     pub(super) fn new(options: Options) -> Self {
         Self {
             renderer: Renderer::new(options),
-            invocations: BTreeMap::new(),
+            invocations: SortedMap::new(),
         }
     }
 

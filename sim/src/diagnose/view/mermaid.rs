@@ -1,8 +1,9 @@
 //! Renders a run as a Mermaid sequence diagram.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::chart::{Chart, Delivery, Message, Point};
@@ -93,7 +94,7 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
 }
 
 /// Returns the messages, keyed by the position of their end record.
-fn arrows(chart: &Chart) -> BTreeMap<usize, Message> {
+fn arrows(chart: &Chart) -> SortedMap<usize, Message> {
     let messages = chart.messages.iter();
     messages.map(|message| (message.ended, *message)).collect()
 }
@@ -107,7 +108,7 @@ fn relevant_positions(diagram: &Diagram<'_>, chart: &Chart, focus: Point) -> Vec
         position.ok()
     };
     let explanation = explain(records, diagram.outcome);
-    let mut positions: BTreeSet<usize> =
+    let mut positions: SortedSet<usize> =
         explanation.records().iter().filter_map(position).collect();
     positions.extend(position(&focus.record));
     positions.extend(leading_messages(records, chart, focus));
@@ -138,7 +139,7 @@ fn leading_messages(records: &[Record], chart: &Chart, focus: Point) -> Vec<usiz
 
 struct SequenceDiagram<'a> {
     records: &'a [Record],
-    arrows: BTreeMap<usize, Message>,
+    arrows: SortedMap<usize, Message>,
 }
 
 impl SequenceDiagram<'_> {

@@ -1,9 +1,9 @@
 //! Exports a run as trace events for Perfetto.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::Serialize;
+use steadfast::collections::{CompactSort, SortedMap};
 use steadfast::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
@@ -158,7 +158,7 @@ struct Slice {
 
 /// The slices of each track, sorted in track order.
 #[derive(Debug, Default)]
-struct Tracks(BTreeMap<(TrackGroup, String), Vec<Slice>>);
+struct Tracks(SortedMap<(TrackGroup, String), Vec<Slice>>);
 
 impl Tracks {
     fn add_bar(&mut self, row: &Row, bar: &Bar, end: u64) {
@@ -232,7 +232,7 @@ impl Tracks {
                 write_name(writer, "process_name", (group, 0), &track_group.name())?;
                 write_order(writer, "process_sort_index", (group, 0), group)?;
             }
-            slices.sort_by_key(|slice| slice.from);
+            slices.compact_sort_by_key(|slice| slice.from);
             let mut ends: Vec<u64> = Vec::new();
             for slice in &slices {
                 let level = ends.iter().position(|end| *end <= slice.from);

@@ -279,7 +279,7 @@ kinds! {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use steadfast::collections::SortedSet;
 
     use super::*;
 
@@ -289,7 +289,7 @@ mod tests {
         let rows = table
             .lines()
             .filter_map(|line| line.strip_prefix("//! | `"));
-        let logged: BTreeSet<_> = rows
+        let logged: SortedSet<_> = rows
             .filter_map(|row| row.split('`').next())
             .filter(|name| {
                 !matches!(
@@ -300,11 +300,11 @@ mod tests {
                     .any(|domain| name.starts_with(domain))
             })
             .collect();
-        let domains: BTreeSet<_> = logged
+        let domains: SortedSet<_> = logged
             .iter()
             .filter_map(|name| name.split('.').next())
             .collect();
-        let named: BTreeSet<_> = EventKind::all()
+        let named: SortedSet<_> = EventKind::all()
             .map(EventKind::name)
             .filter(|name| {
                 name.split('.')

@@ -1,6 +1,7 @@
 //! The fields of an event that is written as a map.
 
 use steadfast::Label;
+use steadfast::collections::CompactSort;
 
 use super::entry::{Entry, Kind};
 use super::format::Line;
@@ -171,7 +172,7 @@ fn resembles(name: &str, known: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let sorted = |word: &str| {
         let mut bytes = word.as_bytes().to_vec();
-        bytes.sort_unstable();
+        bytes.compact_sort();
         bytes
     };
     let longer = name.strip_prefix(known).is_some_and(|rest| rest.len() <= 1);

@@ -1,8 +1,7 @@
 //! Incremental construction of a history.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 
 use super::error::EventError;
 use super::operation::{Moment, Operation, Outcome};
@@ -23,7 +22,7 @@ pub enum Completion<A> {
 pub struct History<C, A> {
     operations: Vec<Operation<C, A>>,
     /// The pending operation of each process.
-    open: BTreeMap<Label, usize>,
+    open: SortedMap<Label, usize>,
     /// The position of the last event.
     last: Option<u64>,
     operations_max: usize,
@@ -35,7 +34,7 @@ impl<C, A> History<C, A> {
     pub const fn new(operations_max: usize) -> Self {
         Self {
             operations: Vec::new(),
-            open: BTreeMap::new(),
+            open: SortedMap::new(),
             last: None,
             operations_max,
         }

@@ -1,9 +1,9 @@
 //! Reading history files.
 
-use std::collections::BTreeMap;
 use std::io::BufRead;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 
 use super::entry::{Entry, Kind};
 use super::error::{EventError, HistoryError};
@@ -91,7 +91,7 @@ impl<V: Vocabulary> HistoryFile<V> {
             vocabulary,
             history: History::new(limits.operations),
             lines: Vec::new(),
-            arguments: BTreeMap::new(),
+            arguments: SortedMap::new(),
             repeated: Some(Vec::new()),
             times: TimestampCheck::default(),
         };
@@ -193,7 +193,7 @@ struct Reader<'a, V: Vocabulary> {
     history: HistoryOf<V>,
     /// The line of each event.
     lines: Vec<u64>,
-    arguments: BTreeMap<Label, Argument>,
+    arguments: SortedMap<Label, Argument>,
     /// Operations whose results may merely echo their arguments. `None` once such a result
     /// differs from its argument.
     repeated: Option<Vec<usize>>,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::Record;
@@ -41,9 +42,9 @@ impl VectorClock {
 /// simulator's actions.
 #[derive(Debug, Default)]
 pub struct Clocks {
-    nodes: BTreeMap<NodeId, VectorClock>,
+    nodes: SortedMap<NodeId, VectorClock>,
     // Never pruned, because a duplicate may arrive at any time.
-    sent: BTreeMap<MessageId, VectorClock>,
+    sent: SortedMap<MessageId, VectorClock>,
 }
 
 impl Clocks {

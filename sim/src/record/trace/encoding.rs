@@ -97,8 +97,7 @@ impl Flavor for Appending<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
+    use steadfast::collections::SortedSet;
     use steadfast::runtime::Port;
 
     use super::*;
@@ -153,7 +152,7 @@ mod tests {
             (1, 1, Some(NodeId(0))),
             (1, 1, None),
         ];
-        let mut seen = BTreeSet::new();
+        let mut seen = SortedSet::new();
         let mut records = 0;
         for (index, time, node) in heads {
             let other = TraceEvent::Run(RunEvent::Finished);

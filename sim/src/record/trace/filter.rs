@@ -1,10 +1,10 @@
 //! Selects records from a trace.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{CompactSort, SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::Record;
@@ -33,7 +33,7 @@ const NAMES_MAX: usize = 12;
 /// ```
 #[derive(Debug, Clone, Default)]
 pub struct Filter {
-    nodes: Option<BTreeSet<Origin>>,
+    nodes: Option<SortedSet<Origin>>,
     time: Option<(u64, u64)>,
     domains: Option<Domains>,
     subjects: Vec<String>,
@@ -176,10 +176,10 @@ impl Filter {
 
     fn check(&self, records: &[Record]) -> Result<(), FilterError> {
         if let Some(nodes) = &self.nodes {
-            let known: BTreeSet<Origin> = records.iter().map(|record| record.node).collect();
+            let known: SortedSet<Origin> = records.iter().map(|record| record.node).collect();
             if let Some(node) = nodes.difference(&known).next() {
                 let node = origin_name(*node);
-                let known = known.into_iter().map(origin_name).collect();
+                let known = known.iter().copied().map(origin_name).collect();
                 return Err(FilterError::Node { node, known });
             }
         }
@@ -237,14 +237,14 @@ impl Filter {
 struct Names {
     renderer: Renderer,
     /// The key of each client's latest invocation, by history and client.
-    invoked_keys: BTreeMap<(Label, Label), Label>,
+    invoked_keys: SortedMap<(Label, Label), Label>,
 }
 
 impl Default for Names {
     fn default() -> Self {
         Self {
             renderer: Renderer::new(Options::FULL),
-            invoked_keys: BTreeMap::new(),
+            invoked_keys: SortedMap::new(),
         }
     }
 }
@@ -277,7 +277,7 @@ impl Names {
     }
 
     fn unknown(mut self, records: &[Record], subject: &str) -> FilterError {
-        let mut names = BTreeSet::new();
+        let mut names = SortedSet::new();
         for record in records {
             self.each(record, |name| {
                 if !names.contains(name) {
@@ -286,7 +286,7 @@ impl Names {
             });
         }
         let mut known: Vec<String> = names.into_iter().collect();
-        known.sort_by_key(|name| Reverse(similarity(subject, name)));
+        known.compact_sort_by_key(|name| Reverse(similarity(subject, name)));
         let more = known.len().saturating_sub(NAMES_MAX);
         known.truncate(NAMES_MAX);
         FilterError::Subject {

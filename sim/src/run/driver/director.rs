@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use madsim::runtime::Handle;
 use madsim::task::AbortHandle;
+use steadfast::collections::CompactSort;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
@@ -297,9 +298,9 @@ impl<'a> Director<'a> {
         let key = Key::new(plan.seed, "core");
         let mut nodes: Vec<NodeId> = plan.topology.ids().collect();
         let quorum = nodes.len() / 2 + 1;
-        nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        nodes.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
         nodes.truncate(quorum);
-        nodes.sort_unstable();
+        nodes.compact_sort();
         nodes
     }
 

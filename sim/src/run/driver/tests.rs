@@ -1,9 +1,9 @@
 //! Tests of run execution and outcomes.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::Severity;
 use steadfast::process::{ExitReason, Node, ProcessSpec};
@@ -298,7 +298,7 @@ fn seed_chooses_the_healed_quorum() {
         });
         script.run(&plan).report.violations[0].detail.clone()
     };
-    let cores: BTreeSet<_> = (0..40).map(|seed| core_of(seed, 3)).collect();
+    let cores: SortedSet<_> = (0..40).map(|seed| core_of(seed, 3)).collect();
     assert_eq!(Vec::from_iter(cores), ["n1 n2", "n1 n3", "n2 n3"]);
     assert_eq!(core_of(1, 1), "n1");
     assert_eq!(core_of(1, 4).split(' ').count(), 3);
@@ -350,7 +350,7 @@ fn panic_of_a_process_does_not_end_the_run() {
 
 #[test]
 fn each_incarnation_has_its_own_clock_epoch() {
-    let readings = Arc::new(Mutex::new(BTreeSet::new()));
+    let readings = Arc::new(Mutex::new(SortedSet::new()));
     let seen = readings.clone();
     let script = script().boot(move |node, _| {
         seen.lock().unwrap().insert(node.runtime().now());
@@ -370,7 +370,7 @@ fn each_incarnation_has_its_own_clock_epoch() {
 
 #[test]
 fn current_returns_the_runtime_of_the_running_node() {
-    type Seen = BTreeSet<(&'static str, Option<u32>)>;
+    type Seen = SortedSet<(&'static str, Option<u32>)>;
     let here = || SimRuntime::current().map(|runtime| runtime.node().0);
     let seen: Arc<Mutex<Seen>> = Arc::default();
     let note = move |seen: &Mutex<Seen>, what| {
@@ -411,5 +411,5 @@ fn current_returns_the_runtime_of_the_running_node() {
         ("process", Some(2)),
         ("workload", Some(3)),
     ];
-    assert_eq!(*seen.lock().unwrap(), BTreeSet::from(expected));
+    assert_eq!(*seen.lock().unwrap(), SortedSet::from(expected));
 }

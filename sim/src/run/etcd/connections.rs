@@ -1,8 +1,8 @@
 //! A member's client state: connections, the requests seen on each, and open watches.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::Timestamp;
 
 use super::rpc::{ConnectionId, WatchId};
@@ -37,10 +37,10 @@ struct Slot<W> {
 }
 
 struct Connection<W> {
-    serials: BTreeSet<u64>,
+    serials: SortedSet<u64>,
     /// Serials up to this one are treated as duplicates.
     floor: u64,
-    watches: BTreeMap<WatchId, Slot<W>>,
+    watches: SortedMap<WatchId, Slot<W>>,
     /// The auth revision (number of user changes) when the connection was opened.
     users: u64,
     used: Timestamp,
@@ -49,13 +49,13 @@ struct Connection<W> {
 /// The connections of one incarnation of a member.
 pub(super) struct Connections<W> {
     next: u64,
-    open: BTreeMap<ConnectionId, Connection<W>>,
+    open: SortedMap<ConnectionId, Connection<W>>,
 }
 
 impl<W> Connections<W> {
     /// Creates an empty table. `first` must exceed every ID that this member has used.
     pub(super) const fn new(first: u64) -> Self {
-        let open = BTreeMap::new();
+        let open = SortedMap::new();
         Self { next: first, open }
     }
 
@@ -72,9 +72,9 @@ impl<W> Connections<W> {
         let id = ConnectionId(self.next);
         self.next += 1;
         let connection = Connection {
-            serials: BTreeSet::new(),
+            serials: SortedSet::new(),
             floor: 0,
-            watches: BTreeMap::new(),
+            watches: SortedMap::new(),
             users,
             used: now,
         };

@@ -1,6 +1,5 @@
 //! The client side: the etcd engine's transport to simulated members.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -9,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::runtime::{
     BindError, NodeId, Port, RequestError, RequestLimits, Requester, Runtime,
 };
@@ -40,7 +40,7 @@ struct Transport<R: Runtime> {
     requester: Requester<R>,
     members: Vec<NodeId>,
     port: Port,
-    connections: Mutex<BTreeMap<usize, ConnectionId>>,
+    connections: Mutex<SortedMap<usize, ConnectionId>>,
     serials: AtomicU64,
 }
 

@@ -8,9 +8,10 @@ mod event_subject;
 mod node_faults;
 mod pattern;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
@@ -81,7 +82,7 @@ pub(crate) struct Injector {
 
 impl Injector {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let mut counts: BTreeMap<u64, u64> = BTreeMap::new();
+        let mut counts: SortedMap<u64, u64> = SortedMap::new();
         let episodes = plan.episodes.iter().map(|episode| {
             // This makes the `Debug` output of `Target` a stored format.
             let identity = Key::new(plan.seed, episode.fault.word())

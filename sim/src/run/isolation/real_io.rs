@@ -17,6 +17,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use steadfast::collections::CompactSort;
+
 use super::call_site::call_site;
 use super::shared_file;
 use crate::run::runtime::{SimRuntime, violate};
@@ -125,7 +127,7 @@ impl Monitor {
         let records = text.split('\0').filter_map(|it| it.split_once('\n'));
         let mut records: Vec<_> = records.map(|(a, b)| (a.to_owned(), b.to_owned())).collect();
         // Parallel runs may warn at the same time.
-        records.sort_by(|one, other| one.0.cmp(&other.0));
+        records.compact_sort_by(|one, other| one.0.cmp(&other.0));
         records.dedup_by(|one, other| one.0 == other.0);
         records
     }

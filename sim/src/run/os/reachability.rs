@@ -1,11 +1,12 @@
 //! Collects the results of reachability assertions from the processes of many runs.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
+
+use steadfast::collections::SortedMap;
 
 use super::shared_file::shared_file;
 use crate::sync::Mutex;
@@ -19,7 +20,7 @@ static COLLECTION: Mutex<Option<Arc<File>>> = Mutex::new(None);
 
 thread_local! {
     /// The results that the run on this thread has already passed on.
-    static KNOWN: RefCell<BTreeMap<&'static str, bool>> = const { RefCell::new(BTreeMap::new()) };
+    static KNOWN: RefCell<SortedMap<&'static str, bool>> = const { RefCell::new(SortedMap::new()) };
 }
 
 /// The results of [reachability assertions](steadfast::runtime::Observer::sometimes) in all runs
@@ -45,11 +46,11 @@ impl Reachability {
     }
 }
 
-fn read(file: &File) -> BTreeMap<String, bool> {
+fn read(file: &File) -> SortedMap<String, bool> {
     let len = file.metadata().map_or(0, |metadata| metadata.len());
     let mut bytes = vec![0; len.min(FILE_LEN_MAX) as usize];
     let len = file.read_at(&mut bytes, 0).unwrap_or(0);
-    let mut results = BTreeMap::new();
+    let mut results = SortedMap::new();
     for entry in String::from_utf8_lossy(&bytes[..len]).split_inclusive('\0') {
         if let Some(entry) = entry.strip_suffix('\0')
             && let Some((sign, name)) = entry.split_at_checked(1)

@@ -1,10 +1,10 @@
 //! Applies faults to processes, network paths and disks.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use steadfast::collections::SortedSet;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::controller::Controller;
@@ -48,7 +48,7 @@ pub(super) fn remove_unsupported(plan: &mut Plan, loses_packets: bool) -> Vec<St
         .iter()
         .map(|episode: &Episode| episode.fault.word());
     names
-        .collect::<BTreeSet<_>>()
+        .collect::<SortedSet<_>>()
         .into_iter()
         .map(str::to_owned)
         .collect()

@@ -4,8 +4,9 @@
 //! An event caused by a message is stamped later than the send, so time order respects
 //! causality.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::trace::TraceEvent;
@@ -29,7 +30,7 @@ struct Source {
 #[derive(Debug, Default)]
 pub(super) struct Merge {
     /// The sources by node. `None` is the controller.
-    sources: BTreeMap<Option<NodeId>, Source>,
+    sources: SortedMap<Option<NodeId>, Source>,
     waiting: usize,
 }
 

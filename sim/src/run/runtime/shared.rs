@@ -1,11 +1,11 @@
 //! The state shared by all parts of a simulated world.
 
 use std::any::{Any, TypeId};
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, OnceLock};
 
 use madsim::time::TimeHandle;
+use steadfast::collections::SortedMap;
 
 use super::real_node::RealNode;
 use super::state::State;
@@ -112,7 +112,7 @@ impl Shared {
 /// workload. It survives crashes and is unaffected by faults, so code under test must not
 /// rely on it.
 #[derive(Default)]
-pub(crate) struct TypeMap(Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
+pub(crate) struct TypeMap(Mutex<SortedMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 
 impl TypeMap {
     pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {

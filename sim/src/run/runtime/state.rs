@@ -1,6 +1,5 @@
 //! The mutable state of a simulated world, and the recording of its events.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
@@ -36,8 +36,8 @@ pub(crate) struct NodeState {
     /// The most recently started incarnation, or 0 before the first start.
     pub(crate) incarnation: u32,
     pub(crate) clock: NodeClock,
-    pub(crate) ports: BTreeMap<Port, InboxSender>,
-    pub(crate) tasks: BTreeMap<u64, LiveTask>,
+    pub(crate) ports: SortedMap<Port, InboxSender>,
+    pub(crate) tasks: SortedMap<u64, LiveTask>,
     pub(crate) tasks_started: u64,
     pub(crate) booting: bool,
     pub(crate) disk: Disk,
@@ -49,7 +49,7 @@ pub(crate) struct NodeState {
     /// The number of fault points reached while any were on.
     pub(crate) points_reached: u64,
     /// The fault points that have fired, with their episodes.
-    pub(crate) points_fired: BTreeSet<(u32, &'static str)>,
+    pub(crate) points_fired: SortedSet<(u32, &'static str)>,
     pub(crate) program: Program,
     madsim: MadsimId,
 }
@@ -59,7 +59,7 @@ pub(crate) struct NodeState {
 #[expect(dead_code, reason = "held only to be dropped")]
 pub(crate) struct DeadIncarnation {
     pub(crate) processes: Option<Node<SimRuntime>>,
-    pub(crate) ports: BTreeMap<Port, InboxSender>,
+    pub(crate) ports: SortedMap<Port, InboxSender>,
     pub(crate) wakers: Vec<Waker>,
 }
 
@@ -119,8 +119,8 @@ impl State {
             processes: None,
             incarnation: 0,
             clock: NodeClock::new(0, 0),
-            ports: BTreeMap::new(),
-            tasks: BTreeMap::new(),
+            ports: SortedMap::new(),
+            tasks: SortedMap::new(),
             tasks_started: 0,
             booting: false,
             disk: Disk::new(),
@@ -128,7 +128,7 @@ impl State {
             clock_waiting: Vec::new(),
             faults: NodeFaults::default(),
             points_reached: 0,
-            points_fired: BTreeSet::new(),
+            points_fired: SortedSet::new(),
             program: Program::default(),
             madsim: *madsim,
         };

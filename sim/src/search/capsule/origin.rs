@@ -1,8 +1,7 @@
 //! The part of a capsule that keeps a shrunk failure useful after the program changes.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
+use steadfast::collections::SortedSet;
 
 use crate::explain::explain;
 use crate::plan::Plan;
@@ -28,7 +27,7 @@ const NOTE_CHARS_MAX: usize = 60;
 pub struct CapsuleOrigin {
     pub(crate) plan: Plan,
     /// The [`preconditions`] among the events that led to the shrunk failure.
-    pub(crate) depends_on: BTreeSet<String>,
+    pub(crate) depends_on: SortedSet<String>,
     #[serde(default, skip_serializing_if = "InstalledFiles::is_empty")]
     pub(crate) installed_files: InstalledFiles,
 }
@@ -70,9 +69,9 @@ impl CapsuleOrigin {
 /// Returns the effective faults of a run, and the kinds of relevant events that preceded
 /// each, such as `disk.append before crash`. Later events are omitted, because a fix of the
 /// bug changes them.
-pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) -> BTreeSet<String> {
-    let (mut kinds, mut notes) = (BTreeSet::new(), BTreeSet::new());
-    let mut preconditions = BTreeSet::new();
+pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) -> SortedSet<String> {
+    let (mut kinds, mut notes) = (SortedSet::new(), SortedSet::new());
+    let mut preconditions = SortedSet::new();
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
             let episode = run.report.episodes.get(episode as usize);

@@ -1,7 +1,6 @@
 //! Trace features, used to detect runs with new coverage.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::plan::Key;
@@ -14,16 +13,16 @@ pub(crate) const FEATURES: usize = 1 << 16;
 /// kinds by active faults, and the count of each kind, bucketed by powers of two.
 pub(super) struct Features {
     seen: Vec<u64>,
-    last: BTreeMap<NodeId, u64>,
-    counts: BTreeMap<EventKind, u32>,
+    last: SortedMap<NodeId, u64>,
+    counts: SortedMap<EventKind, u32>,
 }
 
 impl Features {
     pub(super) fn new() -> Self {
         Self {
             seen: vec![0; FEATURES / 64],
-            last: BTreeMap::new(),
-            counts: BTreeMap::new(),
+            last: SortedMap::new(),
+            counts: SortedMap::new(),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use steadfast::Label;
+use steadfast::collections::SortedSet;
 use steadfast::event::{
     CoordinationEvent, ElectionEvent as E, Event, LockEvent as L, MembershipEvent as M, StoreEvent,
     SupervisionEvent as S,
@@ -24,11 +25,11 @@ pub(super) struct NodePhases {
     is_electing: bool,
     stored: u64,
     applied: u64,
-    appended: BTreeSet<Label>,
-    replaced: BTreeSet<Label>,
+    appended: SortedSet<Label>,
+    replaced: SortedSet<Label>,
     held: u32,
     releasing: u32,
-    restarting: BTreeSet<(ProcessId, Label)>,
+    restarting: SortedSet<(ProcessId, Label)>,
     suspected: BTreeSet<NodeId>,
     stopping: u32,
 }

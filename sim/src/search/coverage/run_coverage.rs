@@ -1,8 +1,9 @@
 //! The coverage of one run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::features::Features;
@@ -47,9 +48,9 @@ impl RunCoverage {
         let mut reader = Reader {
             coverage: Self::default(),
             features: Features::new(),
-            nodes: BTreeMap::new(),
-            active: BTreeMap::new(),
-            fault_classes: BTreeMap::new(),
+            nodes: SortedMap::new(),
+            active: SortedMap::new(),
+            fault_classes: SortedMap::new(),
             is_healed: false,
         };
         let mut events = BTreeSet::new();
@@ -75,10 +76,10 @@ impl RunCoverage {
 struct Reader {
     coverage: RunCoverage,
     features: Features,
-    nodes: BTreeMap<NodeId, NodePhases>,
-    active: BTreeMap<u32, ActiveEpisode>,
+    nodes: SortedMap<NodeId, NodePhases>,
+    active: SortedMap<u32, ActiveEpisode>,
     /// The bit set of active fault classes for each node.
-    fault_classes: BTreeMap<NodeId, u64>,
+    fault_classes: SortedMap<NodeId, u64>,
     is_healed: bool,
 }
 
@@ -158,7 +159,7 @@ impl Reader {
 }
 
 /// Returns the phases of the nodes that a fault targets.
-fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
+fn phases_of(target: &Target, nodes: &SortedMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
     let named = target.nodes();
     let struck = nodes
         .iter()
@@ -167,7 +168,7 @@ fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<
 }
 
 /// Returns a bit set of the fault classes that are active on a node.
-fn faults_on(node: NodeId, active: &BTreeMap<u32, ActiveEpisode>) -> u64 {
+fn faults_on(node: NodeId, active: &SortedMap<u32, ActiveEpisode>) -> u64 {
     let on_node = active.values().filter(|episode_state| {
         episode_state.target == Target::All || episode_state.target.nodes().contains(&node)
     });

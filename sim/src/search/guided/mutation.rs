@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
+
 use crate::fault::{Episode, Start};
 use crate::plan::{Key, Plan};
 
@@ -117,7 +119,8 @@ fn move_operation(plan: &mut Plan, key: Key) {
         return;
     };
     plan.operations[from].at = plan.operations[to].at;
-    plan.operations.sort_by_key(|operation| operation.at);
+    plan.operations
+        .compact_sort_by_key(|operation| operation.at);
 }
 
 /// Returns the latest end among episodes with a fixed start time and duration. No mutated

@@ -1,7 +1,6 @@
 //! Reduces the number of nodes in a plan.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::{CompactSort, SortedMap};
 use steadfast::runtime::NodeId;
 
 use crate::fault::{Episode, Start, Target, Trigger};
@@ -11,7 +10,7 @@ use crate::plan::Plan;
 pub(super) fn counts(nodes: u32) -> Vec<u32> {
     let mut counts = vec![1, 2, 3, 5, nodes / 2, nodes.saturating_sub(1)];
     counts.retain(|count| (1..nodes).contains(count));
-    counts.sort_unstable();
+    counts.compact_sort();
     counts.dedup();
     counts
 }
@@ -43,17 +42,17 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
 }
 
 /// Returns the nodes to keep, mapped to their new ids.
-fn kept(plan: &Plan, count: u32) -> BTreeMap<NodeId, NodeId> {
-    let mut references: BTreeMap<NodeId, u64> = BTreeMap::new();
+fn kept(plan: &Plan, count: u32) -> SortedMap<NodeId, NodeId> {
+    let mut references: SortedMap<NodeId, u64> = SortedMap::new();
     let operations = plan.operations.iter().map(|operation| operation.node);
     let targets = plan.episodes.iter().flat_map(|it| it.target.nodes());
     for node in operations.chain(targets) {
         *references.entry(node).or_default() += 1;
     }
     let mut nodes: Vec<_> = plan.topology.ids().collect();
-    nodes.sort_by_key(|node| std::cmp::Reverse(references.get(node).copied()));
+    nodes.compact_sort_by_key(|node| std::cmp::Reverse(references.get(node).copied()));
     nodes.truncate(count as usize);
-    nodes.sort_unstable();
+    nodes.compact_sort();
     nodes.into_iter().zip((1..).map(NodeId)).collect()
 }
 

@@ -1,7 +1,7 @@
 //! Chooses the next candidate. The search is pure: the caller runs the plans and reports
 //! which fail.
 
-use std::collections::BTreeSet;
+use steadfast::collections::SortedSet;
 
 use super::deletion::Deletion;
 use super::variants;
@@ -108,7 +108,7 @@ pub(super) struct Search {
 impl Search {
     /// Starts a search from this plan.
     pub(super) fn new(plan: &Plan) -> Self {
-        let values: BTreeSet<_> = plan.operations.iter().map(|it| it.value).collect();
+        let values: SortedSet<_> = plan.operations.iter().map(|it| it.value).collect();
         Self {
             stage: 0,
             step: 0,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use crate::fault::{Corruption, Delay, ExtendedFault, Fault, Target};
@@ -179,7 +180,7 @@ pub(super) fn numbers(number: u64) -> Vec<u64> {
         rounded(number, 2),
     ];
     smaller.retain(|smaller| *smaller < number);
-    smaller.sort_unstable();
+    smaller.compact_sort();
     smaller.dedup();
     smaller
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::{fewer_nodes, simpler};
@@ -55,7 +56,7 @@ pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
         return Vec::new();
     }
     let mut lengths = [last_change(plan), end(&run.report), plan.limits.safety / 2];
-    lengths.sort_unstable();
+    lengths.compact_sort();
     let plans = lengths.into_iter();
     plans
         .filter_map(|length| with_safety(plan, length))
@@ -180,7 +181,9 @@ pub(super) fn with_simpler_operation(plan: &Plan, index: usize, value_is_id: boo
     let plans = simpler.map(|operation| {
         let mut smaller = plan.clone();
         smaller.operations[index] = operation;
-        smaller.operations.sort_by_key(|operation| operation.at);
+        smaller
+            .operations
+            .compact_sort_by_key(|operation| operation.at);
         smaller
     });
     plans.collect()

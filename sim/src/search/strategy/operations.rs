@@ -5,6 +5,7 @@ use std::time::Duration;
 use proptest::prelude::Strategy;
 use proptest::{collection, sample};
 use steadfast::Label;
+use steadfast::collections::CompactSort;
 
 use super::episodes::{episodes, node};
 use crate::fault::FaultKind;
@@ -40,7 +41,7 @@ pub fn operations(
         value,
     });
     collection::vec(operation, 0..=OPERATIONS_MAX).prop_map(|mut operations| {
-        operations.sort_by_key(|operation| operation.at);
+        operations.compact_sort_by_key(|operation| operation.at);
         operations
     })
 }

@@ -1,11 +1,11 @@
 //! The builder for test clients.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 
 use super::call::{Client, ClientCall};
 use super::driver::{Driver, run};
@@ -75,7 +75,7 @@ pub struct Clients<S> {
     validate: Arc<ValidateCall>,
     check: Check,
     connect: Connect<S>,
-    operations: BTreeMap<&'static str, RunOperation<S>>,
+    operations: SortedMap<&'static str, RunOperation<S>>,
     keys: Option<Vec<Label>>,
     clients: Option<u16>,
     count: u32,
@@ -110,7 +110,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
                 let connecting = connect(client);
                 Box::pin(async move { connecting.await.map(Arc::new) })
             }),
-            operations: BTreeMap::new(),
+            operations: SortedMap::new(),
             keys: None,
             clients: None,
             count: OPERATIONS,

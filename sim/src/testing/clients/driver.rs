@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::maybe_done;
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::HISTORY;
@@ -26,7 +27,7 @@ const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 pub(super) struct Driver<S> {
     pub(super) validate: Arc<ValidateCall>,
     pub(super) connect: Connect<S>,
-    pub(super) operations: BTreeMap<&'static str, RunOperation<S>>,
+    pub(super) operations: SortedMap<&'static str, RunOperation<S>>,
     pub(super) clients: u16,
     pub(super) timeout: Duration,
     pub(super) reuses_connections: bool,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use crate::plan::{Key, Operation, Plan};
@@ -62,7 +63,7 @@ impl OperationMix {
                 }
             })
             .collect();
-        operations.sort_by_key(|operation| operation.at);
+        operations.compact_sort_by_key(|operation| operation.at);
         operations
     }
 

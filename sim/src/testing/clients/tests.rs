@@ -1,9 +1,10 @@
 //! Clients issue the planned requests and record the results in their histories.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
@@ -15,7 +16,7 @@ use crate::testing::test;
 use crate::testing::tests::failure;
 
 /// A minimal store: a map outside the nodes.
-type Map = Mutex<BTreeMap<String, String>>;
+type Map = Mutex<SortedMap<String, String>>;
 
 /// A client's handle to the map.
 struct Handle(Arc<Map>);

@@ -4,13 +4,14 @@
 //! openraft spawns several tasks per read, which would be expensive as separate processes.
 //! Tasks are polled only when woken, in wake-up order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::current_runtime::Work;
+use crate::collections::SortedMap;
 use crate::sync::Mutex;
 
 /// The number of polls after which the runner yields to other tasks on its thread.
@@ -91,7 +92,7 @@ impl Tasks {
     pub(crate) fn run(&self) -> Runner {
         Runner {
             tasks: self.clone(),
-            running: BTreeMap::new(),
+            running: SortedMap::new(),
         }
     }
 }
@@ -105,7 +106,7 @@ struct Task {
 /// Runs tasks. Never completes.
 pub(crate) struct Runner {
     tasks: Tasks,
-    running: BTreeMap<u64, Task>,
+    running: SortedMap<u64, Task>,
 }
 
 impl Runner {

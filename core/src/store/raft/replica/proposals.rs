@@ -4,13 +4,14 @@
 //! so concurrently queued proposals share one. A proposal is never delayed to fill a batch:
 //! the first is written immediately, and those that arrive meanwhile share the next entry.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use openraft::error::RaftError;
 
 use super::run::Replica;
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
@@ -76,7 +77,7 @@ struct Queue {
     open: bool,
     waiting: VecDeque<QueuedStep>,
     /// The large proposals in flight, each with the receivers of its retries.
-    in_flight: BTreeMap<Id, Vec<ReplySender<Outcome>>>,
+    in_flight: SortedMap<Id, Vec<ReplySender<Outcome>>>,
     /// Whether this run has reported that the store is full.
     is_full_reported: bool,
     writer: Option<Waker>,
@@ -92,7 +93,7 @@ impl Proposals {
         Self(Arc::new(Mutex::new(Queue {
             open: true,
             waiting: VecDeque::new(),
-            in_flight: BTreeMap::new(),
+            in_flight: SortedMap::new(),
             is_full_reported: false,
             writer: None,
         })))

@@ -1,8 +1,9 @@
 //! A leader's knowledge of its followers, beyond openraft's replication progress.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::collections::SortedMap;
 use crate::runtime::Timestamp;
 use crate::store::raft::adapter::Vote;
 use crate::sync::Mutex;
@@ -23,7 +24,7 @@ struct Follower {
 #[derive(Default)]
 struct State {
     vote: Option<Vote>,
-    followers: BTreeMap<u32, Follower>,
+    followers: SortedMap<u32, Follower>,
 }
 
 /// The followers in this node's latest term as leader. Shared by the processes of one run.
@@ -35,7 +36,7 @@ impl Followers {
     fn with<T>(&self, vote: Vote, node: u32, f: impl FnOnce(&mut Follower) -> T) -> Option<T> {
         let mut state = self.0.lock();
         if state.vote < Some(vote) {
-            (state.vote, state.followers) = (Some(vote), BTreeMap::new());
+            (state.vote, state.followers) = (Some(vote), SortedMap::new());
         }
         (state.vote == Some(vote)).then(|| f(state.followers.entry(node).or_default()))
     }

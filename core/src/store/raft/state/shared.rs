@@ -1,10 +1,10 @@
 //! State shared by a store's processes on one node: the state machine and its waiters.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 
 use super::divergence::{Halt, StateHashes};
+use crate::collections::SortedMap;
 use crate::runtime::Timestamp;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{LeaseChange, Machine};
@@ -32,7 +32,7 @@ pub(crate) struct ReplicaState {
     /// The reason why this node has stopped serving.
     pub(crate) halted: Option<Halt>,
     /// Tasks waiting for an index to be applied, keyed by waiter number.
-    waiting: BTreeMap<u64, (u64, Waker)>,
+    waiting: SortedMap<u64, (u64, Waker)>,
     last_waiter: u64,
     /// The task that waits for deadlines to change.
     pub(crate) expiry_waker: Option<Waker>,
@@ -52,7 +52,7 @@ impl ReplicaState {
             is_departing: false,
             hashes: StateHashes::default(),
             halted: None,
-            waiting: BTreeMap::new(),
+            waiting: SortedMap::new(),
             last_waiter: 0,
             expiry_waker: None,
         }

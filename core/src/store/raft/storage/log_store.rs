@@ -1,6 +1,5 @@
 //! The log and the vote, on disk and in memory.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::entry::RaftPayload as _;
@@ -10,6 +9,7 @@ use super::mark::MarkWriter;
 use super::record::{LogContent, Record};
 use super::segments::{Obsolete, RecoveredLog, Segments};
 use super::snapshot_progress::SavedSnapshots;
+use crate::collections::SortedMap;
 use crate::runtime::{AnyRuntime, Clock, FileName, Observer as _, StorageError};
 use crate::store::raft::adapter::{Entry, LogId, Vote, Weight, discard};
 use crate::store::raft::log_events::{LogEvents, log_entry};
@@ -134,10 +134,10 @@ impl LogStore {
     }
 
     /// Returns the files of this log with their lengths, which are unknown after a failed write.
-    pub(crate) fn files(&self) -> Result<BTreeMap<FileName, usize>, StorageError> {
+    pub(crate) fn files(&self) -> Result<SortedMap<FileName, usize>, StorageError> {
         self.broken.clone().map_or(Ok(()), Err)?;
         if self.is_blank {
-            return Ok(BTreeMap::new());
+            return Ok(SortedMap::new());
         }
         Ok(self.segments.lens())
     }

@@ -1,6 +1,5 @@
 //! Sending and fetching large messages in chunks, within a congestion window per node.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
@@ -10,6 +9,7 @@ use super::endpoint::{Envelope, Transport};
 use super::reassembly::Partial;
 use super::rpc::{MessageId, Metadata, Request, Response};
 use super::window::{Bounds, Window};
+use crate::collections::SortedMap;
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
 use crate::store::raft::codec::{encode, encoded_len};
 use crate::store::raft::semaphore::{Semaphore, SemaphorePermit};
@@ -31,7 +31,7 @@ struct Link {
 #[derive(Clone)]
 pub(crate) struct Links {
     pub(crate) bounds: Bounds,
-    links: Arc<Mutex<BTreeMap<NodeId, Link>>>,
+    links: Arc<Mutex<SortedMap<NodeId, Link>>>,
 }
 
 impl Links {

@@ -8,7 +8,7 @@
 //! | | the message; in the first protocol, empty if a request was rejected |
 //! | | [`Metadata`], unless the sender uses the first protocol |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -17,6 +17,7 @@ use super::bulk::Links;
 use super::reassembly::MessageBuffers;
 use super::rpc::{Metadata, Request, Response, decode_with_metadata};
 use super::window::Bounds;
+use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
@@ -63,11 +64,11 @@ pub(crate) struct Envelope {
 #[derive(Default)]
 struct PeerTable {
     /// The latest known affiliations of other nodes.
-    peers: BTreeMap<NodeId, Affiliation>,
+    peers: SortedMap<NodeId, Affiliation>,
     /// Whether the last message of each peer had metadata.
-    uses_protocol_2: BTreeMap<NodeId, bool>,
+    uses_protocol_2: SortedMap<NodeId, bool>,
     /// The last mismatch reported for each peer.
-    reported: BTreeMap<NodeId, PeerMismatch>,
+    reported: SortedMap<NodeId, PeerMismatch>,
     /// The task that waits for nodes without data.
     waiting: Option<Waker>,
 }

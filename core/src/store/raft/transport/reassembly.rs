@@ -1,11 +1,11 @@
 //! The large messages that a node is receiving in chunks, or that wait to be fetched.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::rpc::MessageId;
+use crate::collections::SortedMap;
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::Value;
 
@@ -27,7 +27,7 @@ impl MessageId {
 pub(crate) struct Partial {
     start: Arc<Vec<u8>>,
     /// Chunks that do not adjoin `start` yet, by offset.
-    ahead: BTreeMap<usize, Value>,
+    ahead: SortedMap<usize, Value>,
 }
 
 impl Partial {
@@ -59,7 +59,7 @@ impl Partial {
 
 /// Large messages by peer. A complete one is kept for a while, because requests are retried.
 #[derive(Default)]
-pub(crate) struct MessageBuffers(BTreeMap<(NodeId, MessageId), (Partial, Timestamp)>);
+pub(crate) struct MessageBuffers(SortedMap<(NodeId, MessageId), (Partial, Timestamp)>);
 
 impl MessageBuffers {
     /// Returns a message, creating it if necessary.

@@ -11,7 +11,8 @@
 //! The result is only a candidate, which is then validated against the model.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+
+use steadfast::collections::{CompactSort, SortedMap};
 
 use super::problem::{NEVER, Operations, end_position};
 use super::stale_reads::{COMPARED_MAX, Changes, comparison};
@@ -40,7 +41,7 @@ struct Causes<'a, 'b, M: Model> {
 
 /// Operations that observed a state, keyed by the operation that caused it. `None` is the
 /// initial state.
-type Observers = BTreeMap<Option<usize>, Vec<usize>>;
+type Observers = SortedMap<Option<usize>, Vec<usize>>;
 
 /// Returns `true` if a linearization was found from the causes of the results. `false` is
 /// inconclusive.
@@ -268,7 +269,7 @@ fn merge_epochs(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
         .into_iter()
         .filter(|epoch| !epoch.order.is_empty())
         .partition(|epoch| epoch.ended < epoch.invoked);
-    lasting.sort_unstable_by_key(|epoch| epoch.ended);
+    lasting.compact_sort_by_key(|epoch| epoch.ended);
     if lasting.is_sorted_by(|before, after| before.invoked < after.ended) {
         let mut timed = Vec::new();
         for epoch in short {
@@ -284,7 +285,7 @@ fn merge_epochs(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
             timed.push((position, epoch.order));
         }
         timed.extend(lasting.into_iter().map(|epoch| (epoch.ended, epoch.order)));
-        timed.sort_by_key(|(position, _)| *position);
+        timed.compact_sort_by_key(|(position, _)| *position);
         return Some(timed.into_iter().flat_map(|(_, order)| order).collect());
     }
     None

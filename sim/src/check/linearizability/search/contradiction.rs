@@ -1,5 +1,7 @@
 //! Search for contradictions among the most recent operations.
 
+use steadfast::collections::CompactSort;
+
 use super::problem::{Operations, items_until, prune_optional};
 use super::stale_reads::stale;
 use super::{SearchResult, decide};
@@ -26,7 +28,7 @@ pub(crate) fn succeeded<M: Model>(operations: &Operations<'_, M>, end: u64) -> V
         matches!(operation.outcome, Outcome::Ok(_)) && completed.is_some_and(|at| at <= end)
     };
     let mut results: Vec<usize> = (0..operations.len()).filter(has_succeeded).collect();
-    results.sort_unstable_by_key(|index| operations[*index].completed);
+    results.compact_sort_by_key(|index| operations[*index].completed);
     results
 }
 

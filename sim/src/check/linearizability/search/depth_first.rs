@@ -1,6 +1,6 @@
 //! Depth-first search for a linearization.
 
-use std::collections::BTreeSet;
+use steadfast::collections::{CompactSort, SortedSet};
 
 use super::SearchResult;
 use super::memo::{Full, Memo};
@@ -79,7 +79,7 @@ struct Watch {
     /// The watched operation, as an index in invocation order.
     operation: u32,
     end: u64,
-    states: BTreeSet<u32>,
+    states: SortedSet<u32>,
     path: Option<Vec<(usize, u32)>>,
 }
 
@@ -97,7 +97,7 @@ impl<'a, M: Model> Search<'a, M> {
         let mut required: Vec<usize> = (0..items.len())
             .filter(|index| items[*index].required)
             .collect();
-        required.sort_unstable_by_key(|index| items[*index].invoked);
+        required.compact_sort_by_key(|index| items[*index].invoked);
         let events: Vec<(u64, u64)> = required
             .iter()
             .map(|index| (items[*index].invoked, items[*index].ended))
@@ -147,7 +147,7 @@ impl<'a, M: Model> Search<'a, M> {
         self.watch = operation.map(|operation| Watch {
             operation: operation as u32,
             end: self.items[item].ended,
-            states: BTreeSet::new(),
+            states: SortedSet::new(),
             path: None,
         });
     }
@@ -184,10 +184,10 @@ impl<'a, M: Model> Search<'a, M> {
     pub(crate) fn observed(self) -> Observed<M::State> {
         let (states, path) = self
             .watch
-            .map_or((BTreeSet::new(), None), |watch| (watch.states, watch.path));
+            .map_or((SortedSet::new(), None), |watch| (watch.states, watch.path));
         let state = |number: u32| self.states.get(number).clone();
         let mut states: Vec<_> = states.into_iter().map(state).collect();
-        states.sort_unstable();
+        states.compact_sort();
         let path = path.unwrap_or_default().into_iter();
         Observed {
             states,

@@ -1,6 +1,6 @@
 //! Optional operations: those that need not take effect.
 
-use std::collections::BTreeMap;
+use steadfast::collections::{CompactSort, SortedMap};
 
 use super::problem::{Item, NEVER};
 use crate::check::linearizability::Model;
@@ -31,7 +31,7 @@ pub(crate) struct Optional {
 impl Optional {
     pub(crate) fn new<M: Model>(items: &[Item<'_, M>]) -> Self {
         let mut expiring = Vec::new();
-        let mut calls: BTreeMap<&M::Call, Vec<usize>> = BTreeMap::new();
+        let mut calls: SortedMap<&M::Call, Vec<usize>> = SortedMap::new();
         for (index, item) in items.iter().enumerate().filter(|(_, item)| !item.required) {
             if item.ended == NEVER {
                 calls.entry(item.call).or_default().push(index);
@@ -39,10 +39,10 @@ impl Optional {
                 expiring.push(index);
             }
         }
-        expiring.sort_unstable_by_key(|index| items[*index].ended);
+        expiring.compact_sort_by_key(|index| items[*index].ended);
         let ends: Vec<u64> = expiring.iter().map(|index| items[*index].ended).collect();
         let mut by_invocation: Vec<u32> = (0..).take(expiring.len()).collect();
-        by_invocation.sort_unstable_by_key(|number| items[expiring[*number as usize]].invoked);
+        by_invocation.compact_sort_by_key(|number| items[expiring[*number as usize]].invoked);
         let mut highest = 0;
         let greatest = by_invocation.iter().map(|number| {
             highest = highest.max(*number);
@@ -52,7 +52,7 @@ impl Optional {
         let mut numbered = expiring;
         let (mut classes, mut class_of) = (Vec::new(), Vec::new());
         for mut members in calls.into_values() {
-            members.sort_unstable_by_key(|index| items[*index].invoked);
+            members.compact_sort_by_key(|index| items[*index].invoked);
             let first = numbered.len() as u32;
             class_of.extend(members.iter().map(|_| classes.len()));
             numbered.extend(members);

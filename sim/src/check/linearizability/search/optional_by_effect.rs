@@ -1,6 +1,6 @@
 //! Optional operations, grouped by their effect.
 
-use std::collections::BTreeMap;
+use steadfast::collections::{CompactSort, SortedMap};
 
 use super::problem::{Item, NEVER};
 use super::states::States;
@@ -36,8 +36,8 @@ impl OptionalByEffect {
         states: &mut States<'_, M>,
     ) -> Self {
         let mut optional: Vec<usize> = (0..items.len()).filter(|i| !items[*i].required).collect();
-        optional.sort_unstable_by_key(|index| (items[*index].ended, items[*index].invoked));
-        let mut calls: BTreeMap<(&M::Call, bool), Vec<u32>> = BTreeMap::new();
+        optional.compact_sort_by_key(|index| (items[*index].ended, items[*index].invoked));
+        let mut calls: SortedMap<(&M::Call, bool), Vec<u32>> = SortedMap::new();
         for (number, index) in (0..).zip(&optional) {
             let item = &items[*index];
             let members = calls.entry((item.call, item.ended == NEVER)).or_default();
@@ -48,7 +48,7 @@ impl OptionalByEffect {
         let mut initial = None;
         let mut kinds = Vec::with_capacity(calls.len());
         for ((call, _), mut members) in calls {
-            members.sort_unstable_by_key(|number| invoked[*number as usize]);
+            members.compact_sort_by_key(|number| invoked[*number as usize]);
             let mut latest = 0;
             let latest_ends = members.iter().map(|number| {
                 latest = latest.max(ends[*number as usize]);

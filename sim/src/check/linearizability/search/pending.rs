@@ -1,5 +1,7 @@
 //! A linked list of the events of required operations that are not yet placed.
 
+use steadfast::collections::CompactSort;
+
 /// The end of the list.
 const NONE: u32 = u32::MAX;
 
@@ -25,7 +27,7 @@ impl Pending {
             positions.extend([*invoked, *ended]);
         }
         let mut order: Vec<u32> = (1..).take(positions.len() - 1).collect();
-        order.sort_unstable_by_key(|event| positions[*event as usize]);
+        order.compact_sort_by_key(|event| positions[*event as usize]);
         let mut next = vec![NONE; positions.len()];
         let mut before = vec![NONE; positions.len()];
         let mut last = 0_u32;

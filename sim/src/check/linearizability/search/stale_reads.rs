@@ -1,5 +1,7 @@
 //! Detection of stale reads: results that were overwritten before their invocation.
 
+use steadfast::collections::CompactSort;
+
 use super::problem::{NEVER, Operations, end_position};
 use crate::check::linearizability::{Fits, Model};
 use crate::history::Outcome;
@@ -68,13 +70,13 @@ impl Changes {
                 }
             }
         }
-        ended.sort_unstable_by_key(|change| change.invoked);
+        ended.compact_sort_by_key(|change| change.invoked);
         let mut latest = 0;
         for change in &mut ended {
             latest = latest.max(change.ended);
             change.latest = latest;
         }
-        overwriting.sort_unstable();
+        overwriting.compact_sort();
         let mut last = (0, 0);
         for (_, invoked, index) in &mut overwriting {
             last = last.max((*invoked, *index));
@@ -160,7 +162,7 @@ pub(crate) fn first_stale<M: Model>(model: &M, operations: &Operations<'_, M>) -
     let ends = operations.iter().enumerate();
     let ends = ends.filter_map(|(index, operation)| Some((operation.completed?.position, index)));
     let mut ends: Vec<(u64, usize)> = ends.collect();
-    ends.sort_unstable();
+    ends.compact_sort();
     let mut compared = 0;
     for (end, reader) in ends {
         let found = changes.contradiction(model, operations, reader, &mut compared);

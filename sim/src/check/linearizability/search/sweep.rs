@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use steadfast::collections::CompactSort;
+
 use super::SearchResult;
 use super::memo::{Full, Memo};
 use super::optional_by_effect::OptionalByEffect;
@@ -125,7 +127,7 @@ impl<'a, M: Model> Sweep<'a, M> {
                 events.extend([(item.invoked, false, index), (item.ended, true, index)]);
             }
         }
-        events.sort_unstable();
+        events.compact_sort();
         self.reached.push(Configuration {
             state: self.states.number(self.model.initial()),
             latest: 0,
@@ -203,7 +205,7 @@ impl<'a, M: Model> Sweep<'a, M> {
                     overwriting.extend(self.enablers(operation)?);
                 }
             }
-            overwriting.sort_unstable();
+            overwriting.compact_sort();
             overwriting.dedup();
             let results = overwriting.into_iter().filter_map(|kind| {
                 let result = self.optional.kinds[kind as usize].result?;
@@ -273,7 +275,9 @@ impl<'a, M: Model> Sweep<'a, M> {
     fn prune(&mut self) -> Result<(), Bound> {
         let mut reached = std::mem::take(&mut self.reached);
         if reached.len() > 1 {
-            reached.sort_by_key(|configuration| (configuration.latest, configuration.used.len()));
+            reached.compact_sort_by_key(|configuration| {
+                (configuration.latest, configuration.used.len())
+            });
             self.memo = Memo::new(self.bounds.memory_bytes);
             for configuration in reached {
                 if self.insert(&configuration)? {

@@ -1,6 +1,7 @@
 //! Computes the witness for a non-linearizable history.
 
 use steadfast::Label;
+use steadfast::collections::CompactSort;
 
 use super::minimal_conflict::minimal_conflict;
 use super::{Fact, Placement, SHOWN_MAX, Witness, truncate, truncate_at};
@@ -83,7 +84,7 @@ fn culprit<'a, M: Model>(
         .filter_map(|(index, operation)| Some((operation.completed?.position, index)))
         .filter(|(end, _)| (farthest..=illegal_at).contains(end))
         .collect();
-    ends.sort_unstable();
+    ends.compact_sort();
     let mut steps_left = CULPRIT_STEPS_MAX.min(bounds.steps);
     let mut has_order = |index: usize| {
         let end = ends[index].0;

@@ -1,5 +1,7 @@
 //! Shrinks a contradiction to a minimal set of results.
 
+use steadfast::collections::CompactSort;
+
 use crate::check::linearizability::search::{
     Operations, SearchResult, decide, items_until, prune_optional, refute, succeeded,
 };
@@ -57,7 +59,7 @@ pub(crate) fn minimal_conflict<'a, M: Model>(
     let items = prune_optional(model, items);
     let mut relevant: Vec<usize> = items.iter().map(|item| item.source).collect();
     relevant.extend(&facts);
-    relevant.sort_unstable();
+    relevant.compact_sort();
     relevant.dedup();
     let index = |fact: &usize| relevant.binary_search(fact).ok();
     let indices: Vec<usize> = facts.iter().filter_map(index).collect();

@@ -1,9 +1,10 @@
 //! Counts the restarts in a supervisor's window.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -14,7 +15,7 @@ use crate::trace::{Record, TraceEvent};
 
 /// Counts restarts independently and checks them against each supervisor's intensity.
 pub(super) struct RestartCounts {
-    supervisors: BTreeMap<ProcessId, Window>,
+    supervisors: SortedMap<ProcessId, Window>,
     due: Deadlines<ProcessId>,
 }
 
@@ -46,7 +47,7 @@ impl RestartCounts {
 
     pub(super) const fn new() -> Self {
         Self {
-            supervisors: BTreeMap::new(),
+            supervisors: SortedMap::new(),
             due: Deadlines::new(),
         }
     }

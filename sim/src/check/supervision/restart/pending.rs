@@ -1,9 +1,9 @@
 //! Restarts that supervisors still have to perform.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{Restart, Strategy};
@@ -21,20 +21,20 @@ use crate::trace::{Record, TraceEvent};
 /// static supervisor works sequentially, so time counts only while none of its children is
 /// starting or stopping.
 pub(super) struct PendingRestarts {
-    supervisors: BTreeMap<ProcessId, Supervisor>,
+    supervisors: SortedMap<ProcessId, Supervisor>,
     due: Deadlines<(ProcessId, Label)>,
 }
 
 struct Supervisor {
     strategy: Strategy,
     dynamic: bool,
-    children: BTreeMap<Label, Child>,
+    children: SortedMap<Label, Child>,
     /// Counter that assigns the children their order.
     added: u64,
     /// Processes that are starting or stopping.
-    busy: BTreeSet<ProcessId>,
+    busy: SortedSet<ProcessId>,
     idle_since: u64,
-    pending: BTreeMap<Label, PendingRestart>,
+    pending: SortedMap<Label, PendingRestart>,
     restart: Option<ScheduledRestart>,
     stopping: bool,
 }
@@ -75,7 +75,7 @@ impl PendingRestarts {
 
     pub(super) const fn new() -> Self {
         Self {
-            supervisors: BTreeMap::new(),
+            supervisors: SortedMap::new(),
             due: Deadlines::new(),
         }
     }
@@ -149,11 +149,11 @@ impl Supervisor {
         Self {
             strategy,
             dynamic,
-            children: BTreeMap::new(),
+            children: SortedMap::new(),
             added: 0,
-            busy: BTreeSet::new(),
+            busy: SortedSet::new(),
             idle_since: time,
-            pending: BTreeMap::new(),
+            pending: SortedMap::new(),
             restart: None,
             stopping: false,
         }
@@ -361,7 +361,7 @@ impl Supervisor {
     }
 
     fn stop_requested(&mut self, id: &Label, process: ProcessId, time: u64) -> Vec<Label> {
-        let order = |children: &BTreeMap<Label, Child>, id| {
+        let order = |children: &SortedMap<Label, Child>, id| {
             children.get(id).map(|child: &Child| child.order)
         };
         let own_order = order(&self.children, id);

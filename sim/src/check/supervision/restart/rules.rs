@@ -1,8 +1,7 @@
 //! The rules for which exits require a restart.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::Restart;
@@ -14,7 +13,7 @@ use crate::trace::{Record, TraceEvent};
 /// Checks that supervisors restart only children that require it.
 #[derive(Default)]
 pub(super) struct RestartRules {
-    supervisors: BTreeMap<ProcessId, BTreeMap<Label, Child>>,
+    supervisors: SortedMap<ProcessId, SortedMap<Label, Child>>,
 }
 
 struct Child {
@@ -28,7 +27,7 @@ struct Child {
 impl RestartRules {
     pub(super) const fn new() -> Self {
         Self {
-            supervisors: BTreeMap::new(),
+            supervisors: SortedMap::new(),
         }
     }
 
@@ -45,7 +44,7 @@ impl RestartRules {
         use SupervisionEvent as E;
         let (id, child) = subject(event);
         if let E::SupervisorStarted { .. } = event {
-            self.supervisors.insert(id, BTreeMap::new());
+            self.supervisors.insert(id, SortedMap::new());
         }
         let (Some(children), Some(label)) = (self.supervisors.get_mut(&id), child) else {
             return;

@@ -1,9 +1,10 @@
 //! The checker for supervisor specs and responses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
@@ -43,10 +44,10 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 /// Supervisors without a recorded spec are not checked. Memory is bounded by the children
 /// of the checked supervisors and their events during a call.
 pub struct Supervisors {
-    rules: BTreeMap<(NodeId, Label), SupervisorRules>,
-    supervisors: BTreeMap<ProcessId, Supervisor>,
+    rules: SortedMap<(NodeId, Label), SupervisorRules>,
+    supervisors: SortedMap<ProcessId, Supervisor>,
     /// The supervisor of each pending call.
-    calls: BTreeMap<u64, ProcessId>,
+    calls: SortedMap<u64, ProcessId>,
     clocks: ClockTolerance,
     stopping: BTreeSet<NodeId>,
 }
@@ -68,7 +69,7 @@ struct Supervisor {
     compliance: Compliance,
     /// The steps since the start of the oldest pending call.
     steps: Vec<Step>,
-    calls: BTreeMap<u64, Call>,
+    calls: SortedMap<u64, Call>,
     /// Whether the supervisor has a reason to stop.
     may_stop: bool,
     killed: bool,
@@ -78,7 +79,7 @@ struct Supervisor {
     last_exited: Option<Label>,
     ended: Option<ExitReason>,
     /// Processes whose peer has exited permanently, with the time of that exit.
-    without_peer: BTreeMap<ProcessId, u64>,
+    without_peer: SortedMap<ProcessId, u64>,
 }
 
 impl Supervisors {
@@ -86,9 +87,9 @@ impl Supervisors {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            rules: BTreeMap::new(),
-            supervisors: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            rules: SortedMap::new(),
+            supervisors: SortedMap::new(),
+            calls: SortedMap::new(),
             clocks: ClockTolerance::new(),
             stopping: BTreeSet::new(),
         }
@@ -249,13 +250,13 @@ impl Supervisor {
             view: View::new(),
             compliance: Compliance::default(),
             steps: Vec::new(),
-            calls: BTreeMap::new(),
+            calls: SortedMap::new(),
             may_stop: false,
             killed: false,
             has_started: false,
             last_exited: None,
             ended: None,
-            without_peer: BTreeMap::new(),
+            without_peer: SortedMap::new(),
         }
     }
 
@@ -344,7 +345,7 @@ impl Supervisor {
         &'a self,
         record: &Record,
         supervisor: ProcessId,
-        requested_starts: &'a BTreeSet<Label>,
+        requested_starts: &'a SortedSet<Label>,
         clocks: &'a ClockTolerance,
     ) -> Context<'a> {
         let mut calls = self.calls.values();
@@ -361,7 +362,7 @@ impl Supervisor {
     }
 
     /// Returns the children that pending calls are starting.
-    fn requested_starts(&self) -> BTreeSet<Label> {
+    fn requested_starts(&self) -> SortedSet<Label> {
         let calls = self.calls.values();
         calls
             .filter_map(|call| match &call.asked {
@@ -410,7 +411,7 @@ impl Supervisor {
         (clocks, node_stops): (&ClockTolerance, bool),
         findings: &mut Findings,
     ) {
-        let requested_starts = BTreeSet::new();
+        let requested_starts = SortedSet::new();
         let mut compliance = std::mem::take(&mut self.compliance);
         let context = self.context(record, id, &requested_starts, clocks);
         compliance.apply(&context, &self.view, event, findings);

@@ -1,9 +1,9 @@
 //! Checks the parts of a supervisor's spec that do not appear in events.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ProcessId;
 use steadfast::supervision::{ShutdownPolicy, Strategy};
@@ -21,7 +21,7 @@ const TIME_SLACK: u64 = 100_000;
 struct ChildHistory {
     /// The possible numbers of consecutive restarts. There are several if clock faults make
     /// it unclear whether the child ran long enough to reset its backoff.
-    consecutive: BTreeSet<u32>,
+    consecutive: SortedSet<u32>,
     /// The start time of its last process; `None` if that start failed.
     started: Option<u64>,
     /// The times of the restarts that count towards its own limit.
@@ -51,7 +51,7 @@ pub(super) struct Context<'a> {
     pub(super) clocks: &'a ClockTolerance,
     pub(super) rules: &'a SupervisorRules,
     /// Children that callers are starting.
-    pub(super) requested_starts: &'a BTreeSet<Label>,
+    pub(super) requested_starts: &'a SortedSet<Label>,
     /// Whether a group restart call is pending.
     pub(super) group_restart_requested: bool,
 }
@@ -59,8 +59,8 @@ pub(super) struct Context<'a> {
 /// Tracks one supervisor's compliance with its spec.
 #[derive(Default)]
 pub(super) struct Compliance {
-    children: BTreeMap<Label, ChildHistory>,
-    ready: BTreeSet<ProcessId>,
+    children: SortedMap<Label, ChildHistory>,
+    ready: SortedSet<ProcessId>,
     scheduled: Option<ScheduledRestart>,
 }
 
@@ -355,7 +355,7 @@ impl ChildHistory {
             .map(|since| context.clocks.elapsed(node, since, context.time));
         let (min, max) = ran.unwrap_or_default();
         let slack = Duration::from_nanos(if ran.is_some() { TIME_SLACK } else { 0 });
-        let mut next = BTreeSet::new();
+        let mut next = SortedSet::new();
         if max.saturating_add(slack) >= backoff.reset_after {
             next.insert(1);
         }

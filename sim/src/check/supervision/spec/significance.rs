@@ -1,8 +1,7 @@
 //! Checks that only the exits of significant children trigger auto-shutdown.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 use steadfast::supervision::AutoShutdown;
@@ -25,13 +24,13 @@ use crate::trace::{Record, TraceEvent};
 /// children of static supervisors.
 #[derive(Default)]
 pub struct Significance {
-    supervisors: BTreeMap<ProcessId, Supervisor>,
+    supervisors: SortedMap<ProcessId, Supervisor>,
 }
 
 struct Supervisor {
     view: View,
     /// Processes that are starting or stopping.
-    busy: BTreeSet<ProcessId>,
+    busy: SortedSet<ProcessId>,
     /// The last child that exited, and whether its exit must stop the supervisor.
     last_exit: Option<(Label, bool)>,
 }
@@ -41,7 +40,7 @@ impl Significance {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            supervisors: BTreeMap::new(),
+            supervisors: SortedMap::new(),
         }
     }
 
@@ -50,7 +49,7 @@ impl Significance {
         if let Some(view) = View::begin(event).filter(|view| !view.dynamic) {
             let supervisor = Supervisor {
                 view,
-                busy: BTreeSet::new(),
+                busy: SortedSet::new(),
                 last_exit: None,
             };
             self.supervisors.insert(id, supervisor);

@@ -1,6 +1,6 @@
 //! The cause of a failure and its location in the trace.
 
-use std::collections::BTreeMap;
+use steadfast::collections::SortedMap;
 
 use super::rows::{Bar, Group, Point, Row};
 use crate::diagnose::report::description;
@@ -22,7 +22,7 @@ pub(crate) struct Failure {
 }
 
 /// Operations, keyed by the record index of their invocation.
-pub(super) type Roles = BTreeMap<u64, Role>;
+pub(super) type Roles = SortedMap<u64, Role>;
 
 /// The role of an operation in a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

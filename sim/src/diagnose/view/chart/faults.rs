@@ -1,7 +1,6 @@
 //! Rows for fault episodes: their target, duration and effectiveness.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
@@ -15,7 +14,7 @@ const NO_EFFECT: &str = "no effect";
 pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
     let mut open: OpenBars<u32> = OpenBars::new();
     let mut effective = vec![false; plan.episodes.len()];
-    let mut waiting: BTreeMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
+    let mut waiting: SortedMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
     for record in records {
         let TraceEvent::Fault(event) = &record.event else {
             continue;

@@ -1,8 +1,7 @@
 //! Rows for the holders of leaderships, locks and names.
 
-use std::collections::BTreeMap;
-
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{
     CoordinationEvent, ElectionEvent, Event, LockEvent, LogEntry, ProcessEvent, RegistryEvent,
     StoreEvent,
@@ -32,7 +31,7 @@ struct Holders<'a> {
     rows: &'a mut Rows,
     at: Point,
     node: NodeId,
-    paths: BTreeMap<ProcessId, Label>,
+    paths: SortedMap<ProcessId, Label>,
 }
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
@@ -41,7 +40,7 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
         rows,
         at: Point::START,
         node: NodeId(0),
-        paths: BTreeMap::new(),
+        paths: SortedMap::new(),
     };
     for record in records {
         let Some(node) = record.node else {

@@ -1,8 +1,7 @@
 //! Computes linearizations of client histories for display.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 
 use super::operations::history_entry;
 use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, check_every_key};
@@ -18,8 +17,8 @@ const STEPS_MAX: u64 = 300_000;
 /// Returns each operation's position in the linearization of its key, starting at 1 and
 /// keyed by its invocation record. Omits histories that no built-in model can parse, and
 /// the keys of the operations in `culprits`.
-pub(super) fn ranks(records: &[Record], culprits: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
-    let mut histories: BTreeMap<&str, Vec<(Moment, Entry)>> = BTreeMap::new();
+pub(super) fn ranks(records: &[Record], culprits: &SortedSet<u64>) -> SortedMap<u64, u64> {
+    let mut histories: SortedMap<&str, Vec<(Moment, Entry)>> = SortedMap::new();
     for record in records {
         if let Some((history, entry)) = history_entry(record) {
             let moment = Moment::at(record.index);
@@ -42,13 +41,13 @@ pub(super) fn ranks(records: &[Record], culprits: &BTreeSet<u64>) -> BTreeMap<u6
 /// Removes the keys that are known to be non-linearizable, to avoid searching them again.
 fn without_illegal_keys(
     mut entries: Vec<(Moment, Entry)>,
-    culprits: &BTreeSet<u64>,
+    culprits: &SortedSet<u64>,
 ) -> Vec<(Moment, Entry)> {
     let is_culprit = |(moment, _): &&(Moment, Entry)| culprits.contains(&moment.position);
     let keys = entries.iter().filter(is_culprit);
-    let keys: BTreeSet<Option<Label>> = keys.map(|(_, entry)| entry.key.clone()).collect();
+    let keys: SortedSet<Option<Label>> = keys.map(|(_, entry)| entry.key.clone()).collect();
     // A completion belongs to the client's most recent invocation.
-    let mut omitted = BTreeSet::new();
+    let mut omitted = SortedSet::new();
     entries.retain(|(_, entry)| {
         if entry.is_invocation() {
             if keys.contains(&entry.key) {

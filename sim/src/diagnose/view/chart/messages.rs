@@ -1,6 +1,6 @@
 //! Matches each sent message with its delivery or loss.
 
-use std::collections::BTreeMap;
+use steadfast::collections::SortedMap;
 
 use crate::plan::Plan;
 use crate::trace::{DropCause, MessageId, NetEvent, Record, TraceEvent};
@@ -35,7 +35,7 @@ pub(crate) struct Message {
 /// record. Messages that are still in flight have no arrow.
 pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
     let healthy = u64::try_from(plan.topology.delay_max.as_nanos()).unwrap_or(u64::MAX);
-    let mut sent: BTreeMap<MessageId, usize> = BTreeMap::new();
+    let mut sent: SortedMap<MessageId, usize> = SortedMap::new();
     let mut messages = Vec::new();
     for (position, record) in records.iter().enumerate() {
         let TraceEvent::Net(event) = &record.event else {

@@ -1,8 +1,7 @@
 //! Rows for the client operations recorded in [histories](crate::history).
 
-use std::collections::BTreeSet;
-
 use steadfast::Label;
+use steadfast::collections::SortedSet;
 
 use super::failure::Failure;
 use super::linearization;
@@ -17,7 +16,7 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
     let named = failure.map(|failure| failure.operations.clone());
     let named = named.unwrap_or_default();
     let culprits = named.iter().filter(|(_, named)| named.is_culprit);
-    let culprits: BTreeSet<u64> = culprits.map(|(invoked, _)| *invoked).collect();
+    let culprits: SortedSet<u64> = culprits.map(|(invoked, _)| *invoked).collect();
     let ranks = linearization::ranks(records, &culprits);
     for record in records {
         let Some((history, entry)) = history_entry(record) else {

@@ -1,7 +1,6 @@
 //! The process tree: one row per path and node, and one bar per process.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
@@ -52,9 +51,9 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
 /// Assigns rows to processes. A restarted process reuses the row of its path.
 #[derive(Default)]
 struct Tree {
-    rows: BTreeMap<ProcessId, Row>,
+    rows: SortedMap<ProcessId, Row>,
     /// The record index of the first process with each path.
-    first: BTreeMap<(NodeId, Vec<String>), u64>,
+    first: SortedMap<(NodeId, Vec<String>), u64>,
 }
 
 impl Tree {

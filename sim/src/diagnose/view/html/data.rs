@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::EVENTS_MAX;
@@ -157,7 +158,7 @@ pub(crate) fn omit_traffic(
         .filter(|record| is_traffic(record))
         .map(|record| record.index.abs_diff(focus.record))
         .collect();
-    distances.sort_unstable_by(|left, right| right.cmp(left));
+    distances.compact_sort_by(|left, right| right.cmp(left));
     let too_far = distances.get(too_many - 1).copied().unwrap_or(0);
     let before = positions.len();
     positions.retain(|position| {

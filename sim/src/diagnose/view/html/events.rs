@@ -1,8 +1,7 @@
 //! A compact encoding of events that stores repeated text only once.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
+use steadfast::collections::SortedMap;
 
 use crate::trace::render::{Domain, Marks, Options, domain};
 use crate::trace::{NetEvent, Record, TraceEvent};
@@ -39,8 +38,8 @@ pub(super) struct Events {
 /// Lookup tables for deduplicating places and templates.
 #[derive(Default)]
 struct Interned {
-    places: BTreeMap<String, usize>,
-    templates: BTreeMap<(Domain, String), usize>,
+    places: SortedMap<String, usize>,
+    templates: SortedMap<(Domain, String), usize>,
 }
 
 impl Events {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::coordination::{FencingToken, LockKind};
 use steadfast::event::{CoordinationEvent, Event, LockEvent, ProcessEvent, StoreEvent};
 use steadfast::process::{ExitReason, ProcessId};
@@ -129,7 +130,7 @@ fn process(node: u32, local: u64) -> ProcessId {
 
 fn line(fields: &[(&str, &str)]) -> String {
     let fields = fields.iter().map(|(name, value)| (*name, *value));
-    let fields: std::collections::BTreeMap<&str, &str> = fields.collect();
+    let fields: SortedMap<&str, &str> = fields.collect();
     let json = serde_json::to_string(&fields).expect("strings always serialize");
     format!("history registers {json}")
 }

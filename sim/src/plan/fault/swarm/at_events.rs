@@ -1,5 +1,7 @@
 //! Swarm episodes that are triggered by events and target the node where the event occurs.
 
+use steadfast::collections::CompactSort;
+
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes, one_of};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
@@ -101,7 +103,7 @@ fn kinds_at_events(generator: &Generator<'_>, key: Key) -> Vec<FaultKind> {
         (unit.powf(1.0 / f64::from(weight)), kind)
     });
     let mut ranked: Vec<_> = ranked.collect();
-    ranked.sort_by(|(left, _), (right, _)| right.total_cmp(left));
+    ranked.compact_sort_by(|(left, _), (right, _)| right.total_cmp(left));
     ranked.truncate(1 + key.with_text("kinds").below(KINDS_MAX) as usize);
     ranked.into_iter().map(|(_, kind)| kind).collect()
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::at_events::{at_events, chains};
@@ -43,7 +44,7 @@ impl<'a> Generator<'a> {
         episodes.extend(extended(self));
         episodes.extend(chains(self));
         episodes.truncate(Swarm::EPISODES_MAX);
-        episodes.sort_by_key(|episode| match episode.start {
+        episodes.compact_sort_by_key(|episode| match episode.start {
             Start::At(at) => (0, at),
             Start::On { count, .. } => (1, Duration::from_secs(u64::from(count))),
         });
@@ -103,7 +104,7 @@ impl<'a> Generator<'a> {
             return kinds;
         }
         let count = 1 + self.part("kinds").below(kinds.len() as u64) as usize;
-        kinds.sort_by(|(left, left_weight), (right, right_weight)| {
+        kinds.compact_sort_by(|(left, left_weight), (right, right_weight)| {
             let rank = |kind: FaultKind, weight: u32| {
                 let unit = self.part("mixture").with(kind as u64).unit();
                 unit.powf(1.0 / f64::from(weight))
@@ -205,7 +206,7 @@ impl<'a> Generator<'a> {
     /// is a single node.
     fn halves(&self, key: Key) -> (Vec<NodeId>, Vec<NodeId>) {
         let mut left = self.nodes.clone();
-        left.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        left.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
         let upper = left.len().saturating_sub(1) as u64;
         let size = 1 + key.with_text("size").below(upper) as usize;
         let right = left.split_off(size.min(left.len()));

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
+
 use super::fault_kind::FaultKind;
 use super::generator::{Generator, extra_indexes, log_uniform, one_of};
 use crate::fault::{Episode, Target};
@@ -48,11 +50,11 @@ fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     match pattern {
         Pattern::Across => {
             let mut nodes = generator.nodes.clone();
-            nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+            nodes.compact_sort_by_key(|node| key.with(u64::from(node.0)).bits());
             nodes.truncate(4);
             let count = nodes.len() as u32;
             let mut order: Vec<u32> = (1..=count).collect();
-            order.sort_by_key(|rank| key.with_text("end").with(u64::from(*rank)).bits());
+            order.compact_sort_by_key(|rank| key.with_text("end").with(u64::from(*rank)).bits());
             let episodes = (0..).zip(nodes).zip(order).map(|((index, node), rank)| {
                 let end = begin + step * (count + rank);
                 let start = begin + step * index;

@@ -1,8 +1,8 @@
 //! Tests of swarms.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::config::Swarm;
@@ -25,7 +25,7 @@ fn draw(swarm: &Swarm, seed: u64) -> Vec<Episode> {
     swarm.draw(seed, &Topology::new(5))
 }
 
-fn words(episodes: &[Episode]) -> BTreeSet<&'static str> {
+fn words(episodes: &[Episode]) -> SortedSet<&'static str> {
     episodes
         .iter()
         .map(|episode| episode.fault.word())
@@ -46,7 +46,7 @@ fn generated_episodes_are_valid() {
 
 #[test]
 fn episodes_depend_only_on_the_seed() {
-    let swarms: BTreeSet<_> = (0..SEEDS)
+    let swarms: SortedSet<_> = (0..SEEDS)
         .map(|seed| {
             let episodes = draw(&everything(), seed);
             assert_eq!(episodes, draw(&everything(), seed));
@@ -60,7 +60,7 @@ fn episodes_depend_only_on_the_seed() {
 #[test]
 fn each_kind_occurs_in_some_seeds_and_not_in_others() {
     let swarms: Vec<_> = (0..SEEDS).map(|seed| draw(&everything(), seed)).collect();
-    let all: BTreeSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
+    let all: SortedSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
     assert_eq!(all.len(), 17, "{all:?}");
     for word in all {
         let with = swarms.iter().filter(|swarm| words(swarm).contains(word));
@@ -156,7 +156,7 @@ fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
 fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
     let swarm = everything().on_events(1.0, ["disk.sync"]);
     let extended = swarm.clone().extended(2.0, ExtendedFaultKind::ALL);
-    let (mut faults, mut crashes) = (BTreeSet::new(), 0);
+    let (mut faults, mut crashes) = (SortedSet::new(), 0);
     for seed in 0..SEEDS {
         let mut plan = Plan::new("swarm", seed, 5);
         plan.episodes = draw(&extended, seed);
@@ -187,7 +187,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
 #[test]
 fn slow_disks_leave_the_other_episodes_unchanged() {
     let is_of_disk = |episode: &Episode| episode.target.is_disk();
-    let mut faults = BTreeSet::new();
+    let mut faults = SortedSet::new();
     for seed in 0..SEEDS {
         let mut episodes = draw(&everything().slow_disks(2.0), seed);
         let disks = episodes.iter().filter(|episode| is_of_disk(episode));
@@ -244,10 +244,10 @@ fn triggered_episodes_and_sequences_leave_the_other_episodes_unchanged() {
 #[test]
 fn sequence_across_nodes_heals_in_varying_order() {
     let swarm = Swarm::of(&[FaultKind::Cut]).calm(1.0).sequences(0.5);
-    let mut orders = BTreeSet::new();
+    let mut orders = SortedSet::new();
     for seed in 0..SEEDS {
         let episodes = draw(&swarm, seed);
-        let nodes: BTreeSet<_> = episodes.iter().flat_map(|e| e.target.nodes()).collect();
+        let nodes: SortedSet<_> = episodes.iter().flat_map(|e| e.target.nodes()).collect();
         if nodes.len() < 4 || episodes.len() != 4 {
             continue;
         }
@@ -283,7 +283,7 @@ fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
     let rolling = Vec::from_iter(plans.filter(|episodes| episodes.len() > 1));
     assert!(!rolling.is_empty());
     for episodes in rolling {
-        let nodes = BTreeSet::from_iter(episodes.iter().flat_map(|it| it.target.nodes()));
+        let nodes = SortedSet::from_iter(episodes.iter().flat_map(|it| it.target.nodes()));
         assert_eq!((nodes.len(), episodes.len()), (5, 5));
         for pair in episodes.windows(2) {
             let (Start::At(first), Start::At(second)) = (&pair[0].start, &pair[1].start) else {
@@ -298,7 +298,7 @@ fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
 fn each_episode_of_a_chain_waits_for_the_events_of_the_previous_one() {
     let swarm = everything().calm(1.0).chains(0.5);
     let swarm = swarm.on_events(0.0, ["store.led", "disk.sync"]);
-    let mut lens = BTreeSet::new();
+    let mut lens = SortedSet::new();
     for seed in 0..SEEDS {
         let mut plan = Plan::new("swarm", seed, 5);
         plan.episodes = draw(&swarm, seed);

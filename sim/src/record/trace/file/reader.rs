@@ -47,7 +47,10 @@ struct Lines<'a> {
     line: u64,
 }
 
+// The methods that parse are `#[inline]`, so that only the packages that read trace files compile
+// the deserialization of every event.
 impl Lines<'_> {
+    #[inline]
     fn header(&mut self) -> Result<Header, TraceFileError> {
         let expected = "the header";
         let Some(bytes) = self.bytes()? else {
@@ -69,6 +72,7 @@ impl Lines<'_> {
         }
     }
 
+    #[inline]
     fn next(&mut self, expected: &'static str) -> Result<Line, TraceFileError> {
         match self.bytes()? {
             Some(bytes) => self.parse(&bytes),
@@ -110,6 +114,7 @@ impl Lines<'_> {
         Ok(Some(bytes))
     }
 
+    #[inline]
     fn parse(&self, bytes: &[u8]) -> Result<Line, TraceFileError> {
         serde_json::from_slice(bytes).map_err(|error| {
             let text = error.to_string();

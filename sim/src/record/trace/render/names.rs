@@ -1,9 +1,9 @@
 //! Logical names of processes, tasks and faults, collected from the records.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
@@ -20,11 +20,11 @@ struct ProcessName {
 /// The names defined by the records so far.
 #[derive(Default)]
 pub(super) struct Names {
-    processes: BTreeMap<ProcessId, ProcessName>,
-    occurrences: BTreeMap<(NodeId, Incarnation, Label), u64>,
-    tasks: BTreeMap<TaskId, Label>,
-    faults: BTreeMap<u32, &'static str>,
-    incarnations: BTreeMap<NodeId, Incarnation>,
+    processes: SortedMap<ProcessId, ProcessName>,
+    occurrences: SortedMap<(NodeId, Incarnation, Label), u64>,
+    tasks: SortedMap<TaskId, Label>,
+    faults: SortedMap<u32, &'static str>,
+    incarnations: SortedMap<NodeId, Incarnation>,
 }
 
 impl Names {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::coordination::LockKind;
 use steadfast::event::{CoordinationEvent, Event, LockEvent, SupervisionEvent};
 use steadfast::process::ExitReason;
@@ -110,7 +111,7 @@ fn every_event_renders_as_one_distinct_line() {
     let text = render(&records, Options::FULL.without_times());
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), records.len());
-    let distinct: std::collections::BTreeSet<_> = lines.iter().collect();
+    let distinct: SortedSet<_> = lines.iter().collect();
     assert_eq!(distinct.len(), lines.len());
     insta::assert_snapshot!("render__every_event", text);
 }

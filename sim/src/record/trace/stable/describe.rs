@@ -3,13 +3,13 @@
 //! Events are read through their serialized form. Its variant and field names are a stored
 //! format, so the text is as stable as trace files are.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::FailureId;
 use steadfast::membership::Member;
@@ -136,16 +136,16 @@ pub(super) struct Line {
     pub(super) text: String,
 }
 
-type Fields = BTreeMap<String, Value>;
+type Fields = SortedMap<String, Value>;
 
 /// Turns records into lines, naming processes by their paths.
 pub(super) struct Describer<'a> {
-    paths: BTreeMap<ProcessId, &'a Label>,
+    paths: SortedMap<ProcessId, &'a Label>,
 }
 
 impl<'a> Describer<'a> {
     pub(super) fn new(records: &'a [Record]) -> Self {
-        let mut paths = BTreeMap::new();
+        let mut paths = SortedMap::new();
         for Record { event, .. } in records {
             if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
                 process, path, ..
@@ -249,7 +249,7 @@ impl<'a> Describer<'a> {
                 Ok(duration) => format!("{duration:?}"),
                 Err(_) => {
                     // `serde_json` keeps insertion order if any crate enables that feature.
-                    let sorted: BTreeMap<_, _> = fields.iter().collect();
+                    let sorted: SortedMap<_, _> = fields.iter().collect();
                     let field = |(name, value): (&String, &Value)| {
                         let inner = if is_variant(name) { "" } else { name };
                         format!("{} {}", words(name), self.value(inner, value, node))

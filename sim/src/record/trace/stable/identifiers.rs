@@ -1,7 +1,7 @@
 //! Renumbers the identifiers in a text. Error messages and notes contain them too, so they
 //! are found by their `Display` forms and not by the fields of events.
 
-use std::collections::{BTreeMap, BTreeSet};
+use steadfast::collections::{SortedMap, SortedSet};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -30,16 +30,16 @@ type Id = (Kind, [u64; 3]);
 
 /// The numbers assigned so far, counted from 1 for each kind.
 pub(super) struct Numbering {
-    numbers: BTreeMap<Id, usize>,
-    counts: BTreeMap<Kind, usize>,
+    numbers: SortedMap<Id, usize>,
+    counts: SortedMap<Kind, usize>,
     keeps_node_names: bool,
 }
 
 impl Numbering {
     pub(super) const fn new(keeps_node_names: bool) -> Self {
         Self {
-            numbers: BTreeMap::new(),
-            counts: BTreeMap::new(),
+            numbers: SortedMap::new(),
+            counts: SortedMap::new(),
             keeps_node_names,
         }
     }
@@ -49,7 +49,7 @@ impl Numbering {
     pub(super) fn rank<'a>(&mut self, texts: impl Iterator<Item = &'a str>) {
         let ids = texts.flat_map(pieces).filter_map(|(_, id)| id);
         let ordered = ids.filter(|(kind, _)| matches!(kind, Kind::Token | Kind::Revision));
-        for id in ordered.collect::<BTreeSet<_>>() {
+        for id in ordered.collect::<SortedSet<_>>() {
             self.assign(id);
         }
     }

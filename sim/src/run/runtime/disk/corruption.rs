@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::{FileName, NodeId};
 
 use super::Disk;
@@ -49,7 +50,7 @@ fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
         Some((sequence, file))
     });
     let mut synced: Vec<_> = synced.collect();
-    synced.sort_by_key(|(sequence, _)| Reverse(*sequence));
+    synced.compact_sort_by_key(|(sequence, _)| Reverse(*sequence));
     let (_, file) = choose_recent(key.with_text("file"), &synced)?;
     let damage = match (file, how) {
         (File::Path(path), Corruption::RemoveFile) => remove_path(&mut disk.tree, path),

@@ -11,8 +11,7 @@ mod files;
 mod mirror;
 mod storage;
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::runtime::FileName;
 
 use self::file_content::{FileContent, Survivors};
@@ -46,9 +45,9 @@ pub(crate) struct Loss {
 /// whole run. A run uses few names.
 #[derive(Debug)]
 pub(crate) struct Disk {
-    files: BTreeMap<FileName, File>,
+    files: SortedMap<FileName, File>,
     /// Operation counts for listings, by prefix, and for paths.
-    lists: BTreeMap<String, u64>,
+    lists: SortedMap<String, u64>,
     /// The path-based file system.
     pub(super) tree: FileTree,
     /// The time until which a limited throughput is reserved, in nanoseconds.
@@ -58,8 +57,8 @@ pub(crate) struct Disk {
 impl Disk {
     pub(crate) const fn new() -> Self {
         Self {
-            files: BTreeMap::new(),
-            lists: BTreeMap::new(),
+            files: SortedMap::new(),
+            lists: SortedMap::new(),
             tree: FileTree::new(),
             busy_until: 0,
         }
@@ -156,6 +155,8 @@ impl Disk {
 
 #[cfg(test)]
 mod tests {
+    use steadfast::collections::SortedSet;
+
     use super::*;
 
     fn name(text: &str) -> FileName {
@@ -242,7 +243,7 @@ mod tests {
 
     #[test]
     fn torn_tail_is_a_prefix_of_the_changes() {
-        let mut seen = std::collections::BTreeSet::new();
+        let mut seen = SortedSet::new();
         for seed in 0..400 {
             let (mut disk, file) = (Disk::new(), name("a"));
             disk.content(&file).replace(b"old");

@@ -1,7 +1,6 @@
 //! Limited bandwidth: the queues in front of slow links and uplinks.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use crate::fault::ExtendedFault;
@@ -16,9 +15,9 @@ type QueueId = (u32, NodeId, Option<NodeId>);
 #[derive(Debug, Default)]
 pub(crate) struct Bandwidth {
     /// The time at which each queue will have transmitted its last byte.
-    busy_until: BTreeMap<QueueId, u64>,
+    busy_until: SortedMap<QueueId, u64>,
     /// The latest arrival time on each limited link.
-    last_arrival: BTreeMap<(NodeId, NodeId), u64>,
+    last_arrival: SortedMap<(NodeId, NodeId), u64>,
 }
 
 /// Returns the time that `len` bytes take at a nonzero rate, in nanoseconds.

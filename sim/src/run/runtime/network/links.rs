@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::{NodeId, Port};
 
 use crate::plan::{Key, Plan};
@@ -213,7 +214,7 @@ impl Links {
         let mut found: Vec<_> = matching
             .map(|(slot, message)| (message.id, message.copy, slot))
             .collect();
-        found.sort_unstable();
+        found.compact_sort();
         found.into_iter().map(|(id, _, slot)| (id, slot)).collect()
     }
 

@@ -1,12 +1,12 @@
 //! The lifecycle of programs on simulated nodes: start, termination signal and exit.
 
-use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::instance::{NodeInstance, SimRuntime};
@@ -46,7 +46,7 @@ pub(crate) struct Program {
     pub(crate) service: Option<Service>,
     pub(crate) probe: Option<Probe>,
     /// The names of the host or the clients, by the ordinals of their main tasks.
-    pub(crate) main_tasks: BTreeMap<u64, Label>,
+    pub(crate) main_tasks: SortedMap<u64, Label>,
 }
 
 impl Program {

@@ -1,7 +1,8 @@
 //! Which addresses a bound socket receives on, and which bindings conflict.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use steadfast::collections::SortedMap;
 
 use crate::plan::SimulationModel;
 
@@ -27,7 +28,7 @@ pub(super) fn overlap(model: SimulationModel, one: Bound, other: Bound) -> bool 
 /// Returns the binding that receives packets for `to`, either exactly or by wildcard.
 pub(super) fn bound_at<T>(
     model: SimulationModel,
-    bindings: &BTreeMap<Bound, T>,
+    bindings: &SortedMap<Bound, T>,
     to: SocketAddr,
 ) -> Option<Bound> {
     let address = match to.ip().to_canonical() {
@@ -55,20 +56,20 @@ pub(super) fn reported(model: SimulationModel, bound: Bound, address: SocketAddr
 }
 
 /// Returns whether any socket is bound to the port.
-pub(super) fn has_port<T>(bindings: &BTreeMap<Bound, T>, port: u16) -> bool {
+pub(super) fn has_port<T>(bindings: &SortedMap<Bound, T>, port: u16) -> bool {
     on_port(bindings, port).next().is_some()
 }
 
 /// Returns whether the binding `new` conflicts with an existing one.
 pub(super) fn is_in_use<T>(
     model: SimulationModel,
-    bindings: &BTreeMap<Bound, T>,
+    bindings: &SortedMap<Bound, T>,
     new: Bound,
 ) -> bool {
     on_port(bindings, new.0).any(|bound| overlap(model, bound, new))
 }
 
-fn on_port<T>(bindings: &BTreeMap<Bound, T>, port: u16) -> impl Iterator<Item = Bound> {
+fn on_port<T>(bindings: &SortedMap<Bound, T>, port: u16) -> impl Iterator<Item = Bound> {
     let from_port = bindings.range((port, ANY_V4)..).map(|(bound, _)| *bound);
     from_port.take_while(move |bound| bound.0 == port)
 }

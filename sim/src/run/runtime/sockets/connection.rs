@@ -3,9 +3,10 @@
 //! Its inputs are the program's calls, incoming segments and the current time; its output
 //! is the segments to send. It has no access to links, tasks or clocks.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use nix::errno::Errno;
+use steadfast::collections::SortedMap;
 
 use super::readiness::Readiness;
 use super::variation::TcpVariation;
@@ -148,7 +149,7 @@ pub(crate) struct Connection {
     /// The offset up to which a peek has returned data. Reads do not stop short of it.
     peeked: u64,
     /// Segments received out of order.
-    out_of_order: BTreeMap<u64, Vec<u8>>,
+    out_of_order: SortedMap<u64, Vec<u8>>,
     /// The end offset of the peer's stream, once known.
     end: Option<u64>,
     /// The most recently advertised end of the receive window.

@@ -3,13 +3,14 @@
 //! It keeps running while a node is paused, and after its program exits or is killed. It
 //! stops when the node loses power.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::task::Waker;
 
 use nix::errno::Errno;
 use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::address::{address_of, host_at};
@@ -27,7 +28,7 @@ use crate::trace::{RunEvent, TraceEvent};
 /// The sockets of all hosts.
 pub(crate) struct Sockets {
     /// Hosts by registered name.
-    pub(super) names: BTreeMap<String, NodeId>,
+    pub(super) names: SortedMap<String, NodeId>,
     pub(super) hosts: Vec<HostSockets>,
     ends: Slab<Endpoint>,
     /// The number of sockets created, used to assign unique numbers.
@@ -45,11 +46,11 @@ pub(super) struct HostSockets {
     survived_crash: bool,
     /// The bindings of TCP sockets that were bound explicitly, by socket number, and whether
     /// they have `SO_REUSEADDR`.
-    pub(super) reserved: BTreeMap<u64, (Bound, bool)>,
-    listeners: BTreeMap<Bound, Listener>,
-    pub(super) udp: BTreeMap<Bound, BoundUdp>,
+    pub(super) reserved: SortedMap<u64, (Bound, bool)>,
+    listeners: SortedMap<Bound, Listener>,
+    pub(super) udp: SortedMap<Bound, BoundUdp>,
     /// The local ports of outgoing connections.
-    ports: BTreeSet<u16>,
+    ports: SortedSet<u16>,
     last_port: u16,
 }
 
@@ -100,7 +101,7 @@ impl Sockets {
 
     pub(crate) fn new(hosts: usize) -> Self {
         Self {
-            names: BTreeMap::new(),
+            names: SortedMap::new(),
             hosts: std::iter::repeat_with(HostSockets::default)
                 .take(hosts)
                 .collect(),

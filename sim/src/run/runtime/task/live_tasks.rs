@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
+use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
 use super::{LiveTask, describe};
@@ -40,7 +41,7 @@ pub(crate) fn live_tasks(state: &State) -> Vec<String> {
             (rank, id, Some((*ordinal, task)))
         }));
     }
-    tasks.sort_by_key(|(rank, ..)| *rank);
+    tasks.compact_sort_by_key(|(rank, ..)| *rank);
     let lines = tasks.into_iter().take(Outcome::TASKS_MAX);
     let lines = lines.map(|(_, id, task)| match task {
         None => boot(state, id),

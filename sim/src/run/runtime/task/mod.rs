@@ -16,6 +16,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use steadfast::Label;
+use steadfast::collections::SortedMap;
 use steadfast::runtime::audit::{Evidence, WorkEvidence};
 use steadfast::runtime::{
     BoxFuture, NodeId, Spawner, TaskEnd, TaskHandle, supervised_boxed_task, supervised_task,
@@ -274,7 +275,7 @@ impl<F, S: Fn() -> bool + Send + 'static> Drop for SimTask<F, S> {
 
 /// A cache of source locations as machine-independent labels.
 #[derive(Default)]
-pub(crate) struct LocationLabels(std::collections::BTreeMap<(&'static str, u32), Label>);
+pub(crate) struct LocationLabels(SortedMap<(&'static str, u32), Label>);
 
 impl LocationLabels {
     pub(crate) fn label(&mut self, place: &'static Location<'static>) -> Label {

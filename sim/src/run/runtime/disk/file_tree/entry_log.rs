@@ -7,9 +7,10 @@
 //! - A directory is removed only after it became empty.
 //! - An entry moves to another directory only after that directory became reachable.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+
+use steadfast::collections::{SortedMap, SortedSet};
 
 use super::{DirectoryId, Entry, Names, ROOT};
 
@@ -35,7 +36,7 @@ impl Change {
         self.from.iter().chain(&self.to).map(|(link, _)| link)
     }
 
-    fn apply(self, links: &mut BTreeMap<Link, Entry>) {
+    fn apply(self, links: &mut SortedMap<Link, Entry>) {
         if let Some((link, _)) = self.from {
             links.remove(&link);
         }
@@ -48,17 +49,17 @@ impl Change {
 /// The directory entries that survive a crash, and the changes since.
 #[derive(Debug)]
 pub(super) struct EntryLog {
-    durable: BTreeMap<Link, Entry>,
+    durable: SortedMap<Link, Entry>,
     /// The unsynced changes by position.
-    pending: BTreeMap<u64, Change>,
+    pending: SortedMap<u64, Change>,
     end: u64,
 }
 
 impl EntryLog {
     pub(super) const fn new() -> Self {
         Self {
-            durable: BTreeMap::new(),
-            pending: BTreeMap::new(),
+            durable: SortedMap::new(),
+            pending: SortedMap::new(),
             end: 0,
         }
     }
@@ -101,23 +102,23 @@ impl EntryLog {
 
     /// Makes the changes to one directory before `end` durable, with their dependencies.
     pub(super) fn sync_folder(&mut self, folder: DirectoryId, end: u64) {
-        self.sync_selected(BTreeSet::from([folder]), BTreeSet::new(), end);
+        self.sync_selected(SortedSet::from([folder]), SortedSet::new(), end);
     }
 
     /// Makes the changes from `start` on durable, with their dependencies.
     pub(super) fn sync_since(&mut self, start: u64) {
         let changes = self.pending.range(start..);
         let links = changes.flat_map(|(_, change)| change.links().cloned());
-        self.sync_selected(BTreeSet::new(), links.collect(), self.end);
+        self.sync_selected(SortedSet::new(), links.collect(), self.end);
     }
 
     fn sync_selected(
         &mut self,
-        mut folders: BTreeSet<DirectoryId>,
-        mut links: BTreeSet<Link>,
+        mut folders: SortedSet<DirectoryId>,
+        mut links: SortedSet<Link>,
         end: u64,
     ) {
-        let mut covered = BTreeSet::new();
+        let mut covered = SortedSet::new();
         for (position, change) in self.pending.range(..end).rev() {
             let is_needed = |link: &Link| folders.contains(&link.0) || links.contains(link);
             if change.links().any(is_needed) {
@@ -135,9 +136,9 @@ impl EntryLog {
     /// Applies a crash. The unsynced change with index `i` survives if `persists(i)` and all
     /// of its dependencies survive. Returns all remaining entries, and the paths that
     /// surviving changes created.
-    pub(super) fn crash(&mut self, persists: impl Fn(u64) -> bool) -> (Names, BTreeSet<PathBuf>) {
-        let mut created = BTreeSet::new();
-        let (mut folders, mut links) = (BTreeSet::new(), BTreeSet::new());
+    pub(super) fn crash(&mut self, persists: impl Fn(u64) -> bool) -> (Names, SortedSet<PathBuf>) {
+        let mut created = SortedSet::new();
+        let (mut folders, mut links) = (SortedSet::new(), SortedSet::new());
         for (index, change) in (0..).zip(std::mem::take(&mut self.pending).into_values()) {
             let is_lost = |link: &Link| links.contains(link);
             let is_blocked = change.links().chain(&change.route).any(is_lost)

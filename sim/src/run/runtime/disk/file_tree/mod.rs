@@ -6,13 +6,13 @@ mod entry_log;
 mod tests;
 mod undone;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::ops::{Bound, Range};
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
 use nix::errno::Errno;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::FileName;
 
 use self::background::Background;
@@ -25,7 +25,7 @@ use crate::sync::Mutex;
 
 pub(super) use self::background::Write;
 
-type Names = BTreeMap<PathBuf, Entry>;
+type Names = SortedMap<PathBuf, Entry>;
 
 /// The identity of a directory, like an inode number.
 type DirectoryId = u64;
@@ -107,7 +107,7 @@ pub(crate) struct FileTree {
     log: EntryLog,
     pub(super) background: Background,
     /// The paths that disappeared in a crash and have not been created since.
-    undone: BTreeSet<PathBuf>,
+    undone: SortedSet<PathBuf>,
     /// The last ID of a directory or an open file.
     last_id: u64,
     /// The number of files created.
@@ -124,10 +124,10 @@ pub(crate) struct FileTree {
 impl FileTree {
     pub(super) const fn new() -> Self {
         Self {
-            names: BTreeMap::new(),
+            names: SortedMap::new(),
             log: EntryLog::new(),
             background: Background::new(),
-            undone: BTreeSet::new(),
+            undone: SortedSet::new(),
             last_id: ROOT,
             files: 0,
             model: SimulationModel::V1,
@@ -383,7 +383,7 @@ impl FileTree {
         self.undone.extend(before.keys().cloned());
         self.undone.retain(|path| !self.names.contains_key(path));
         // A new name that survives without its data also counts as torn.
-        let mut torn_paths = if reorders { created } else { BTreeSet::new() };
+        let mut torn_paths = if reorders { created } else { SortedSet::new() };
         for (path, entry) in &self.names {
             let survivors = survivors(&path.to_string_lossy());
             let lost = entry.content().map(|mut content| content.crash(survivors));
@@ -479,8 +479,8 @@ impl FileTree {
     }
 
     /// Returns the contents of the files that a crash can change.
-    fn unsynced_files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
-        let mut files = BTreeMap::new();
+    fn unsynced_files(&self) -> SortedMap<PathBuf, Vec<u8>> {
+        let mut files = SortedMap::new();
         for (path, entry) in &self.names {
             if let Ok(mut content) = entry.content() {
                 content.collect_mapped(0..usize::MAX);

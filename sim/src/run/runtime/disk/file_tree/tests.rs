@@ -1,5 +1,7 @@
 //! Tests of path operations and of the states that a crash can leave.
 
+use steadfast::collections::SortedSet;
+
 use super::*;
 
 const WRITE: OpenFlags = OpenFlags {
@@ -60,7 +62,7 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
 
 #[test]
 fn v1_torn_crash_may_keep_a_rename_without_the_data() {
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     for seed in 0..200 {
         let mut tree = FileTree::new();
         write(&mut tree, "/state", b"old");
@@ -110,7 +112,7 @@ fn outcomes(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -> String
         tree.crash(Some(Key::new(seed, "crash")));
         state(&tree)
     });
-    states.collect::<BTreeSet<_>>().into_iter().collect()
+    states.collect::<SortedSet<_>>().into_iter().collect()
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Describes the changes to directories that a crash has undone.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+use steadfast::collections::SortedMap;
 
 use super::{Entry, Names};
 
@@ -43,7 +44,7 @@ pub(super) fn describe(before: &Names, after: &Names) -> Vec<String> {
     sentences
 }
 
-fn paths_by_inode(names: &Names) -> BTreeMap<u64, &PathBuf> {
+fn paths_by_inode(names: &Names) -> SortedMap<u64, &PathBuf> {
     let paths = names.iter().map(|(path, entry)| (entry.inode(), path));
     paths.collect()
 }

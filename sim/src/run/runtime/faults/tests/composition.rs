@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::NodeId;
 
 use super::observed::chatter;
@@ -174,7 +175,7 @@ fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
         .triggers([Trigger::AbnormalExit, Trigger::NodeStarted(NodeId(2))])
         .intensity(12.0);
     let script = chatter().checkers(standard);
-    let mut effective = std::collections::BTreeSet::new();
+    let mut effective = SortedSet::new();
     for seed in 0..60 {
         let mut plan = plan([]);
         plan.seed = seed;

@@ -1,9 +1,9 @@
 //! Corruption of synced data, through both interfaces to a disk.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::{FileName, NodeId, Storage};
 
 use super::{episode, ms, node, plan};
@@ -177,7 +177,7 @@ fn zeroing_clears_one_aligned_page() {
 fn truncation_leaves_a_prefix_at_or_between_syncs() {
     for damages in damages(Corruption::Truncate) {
         let contents = damages.into_iter().map(|(_, content)| content.unwrap());
-        let lens: BTreeSet<_> = contents
+        let lens: SortedSet<_> = contents
             .inspect(|content| assert!(content.iter().all(|byte| *byte == 0xff)))
             .map(|content| content.len())
             .collect();

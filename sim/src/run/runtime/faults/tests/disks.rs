@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
 
 use super::{MILLISECOND, episode, ms, node, plan};
@@ -101,7 +102,7 @@ fn wiping_crash_deletes_synced_data() {
 #[test]
 fn torn_tail_leaves_a_seeded_prefix_or_zeros() {
     let torn = || episode(Fault::TornTail, node(1), 100, 900);
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = SortedSet::new();
     for seed in 0..40 {
         let (run, left) = survivors(vec![torn(), crash(false)], seed);
         let left = left.expect("the synced part is there");

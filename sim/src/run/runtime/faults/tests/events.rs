@@ -1,5 +1,6 @@
 //! Episodes that begin and end with events.
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::{FileName, NodeId, Storage};
 
 use super::observed::chatter;
@@ -135,7 +136,7 @@ fn event_peer_is_the_named_node_or_a_random_other() {
         to: NodeId(1),
     };
     assert_eq!(timeline(&run).0, Some(expected));
-    let mut peers = std::collections::BTreeSet::new();
+    let mut peers = SortedSet::new();
     for seed in 0..20 {
         let mut plan = plan([on(Trigger::NodeStarted(NodeId(2)), 1, cut, link.clone())]);
         plan.seed = seed;

@@ -1,7 +1,6 @@
 //! The observed outcome of each message in a run.
 
-use std::collections::BTreeMap;
-
+use steadfast::collections::SortedMap;
 use steadfast::failure::Severity;
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port};
 
@@ -21,8 +20,8 @@ pub(super) enum Effect {
 
 /// The send time and outcomes of every message, in arrival order.
 pub(super) struct Observed {
-    pub(super) sent: BTreeMap<MessageId, u64>,
-    pub(super) effects: BTreeMap<MessageId, Vec<Effect>>,
+    pub(super) sent: SortedMap<MessageId, u64>,
+    pub(super) effects: SortedMap<MessageId, Vec<Effect>>,
     /// All arrivals in order.
     pub(super) arrivals: Vec<MessageId>,
 }
@@ -30,15 +29,15 @@ pub(super) struct Observed {
 impl Observed {
     pub(super) fn new(run: &Run) -> Self {
         let mut observed = Self {
-            sent: BTreeMap::new(),
-            effects: BTreeMap::new(),
+            sent: SortedMap::new(),
+            effects: SortedMap::new(),
             arrivals: Vec::new(),
         };
         for record in &run.trace {
             let TraceEvent::Net(event) = &record.event else {
                 continue;
             };
-            let after = |sent: &BTreeMap<MessageId, u64>, id| record.time - sent[id];
+            let after = |sent: &SortedMap<MessageId, u64>, id| record.time - sent[id];
             let (id, effect) = match event {
                 NetEvent::Sent { message, .. } => {
                     observed.sent.insert(*message, record.time);

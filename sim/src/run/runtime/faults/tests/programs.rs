@@ -1,8 +1,8 @@
 //! Faults inside a program, and those that end it while its machine stays up.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
+use steadfast::collections::SortedSet;
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Observer, Storage};
 use steadfast::store::{KeyRange, LocalOptions, LocalStore, TransactError, WatchError};
 
@@ -100,7 +100,7 @@ fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
 #[test]
 fn some_fault_points_fire_on_the_target_during_the_episode() {
     const POINTS: [&str; 9] = ["a", "b", "c", "d", "e", "f", "g", "h", "store.error.x"];
-    let fired = Arc::new(Mutex::new(BTreeSet::new()));
+    let fired = Arc::new(Mutex::new(SortedSet::new()));
     let found = fired.clone();
     let script = script().drive(move |world| {
         let found = found.clone();
@@ -131,7 +131,7 @@ fn some_fault_points_fire_on_the_target_during_the_episode() {
 
 #[test]
 fn store_errors_are_those_that_an_engine_may_return() {
-    let seen = Arc::new(Mutex::new(BTreeSet::new()));
+    let seen = Arc::new(Mutex::new(SortedSet::new()));
     let found = seen.clone();
     let script = script().drive(move |world| {
         let found = found.clone();
