@@ -15,7 +15,7 @@ use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::records::note_text;
-use crate::fault::{Fault, Target};
+use crate::fault::{AnyFault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// The note in the first record of a run on operating-system processes.
@@ -189,21 +189,22 @@ impl ClockTolerance {
                 fault,
                 target,
             } => {
-                let (slow, drift) = match *fault {
-                    Fault::Slow { factor } => (factor.max(1.0), 0.0),
-                    Fault::ClockDrift { rate_ppm } => (1.0, rate_ppm as f64 / 1e6),
-                    Fault::Drop { .. }
-                    | Fault::Delay(_)
-                    | Fault::Duplicate { .. }
-                    | Fault::Reorder { .. }
-                    | Fault::Hold
-                    | Fault::Cut { .. }
-                    | Fault::Crash { .. }
-                    | Fault::Pause
-                    | Fault::ClockOffset { .. }
-                    | Fault::TornTail
-                    | Fault::DiskError { .. }
-                    | Fault::DiskFull => return,
+                let (slow, drift) = match fault.decode() {
+                    AnyFault::Slow { factor } => (factor.max(1.0), 0.0),
+                    AnyFault::ClockDrift { rate_ppm } => (1.0, rate_ppm as f64 / 1e6),
+                    AnyFault::Drop { .. }
+                    | AnyFault::Delay(_)
+                    | AnyFault::Duplicate { .. }
+                    | AnyFault::Reorder { .. }
+                    | AnyFault::Hold
+                    | AnyFault::Cut { .. }
+                    | AnyFault::Crash { .. }
+                    | AnyFault::Pause
+                    | AnyFault::ClockOffset { .. }
+                    | AnyFault::TornTail
+                    | AnyFault::DiskError { .. }
+                    | AnyFault::DiskFull
+                    | AnyFault::Extended(_) => return,
                 };
                 self.faults.push(ClockFault {
                     episode: *episode,
@@ -256,6 +257,7 @@ fn scaled(duration: Duration, factor: f64) -> u64 {
 mod tests {
     use super::*;
     use crate::check::fixture::{MS, Trace};
+    use crate::fault::Fault;
 
     const N1: NodeId = NodeId(1);
     const N2: NodeId = NodeId(2);

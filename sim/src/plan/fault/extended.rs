@@ -2,8 +2,8 @@
 //!
 //! Every type between a plan and its faults is exhaustive, so none can gain a variant or a
 //! field. An extended fault is therefore packed into values of [`Fault::Reorder`] that are
-//! not valid reorderings. Only this file knows the packing: all other code calls
-//! [`Fault::extended`], and serialized and debug output show the extended fault itself.
+//! not valid reorderings. Only this file knows the packing: the simulator matches on the
+//! result of `Fault::decode`, which is also the serialized and debug form.
 //!
 //! A separate list of faults beside the plan would not work: `Capsule`, `PlannedRun` and
 //! `run_plan` could not carry it, so replays would silently lose faults.
@@ -150,10 +150,6 @@ impl ExtendedFault {
         }
     }
 
-    pub(crate) const fn is_on_disk(self) -> bool {
-        matches!(self, Self::Corrupt(_) | Self::DiskThroughput { .. })
-    }
-
     /// Returns the rate in bytes per second, if the fault has one.
     pub(crate) const fn rate(self) -> Option<u64> {
         match self {
@@ -235,19 +231,5 @@ impl Fault {
             (7, 0) => ExtendedFault::FaultPoints,
             _ => return None,
         })
-    }
-
-    /// Returns whether the fault ends the node's program, and keeps it down while it is active.
-    pub(crate) const fn ends_program(&self) -> bool {
-        matches!(self, Self::Crash { .. })
-            || matches!(
-                self.extended(),
-                Some(ExtendedFault::Stop | ExtendedFault::Kill)
-            )
-    }
-
-    /// Returns whether the fault damages synced data.
-    pub(crate) const fn corrupts(&self) -> bool {
-        matches!(self.extended(), Some(ExtendedFault::Corrupt(_)))
     }
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::decoded::AnyFault;
 use super::episode::Target;
 use super::extended::ExtendedFault;
-use super::stored::StoredFault;
 
 /// The distribution of the latency that [`Fault::Delay`] adds to messages or disk
 /// operations.
@@ -42,7 +42,7 @@ pub enum Delay {
 /// Corruption of synced data, limited bandwidth and limited disk throughput are variants of
 /// [`ExtendedFault`], which converts into this type; see [`extended`](Self::extended).
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
-#[serde(from = "StoredFault", into = "StoredFault")]
+#[serde(from = "AnyFault", into = "AnyFault")]
 pub enum Fault {
     /// Messages are dropped at random.
     Drop {
@@ -110,27 +110,25 @@ impl Fault {
     /// Returns a one-word name for tables and traces.
     #[must_use]
     pub const fn word(&self) -> &'static str {
-        if let Some(extended) = self.extended() {
-            return extended.word();
-        }
-        match self {
-            Self::Drop { .. } => "drop",
-            Self::Delay(Delay::Uniform { .. }) => "delay_uniform",
-            Self::Delay(Delay::Exponential { .. }) => "delay_exponential",
-            Self::Delay(Delay::Bimodal { .. }) => "delay_bimodal",
-            Self::Duplicate { .. } => "duplicate",
-            Self::Reorder { .. } => "reorder",
-            Self::Hold => "hold",
-            Self::Cut { .. } => "cut",
-            Self::Crash { wipe_disk: false } => "crash",
-            Self::Crash { wipe_disk: true } => "crash_wiped",
-            Self::Pause => "pause",
-            Self::Slow { .. } => "slow",
-            Self::ClockOffset { .. } => "clock_offset",
-            Self::ClockDrift { .. } => "clock_drift",
-            Self::TornTail => "torn_tail",
-            Self::DiskError { .. } => "disk_error",
-            Self::DiskFull => "disk_full",
+        match self.decode() {
+            AnyFault::Drop { .. } => "drop",
+            AnyFault::Delay(Delay::Uniform { .. }) => "delay_uniform",
+            AnyFault::Delay(Delay::Exponential { .. }) => "delay_exponential",
+            AnyFault::Delay(Delay::Bimodal { .. }) => "delay_bimodal",
+            AnyFault::Duplicate { .. } => "duplicate",
+            AnyFault::Reorder { .. } => "reorder",
+            AnyFault::Hold => "hold",
+            AnyFault::Cut { .. } => "cut",
+            AnyFault::Crash { wipe_disk: false } => "crash",
+            AnyFault::Crash { wipe_disk: true } => "crash_wiped",
+            AnyFault::Pause => "pause",
+            AnyFault::Slow { .. } => "slow",
+            AnyFault::ClockOffset { .. } => "clock_offset",
+            AnyFault::ClockDrift { .. } => "clock_drift",
+            AnyFault::TornTail => "torn_tail",
+            AnyFault::DiskError { .. } => "disk_error",
+            AnyFault::DiskFull => "disk_full",
+            AnyFault::Extended(extended) => extended.word(),
         }
     }
 
@@ -149,28 +147,33 @@ impl Fault {
 
     /// Returns whether the fault affects messages rather than nodes.
     pub(crate) const fn is_on_links(&self) -> bool {
-        if let Some(extended) = self.extended() {
-            return matches!(extended, ExtendedFault::LinkBandwidth { .. });
-        }
         matches!(
-            self,
-            Self::Drop { .. }
-                | Self::Delay(_)
-                | Self::Duplicate { .. }
-                | Self::Reorder { .. }
-                | Self::Hold
-                | Self::Cut { .. }
+            self.decode(),
+            AnyFault::Drop { .. }
+                | AnyFault::Delay(_)
+                | AnyFault::Duplicate { .. }
+                | AnyFault::Reorder { .. }
+                | AnyFault::Hold
+                | AnyFault::Cut { .. }
+                | AnyFault::Extended(ExtendedFault::LinkBandwidth { .. })
         )
+    }
+
+    /// Returns whether the fault ends the node's program, and keeps it down while it is active.
+    pub(crate) const fn ends_program(&self) -> bool {
+        matches!(
+            self.decode(),
+            AnyFault::Crash { .. } | AnyFault::Extended(ExtendedFault::Stop | ExtendedFault::Kill)
+        )
+    }
+
+    /// Returns whether the fault damages synced data.
+    pub(crate) const fn corrupts(&self) -> bool {
+        matches!(self.decode(), AnyFault::Extended(ExtendedFault::Corrupt(_)))
     }
 
     /// Checks the parameters. The error holds the field, its value and its allowed range.
     pub(crate) fn validate(&self) -> Result<(), (&'static str, String, &'static str)> {
-        if let Some(extended) = self.extended() {
-            return match extended.rate() {
-                Some(0) => Err(("bytes_per_second", "0".to_owned(), "at least 1")),
-                Some(_) | None => Ok(()),
-            };
-        }
         let unit = |what, value: f64| {
             if (0.0..=1.0).contains(&value) {
                 Ok(())
@@ -178,33 +181,37 @@ impl Fault {
                 Err((what, value.to_string(), "from 0 to 1"))
             }
         };
-        match *self {
-            Self::Drop { probability }
-            | Self::Duplicate { probability }
-            | Self::Reorder { probability, .. }
-            | Self::DiskError { probability } => unit("probability", probability),
-            Self::Delay(Delay::Bimodal {
+        match self.decode() {
+            AnyFault::Drop { probability }
+            | AnyFault::Duplicate { probability }
+            | AnyFault::Reorder { probability, .. }
+            | AnyFault::DiskError { probability } => unit("probability", probability),
+            AnyFault::Delay(Delay::Bimodal {
                 slow_probability, ..
             }) => unit("slow_probability", slow_probability),
-            Self::Delay(Delay::Uniform { min, max }) if min > max => {
+            AnyFault::Delay(Delay::Uniform { min, max }) if min > max => {
                 Err(("min", format!("{min:?}"), "at most max"))
             }
-            Self::Slow { factor } if !(1.0..=1e6).contains(&factor) => {
+            AnyFault::Slow { factor } if !(1.0..=1e6).contains(&factor) => {
                 Err(("factor", factor.to_string(), "from 1 to 1000000"))
             }
-            Self::ClockDrift { rate_ppm } if rate_ppm.abs() > 900_000 => {
+            AnyFault::ClockDrift { rate_ppm } if rate_ppm.abs() > 900_000 => {
                 Err(("rate_ppm", rate_ppm.to_string(), "from -900000 to 900000"))
             }
-            Self::Delay(_)
-            | Self::Hold
-            | Self::Cut { .. }
-            | Self::Crash { .. }
-            | Self::Pause
-            | Self::Slow { .. }
-            | Self::ClockOffset { .. }
-            | Self::ClockDrift { .. }
-            | Self::TornTail
-            | Self::DiskFull => Ok(()),
+            AnyFault::Extended(extended) if extended.rate() == Some(0) => {
+                Err(("bytes_per_second", "0".to_owned(), "at least 1"))
+            }
+            AnyFault::Delay(_)
+            | AnyFault::Hold
+            | AnyFault::Cut { .. }
+            | AnyFault::Crash { .. }
+            | AnyFault::Pause
+            | AnyFault::Slow { .. }
+            | AnyFault::ClockOffset { .. }
+            | AnyFault::ClockDrift { .. }
+            | AnyFault::TornTail
+            | AnyFault::DiskFull
+            | AnyFault::Extended(_) => Ok(()),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! Fault injection: faults, their targets and triggers, and random fault generation.
 
+mod decoded;
 mod episode;
 mod extended;
 mod kind;
-mod stored;
 mod swarm;
 mod trigger;
 
+pub(crate) use decoded::AnyFault;
 pub use episode::{Episode, Start, Target};
 pub(crate) use episode::{Placeholders, describe_node};
 pub use extended::{Corruption, ExtendedFault, ExtendedFaultKind};

@@ -16,7 +16,7 @@ use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
 use self::pattern::EventPattern;
-use crate::fault::{Episode, ExtendedFault, Fault, Placeholders, Start, Target};
+use crate::fault::{AnyFault, Episode, ExtendedFault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
 use crate::plan::{Key, Plan};
 use crate::record::EpisodeReport;
@@ -54,7 +54,7 @@ struct EpisodeState {
 pub(crate) struct LinkFault {
     pub(crate) episode: u32,
     pub(crate) key: u64,
-    pub(crate) fault: Fault,
+    pub(crate) fault: AnyFault,
 }
 
 /// The start or end of the episode with this index. Starts are ordered before ends.
@@ -314,10 +314,7 @@ impl Injector {
             return Vec::new();
         }
         let applies = |Episode { fault, target, .. }: &Episode| {
-            if matches!(
-                fault.extended(),
-                Some(ExtendedFault::UplinkBandwidth { .. })
-            ) {
+            if let AnyFault::Extended(ExtendedFault::UplinkBandwidth { .. }) = fault.decode() {
                 return target.covers_node(from) && !is_healed(from);
             }
             fault.is_on_links() && target.covers_link(from, to)
@@ -329,7 +326,7 @@ impl Injector {
             .map(|(episode, state)| LinkFault {
                 episode,
                 key: state.key,
-                fault: state.episode.fault,
+                fault: state.episode.fault.decode(),
             })
             .collect()
     }

@@ -1,6 +1,6 @@
 //! The combined effect of all active episodes on one node.
 
-use crate::fault::{Delay, ExtendedFault, Fault};
+use crate::fault::{AnyFault, Delay, ExtendedFault, Fault};
 
 /// The active faults of one node. Each list holds the contributing episodes.
 #[derive(Debug, Clone, PartialEq)]
@@ -85,56 +85,58 @@ impl NodeFaults {
 
     /// Adds a fault that targets the node.
     pub(crate) fn add(&mut self, episode: u32, key: u64, fault: &Fault) {
-        if let Some(ExtendedFault::DiskThroughput { bytes_per_second }) = fault.extended() {
-            let limit = DiskThroughput {
-                bytes_per_second,
-                episode,
-            };
-            self.disk_throughput = Some(self.disk_throughput.map_or(limit, |it| it.min(limit)));
-        }
-        if let Some(extended @ (ExtendedFault::StoreErrors | ExtendedFault::FaultPoints)) =
-            fault.extended()
-        {
-            self.points.push(FaultPoints {
-                episode,
-                key,
-                are_store_errors: extended == ExtendedFault::StoreErrors,
-            });
-        }
         if fault.ends_program() {
             self.crash.push(episode);
         }
-        match *fault {
-            Fault::Crash { .. } => self.is_machine_down = true,
-            Fault::Pause => self.pause.push(episode),
-            Fault::Slow { factor } => {
+        match fault.decode() {
+            AnyFault::Crash { .. } => self.is_machine_down = true,
+            AnyFault::Pause => self.pause.push(episode),
+            AnyFault::Slow { factor } => {
                 self.slow.push(episode);
                 let factor = (factor * 1_000.0).round() as u64;
                 let product = self.slow_factor.saturating_mul(factor) / 1_000;
                 self.slow_factor = product.min(Self::SLOW_MAX);
             }
-            Fault::ClockOffset { offset_ms } => {
+            AnyFault::ClockOffset { offset_ms } => {
                 self.offset.push(episode);
                 self.offset_ms = self.offset_ms.saturating_add(offset_ms);
             }
-            Fault::ClockDrift { rate_ppm } => {
+            AnyFault::ClockDrift { rate_ppm } => {
                 self.drift.push(episode);
                 let rate = (self.rate as i64).saturating_add(rate_ppm);
                 self.rate = rate.clamp(Self::RATE_MIN, Self::RATE_MAX) as u64;
             }
-            Fault::TornTail => self.torn_tail.push(episode),
-            Fault::DiskError { probability } => self.disk_error.push(DiskErrors {
+            AnyFault::TornTail => self.torn_tail.push(episode),
+            AnyFault::DiskError { probability } => self.disk_error.push(DiskErrors {
                 episode,
                 key,
                 probability,
             }),
-            Fault::DiskFull => self.disk_full.push(episode),
-            Fault::Drop { .. }
-            | Fault::Delay(_)
-            | Fault::Duplicate { .. }
-            | Fault::Reorder { .. }
-            | Fault::Hold
-            | Fault::Cut { .. } => {}
+            AnyFault::DiskFull => self.disk_full.push(episode),
+            AnyFault::Extended(ExtendedFault::DiskThroughput { bytes_per_second }) => {
+                let limit = DiskThroughput {
+                    bytes_per_second,
+                    episode,
+                };
+                let lowest = self.disk_throughput.map_or(limit, |other| other.min(limit));
+                self.disk_throughput = Some(lowest);
+            }
+            AnyFault::Extended(
+                kind @ (ExtendedFault::StoreErrors | ExtendedFault::FaultPoints),
+            ) => {
+                self.points.push(FaultPoints {
+                    episode,
+                    key,
+                    are_store_errors: kind == ExtendedFault::StoreErrors,
+                });
+            }
+            AnyFault::Drop { .. }
+            | AnyFault::Delay(_)
+            | AnyFault::Duplicate { .. }
+            | AnyFault::Reorder { .. }
+            | AnyFault::Hold
+            | AnyFault::Cut { .. }
+            | AnyFault::Extended(_) => {}
         }
     }
 }

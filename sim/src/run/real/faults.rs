@@ -11,7 +11,7 @@ use super::controller::Controller;
 use super::nodes::ExitCause;
 use super::path::PathCondition;
 use super::protocol::{NodeCommand, NodeConfig};
-use crate::fault::{Episode, Fault};
+use crate::fault::{AnyFault, Episode, Fault};
 use crate::plan::Plan;
 use crate::run::injector::{NodeFaults, Transition};
 use crate::run::runtime::{DiskFault, DiskFaults, nanoseconds};
@@ -20,25 +20,25 @@ use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 /// Removes the episodes that cannot be injected into real processes, and returns the names
 /// of their faults.
 pub(super) fn remove_unsupported(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
-    let is_supported = |episode: &Episode| match episode.fault {
+    let is_supported = |episode: &Episode| match episode.fault.decode() {
         // The proxy and the disk wrapper do not implement extended faults.
-        _ if episode.fault.extended().is_some() => false,
-        Fault::Cut { .. }
-        | Fault::Hold
-        | Fault::Delay(_)
-        | Fault::Crash { .. }
-        | Fault::Pause
-        | Fault::DiskError { .. }
-        | Fault::DiskFull => true,
-        Fault::Drop { .. } => loses_packets,
+        AnyFault::Extended(_) => false,
+        AnyFault::Cut { .. }
+        | AnyFault::Hold
+        | AnyFault::Delay(_)
+        | AnyFault::Crash { .. }
+        | AnyFault::Pause
+        | AnyFault::DiskError { .. }
+        | AnyFault::DiskFull => true,
+        AnyFault::Drop { .. } => loses_packets,
         // TCP masks duplication and reordering, all processes share one clock, and a killed
         // process loses no written data.
-        Fault::Duplicate { .. }
-        | Fault::Reorder { .. }
-        | Fault::Slow { .. }
-        | Fault::ClockOffset { .. }
-        | Fault::ClockDrift { .. }
-        | Fault::TornTail => false,
+        AnyFault::Duplicate { .. }
+        | AnyFault::Reorder { .. }
+        | AnyFault::Slow { .. }
+        | AnyFault::ClockOffset { .. }
+        | AnyFault::ClockDrift { .. }
+        | AnyFault::TornTail => false,
     };
     let (kept, left_out) = std::mem::take(&mut plan.episodes)
         .into_iter()

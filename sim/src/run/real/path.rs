@@ -7,7 +7,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 use tokio::sync::Notify;
 
-use crate::fault::{Delay, Fault};
+use crate::fault::{AnyFault, Delay};
 use crate::plan::Key;
 use crate::run::injector::LinkFault;
 use crate::run::runtime::delay_time;
@@ -36,20 +36,21 @@ impl PathCondition {
         };
         for link_fault in faults {
             match link_fault.fault {
-                Fault::Cut { .. } => condition.cut = true,
-                Fault::Hold => condition.held = true,
-                Fault::Delay(delay) => condition.delays.push(delay),
-                Fault::Drop { probability } => condition.loss = condition.loss.max(probability),
-                Fault::Duplicate { .. }
-                | Fault::Reorder { .. }
-                | Fault::Crash { .. }
-                | Fault::Pause
-                | Fault::Slow { .. }
-                | Fault::ClockOffset { .. }
-                | Fault::ClockDrift { .. }
-                | Fault::TornTail
-                | Fault::DiskError { .. }
-                | Fault::DiskFull => {}
+                AnyFault::Cut { .. } => condition.cut = true,
+                AnyFault::Hold => condition.held = true,
+                AnyFault::Delay(delay) => condition.delays.push(delay),
+                AnyFault::Drop { probability } => condition.loss = condition.loss.max(probability),
+                AnyFault::Duplicate { .. }
+                | AnyFault::Reorder { .. }
+                | AnyFault::Crash { .. }
+                | AnyFault::Pause
+                | AnyFault::Slow { .. }
+                | AnyFault::ClockOffset { .. }
+                | AnyFault::ClockDrift { .. }
+                | AnyFault::TornTail
+                | AnyFault::DiskError { .. }
+                | AnyFault::DiskFull
+                | AnyFault::Extended(_) => {}
             }
         }
         condition

@@ -9,7 +9,7 @@ use steadfast::runtime::NodeId;
 use super::features::Features;
 use super::node_phases::NodePhases;
 use super::protocol_phase::ProtocolPhase;
-use crate::fault::{ExtendedFault, Fault, Target};
+use crate::fault::{AnyFault, ExtendedFault, Fault, Target};
 use crate::isolation::{Ending, IsolationError, isolate};
 use crate::record::{Outcome, PlannedRun};
 use crate::run::{Scenario, Source, Watchdog, run_plan};
@@ -172,28 +172,32 @@ fn faults_on(node: NodeId, active: &SortedMap<u32, ActiveEpisode>) -> u64 {
     let on_node = active.values().filter(|episode_state| {
         episode_state.target == Target::All || episode_state.target.nodes().contains(&node)
     });
-    on_node.fold(0, |bits, episode_state| {
-        bits | 1
-            << match episode_state.fault {
-                _ if episode_state.target.is_disk() => 0,
-                _ if episode_state
-                    .fault
-                    .extended()
-                    .is_some_and(ExtendedFault::is_on_disk) =>
-                {
-                    0
-                }
-                fault if fault.ends_program() => 3,
-                Fault::Cut { .. } | Fault::Drop { .. } => 1,
-                Fault::Delay(_) | Fault::Hold | Fault::Duplicate { .. } | Fault::Reorder { .. } => {
-                    2
-                }
-                Fault::Crash { .. } => 3,
-                Fault::Pause | Fault::Slow { .. } => 4,
-                Fault::ClockOffset { .. } | Fault::ClockDrift { .. } => 5,
-                Fault::TornTail | Fault::DiskError { .. } | Fault::DiskFull => 0,
-            }
-    })
+    on_node.fold(0, |bits, episode| bits | 1 << fault_class(episode))
+}
+
+/// Returns the class of an episode's fault. The runs of a guided sweep depend on these numbers.
+const fn fault_class(episode: &ActiveEpisode) -> u32 {
+    match episode.fault.decode() {
+        _ if episode.target.is_disk() => 0,
+        AnyFault::TornTail
+        | AnyFault::DiskError { .. }
+        | AnyFault::DiskFull
+        | AnyFault::Extended(ExtendedFault::Corrupt(_) | ExtendedFault::DiskThroughput { .. }) => 0,
+        AnyFault::Cut { .. } | AnyFault::Drop { .. } => 1,
+        AnyFault::Delay(_)
+        | AnyFault::Hold
+        | AnyFault::Duplicate { .. }
+        | AnyFault::Reorder { .. }
+        | AnyFault::Extended(
+            ExtendedFault::LinkBandwidth { .. }
+            | ExtendedFault::UplinkBandwidth { .. }
+            | ExtendedFault::StoreErrors
+            | ExtendedFault::FaultPoints,
+        ) => 2,
+        AnyFault::Crash { .. } | AnyFault::Extended(ExtendedFault::Stop | ExtendedFault::Kill) => 3,
+        AnyFault::Pause | AnyFault::Slow { .. } => 4,
+        AnyFault::ClockOffset { .. } | AnyFault::ClockDrift { .. } => 5,
+    }
 }
 
 /// Runs a scenario once in a separate process and computes its coverage there. A failing

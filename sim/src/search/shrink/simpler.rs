@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::collections::CompactSort;
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Corruption, Delay, ExtendedFault, Fault, Target};
+use crate::fault::{AnyFault, Corruption, Delay, ExtendedFault, Fault, Target};
 
 /// The maximum number of single nodes tried in place of `Target::All`.
 const NODES_TRIED_MAX: u32 = 5;
@@ -18,29 +18,26 @@ const RATE_MAX: u64 = 1_000_000_000;
 pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
     const CRASH: Fault = Fault::Crash { wipe_disk: false };
     const CUT: Fault = Fault::Cut { in_flight: false };
-    if let Some(fault) = fault.extended() {
-        return extended(fault).into_iter().map(Fault::from).collect();
-    }
     let certain = 1.0;
     let simplest = if is_on_disk { Fault::Hold } else { CUT };
-    let mut simpler = match *fault {
-        Fault::Crash { wipe_disk: true } | Fault::Pause => vec![CRASH],
-        Fault::Slow { factor } => vec![
+    let mut simpler = match fault.decode() {
+        AnyFault::Crash { wipe_disk: true } | AnyFault::Pause => vec![CRASH],
+        AnyFault::Slow { factor } => vec![
             CRASH,
             Fault::Pause,
             Fault::Slow {
                 factor: factor.round(),
             },
         ],
-        Fault::Cut { in_flight: true } => vec![CUT],
-        Fault::Drop { .. } => vec![
+        AnyFault::Cut { in_flight: true } => vec![CUT],
+        AnyFault::Drop { .. } => vec![
             CUT,
             Fault::Drop {
                 probability: certain,
             },
         ],
-        Fault::Hold if !is_on_disk => vec![CUT],
-        Fault::Delay(delay) => {
+        AnyFault::Hold if !is_on_disk => vec![CUT],
+        AnyFault::Delay(delay) => {
             let same = |time| {
                 Fault::Delay(Delay::Uniform {
                     min: time,
@@ -59,27 +56,28 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
             }
             simpler
         }
-        Fault::Duplicate { .. } => vec![Fault::Duplicate {
+        AnyFault::Duplicate { .. } => vec![Fault::Duplicate {
             probability: certain,
         }],
-        Fault::Reorder { window, .. } => vec![Fault::Reorder {
+        AnyFault::Reorder { window, .. } => vec![Fault::Reorder {
             probability: certain,
             window,
         }],
-        Fault::DiskError { .. } => vec![Fault::DiskError {
+        AnyFault::DiskError { .. } => vec![Fault::DiskError {
             probability: certain,
         }],
-        Fault::ClockOffset { offset_ms } => signed(offset_ms)
+        AnyFault::ClockOffset { offset_ms } => signed(offset_ms)
             .map(|offset_ms| Fault::ClockOffset { offset_ms })
             .collect(),
-        Fault::ClockDrift { rate_ppm } => signed(rate_ppm)
+        AnyFault::ClockDrift { rate_ppm } => signed(rate_ppm)
             .map(|rate_ppm| Fault::ClockDrift { rate_ppm })
             .collect(),
-        Fault::Crash { wipe_disk: false }
-        | Fault::Cut { in_flight: false }
-        | Fault::Hold
-        | Fault::TornTail
-        | Fault::DiskFull => Vec::new(),
+        AnyFault::Extended(fault) => extended(fault).into_iter().map(Fault::from).collect(),
+        AnyFault::Crash { wipe_disk: false }
+        | AnyFault::Cut { in_flight: false }
+        | AnyFault::Hold
+        | AnyFault::TornTail
+        | AnyFault::DiskFull => Vec::new(),
     };
     simpler.retain(|other| other != fault);
     simpler
@@ -90,7 +88,8 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
 fn extended(fault: ExtendedFault) -> Vec<ExtendedFault> {
     const FLIP: ExtendedFault = ExtendedFault::Corrupt(Corruption::FlipBit);
     let Some(rate) = fault.rate() else {
-        return Vec::from_iter((fault.to_fault().corrupts() && fault != FLIP).then_some(FLIP));
+        let has_milder = matches!(fault, ExtendedFault::Corrupt(_)) && fault != FLIP;
+        return Vec::from_iter(has_milder.then_some(FLIP));
     };
     if !(1..RATE_MAX).contains(&rate) {
         return Vec::new();

@@ -124,7 +124,15 @@ fn extended_episodes_are_valid_and_shrink_to_the_mildest_failing_rate() {
         plan.episodes = episodes;
         assert_eq!(plan.validate(), Ok(()));
         let mut faults = plan.episodes.iter().filter_map(|it| it.fault.extended());
-        if faults.any(|it| it.is_on_disk() && it.rate().is_some_and(|rate| rate < 1_000_000)) {
+        let is_slow_disk = |fault: ExtendedFault| {
+            matches!(
+                fault,
+                ExtendedFault::DiskThroughput {
+                    bytes_per_second: ..1_000_000
+                }
+            )
+        };
+        if faults.any(is_slow_disk) {
             return Err(TestCaseError::fail("the disk is slow"));
         }
         Ok(())

@@ -4,7 +4,7 @@ use steadfast::runtime::NodeId;
 
 use super::names::Names;
 use super::template::{join, optional, templates};
-use crate::fault::{Delay, Fault, Target, describe_node};
+use crate::fault::{AnyFault, Delay, Fault, Target, describe_node};
 use crate::trace::FaultEvent;
 
 pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
@@ -43,35 +43,33 @@ fn group(nodes: &[NodeId]) -> String {
 
 /// Describes the parameters of a fault, if it has any.
 pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
-    if let Some(extended) = fault.extended() {
-        return extended.rate().map(|rate| format!("{rate} bytes/s"));
-    }
-    match fault {
-        Fault::Drop { probability }
-        | Fault::Duplicate { probability }
-        | Fault::DiskError { probability } => Some(format!("probability {probability}")),
-        Fault::Reorder {
+    match fault.decode() {
+        AnyFault::Drop { probability }
+        | AnyFault::Duplicate { probability }
+        | AnyFault::DiskError { probability } => Some(format!("probability {probability}")),
+        AnyFault::Reorder {
             probability,
             window,
         } => Some(format!("probability {probability}, up to {window:?}")),
-        Fault::Delay(Delay::Uniform { min, max }) => Some(format!("{min:?} to {max:?}")),
-        Fault::Delay(Delay::Exponential { mean }) => Some(format!("{mean:?} on average")),
-        Fault::Delay(Delay::Bimodal {
+        AnyFault::Delay(Delay::Uniform { min, max }) => Some(format!("{min:?} to {max:?}")),
+        AnyFault::Delay(Delay::Exponential { mean }) => Some(format!("{mean:?} on average")),
+        AnyFault::Delay(Delay::Bimodal {
             fast,
             slow,
             slow_probability,
         }) => Some(format!(
             "{fast:?}, or {slow:?} with probability {slow_probability}"
         )),
-        Fault::Cut { in_flight: true } => Some("with what is under way".to_owned()),
-        Fault::Slow { factor } => Some(format!("{factor} times")),
-        Fault::ClockOffset { offset_ms } => Some(format!("{offset_ms:+} ms")),
-        Fault::ClockDrift { rate_ppm } => Some(format!("{rate_ppm:+} ppm")),
-        Fault::Hold
-        | Fault::Cut { in_flight: false }
-        | Fault::Crash { .. }
-        | Fault::Pause
-        | Fault::TornTail
-        | Fault::DiskFull => None,
+        AnyFault::Cut { in_flight: true } => Some("with what is under way".to_owned()),
+        AnyFault::Slow { factor } => Some(format!("{factor} times")),
+        AnyFault::ClockOffset { offset_ms } => Some(format!("{offset_ms:+} ms")),
+        AnyFault::ClockDrift { rate_ppm } => Some(format!("{rate_ppm:+} ppm")),
+        AnyFault::Extended(extended) => extended.rate().map(|rate| format!("{rate} bytes/s")),
+        AnyFault::Hold
+        | AnyFault::Cut { in_flight: false }
+        | AnyFault::Crash { .. }
+        | AnyFault::Pause
+        | AnyFault::TornTail
+        | AnyFault::DiskFull => None,
     }
 }

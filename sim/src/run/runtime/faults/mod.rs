@@ -21,7 +21,7 @@ use super::network::release_throttled;
 use super::node::{Program, begin_stop, terminate_program};
 use super::sockets::Kernel;
 use super::state::{DeadIncarnation, State, nanoseconds};
-use crate::fault::{ExtendedFault, Fault};
+use crate::fault::{AnyFault, ExtendedFault};
 use crate::plan::{Key, SimulationModel};
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
@@ -80,20 +80,21 @@ pub(crate) fn begin_episode(
             .event_queue
             .push(now, due, QueuedEvent::EpisodeEnd(index));
     }
+    let fault = episode.fault.decode();
     if episode.is_on_links() {
-        if episode.fault == (Fault::Cut { in_flight: true }) {
+        if fault == (AnyFault::Cut { in_flight: true }) {
             let target = episode.target;
             if state.lose_in_flight(now, |from, to| target.covers_link(from, to)) {
                 state.mark_effective(now, index);
             }
         }
-    } else if let Some(ExtendedFault::Corrupt(how)) = episode.fault.extended() {
+    } else if let AnyFault::Extended(ExtendedFault::Corrupt(how)) = fault {
         for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
             corrupt(state, now, index, node, how);
         }
     } else {
         for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
-            if end_program(state, now, node, episode.fault, commands) {
+            if end_program(state, now, node, fault, commands) {
                 state.mark_effective(now, index);
             }
         }
@@ -106,10 +107,10 @@ fn end_program(
     state: &mut State,
     now: u64,
     node: NodeId,
-    fault: Fault,
+    fault: AnyFault,
     commands: &mut Vec<NodeCommand>,
 ) -> bool {
-    if fault.extended() == Some(ExtendedFault::Stop) && begin_stop(state, now, node) {
+    if fault == AnyFault::Extended(ExtendedFault::Stop) && begin_stop(state, now, node) {
         // The episode may end before the program has exited.
         let program = &mut state.node_mut(node).program;
         program.restart_at = Some(now);
@@ -117,15 +118,15 @@ fn end_program(
         commands.push(NodeCommand::Stop(node));
         return true;
     }
-    let dead = if let Fault::Crash { wipe_disk } = fault {
+    let dead = if let AnyFault::Crash { wipe_disk } = fault {
         crash(state, now, node, wipe_disk)
-    } else if fault.extended() == Some(ExtendedFault::Kill) {
+    } else if fault == AnyFault::Extended(ExtendedFault::Kill) {
         terminate_program(state, now, node, true)
     } else {
         None
     };
     let Some(dead) = dead.map(Box::new) else {
-        let Fault::Crash { wipe_disk } = fault else {
+        let AnyFault::Crash { wipe_disk } = fault else {
             return false;
         };
         // A program that was killed or has stopped may have left data in the page cache.

@@ -3,7 +3,7 @@
 use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
-use crate::fault::ExtendedFault;
+use crate::fault::{AnyFault, ExtendedFault};
 use crate::run::injector::LinkFault;
 use crate::run::runtime::{QueuedEvent, State};
 use crate::trace::MessageId;
@@ -69,19 +69,13 @@ pub(crate) fn release_throttled(state: &mut State, now: u64) {
 
 /// Returns the queues that a message passes through, with their rates.
 fn limits(state: &mut State, id: MessageId) -> Vec<(QueueId, u64)> {
-    let limit = |active: &LinkFault| match active.fault.extended()? {
-        ExtendedFault::LinkBandwidth { bytes_per_second } => {
-            Some(((active.episode, id.from, Some(id.to)), bytes_per_second))
-        }
-        ExtendedFault::UplinkBandwidth { bytes_per_second } => {
-            Some(((active.episode, id.from, None), bytes_per_second))
-        }
-        ExtendedFault::Corrupt(_)
-        | ExtendedFault::DiskThroughput { .. }
-        | ExtendedFault::Stop
-        | ExtendedFault::Kill
-        | ExtendedFault::StoreErrors
-        | ExtendedFault::FaultPoints => None,
+    let limit = |active: &LinkFault| {
+        // The only extended faults on a link are the two bandwidth limits.
+        let AnyFault::Extended(fault) = active.fault else {
+            return None;
+        };
+        let receiver = matches!(fault, ExtendedFault::LinkBandwidth { .. }).then_some(id.to);
+        Some(((active.episode, id.from, receiver), fault.rate()?))
     };
     if id.from == id.to {
         return Vec::new();

@@ -1,6 +1,6 @@
 //! The effect of link faults on one message.
 
-use crate::fault::{Delay, Fault};
+use crate::fault::{AnyFault, Delay};
 use crate::plan::Key;
 use crate::run::injector::LinkFault;
 use crate::run::runtime::nanoseconds;
@@ -31,35 +31,34 @@ pub(crate) fn decide(
     copy_delay_max: u64,
 ) -> MessageEffect {
     let mut effect = MessageEffect::default();
-    // Bandwidth limits depend on earlier messages; see `bandwidth.rs`.
-    for link_fault in faults.iter().filter(|it| it.fault.extended().is_none()) {
+    for link_fault in faults {
         let key = Key::new(seed, "message")
             .with(link_fault.key)
             .with(u64::from(message.from.0))
             .with(u64::from(message.to.0))
             .with(message.ordinal);
         let differs = match link_fault.fault {
-            Fault::Cut { .. } => {
+            AnyFault::Cut { .. } => {
                 effect.lost = Some(DropCause::Cut);
                 true
             }
-            Fault::Drop { probability } => {
+            AnyFault::Drop { probability } => {
                 let lost = key.chance(probability);
                 if lost && effect.lost.is_none() {
                     effect.lost = Some(DropCause::Lost);
                 }
                 lost
             }
-            Fault::Hold => {
+            AnyFault::Hold => {
                 effect.held = effect.held.or(Some(link_fault.episode));
                 true
             }
-            Fault::Delay(delay) => {
+            AnyFault::Delay(delay) => {
                 let extra = delay_time(key, delay);
                 effect.extra = effect.extra.saturating_add(extra);
                 extra > 0
             }
-            Fault::Reorder {
+            AnyFault::Reorder {
                 probability,
                 window,
             } => {
@@ -70,7 +69,7 @@ pub(crate) fn decide(
                 }
                 late
             }
-            Fault::Duplicate { probability } => {
+            AnyFault::Duplicate { probability } => {
                 let twice = key.chance(probability);
                 if twice {
                     let behind = 1 + key.with(1).below(copy_delay_max);
@@ -78,14 +77,16 @@ pub(crate) fn decide(
                 }
                 twice
             }
-            Fault::Crash { .. }
-            | Fault::Pause
-            | Fault::Slow { .. }
-            | Fault::ClockOffset { .. }
-            | Fault::ClockDrift { .. }
-            | Fault::TornTail
-            | Fault::DiskError { .. }
-            | Fault::DiskFull => false,
+            // Bandwidth limits depend on earlier messages; see `bandwidth.rs`.
+            AnyFault::Extended(_)
+            | AnyFault::Crash { .. }
+            | AnyFault::Pause
+            | AnyFault::Slow { .. }
+            | AnyFault::ClockOffset { .. }
+            | AnyFault::ClockDrift { .. }
+            | AnyFault::TornTail
+            | AnyFault::DiskError { .. }
+            | AnyFault::DiskFull => false,
         };
         if differs {
             effect.effective.push(link_fault.episode);
@@ -95,7 +96,7 @@ pub(crate) fn decide(
         // A lost message is not delayed, held or duplicated.
         let loses = |episode: &u32| {
             let of = faults.iter().find(|fault| fault.episode == *episode);
-            of.is_some_and(|fault| matches!(fault.fault, Fault::Cut { .. } | Fault::Drop { .. }))
+            of.is_some_and(|of| matches!(of.fault, AnyFault::Cut { .. } | AnyFault::Drop { .. }))
         };
         effect.effective.retain(loses);
         (effect.held, effect.extra, effect.copy) = (None, 0, None);

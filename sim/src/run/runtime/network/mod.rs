@@ -22,7 +22,7 @@ use super::event_queue::QueuedEvent;
 use super::node::SimRuntime;
 use super::sockets::{Kernel, SocketPacket};
 use super::state::State;
-use crate::fault::Fault;
+use crate::fault::AnyFault;
 use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
 
 pub(crate) use bandwidth::{Bandwidth, release_throttled, transfer_time};
@@ -363,7 +363,7 @@ impl State {
             let faults = self.links.faults(id, &self.injector);
             let holding = faults
                 .iter()
-                .find(|fault| matches!(fault.fault, Fault::Hold))
+                .find(|fault| matches!(fault.fault, AnyFault::Hold))
                 .map(|fault| fault.episode);
             match holding {
                 Some(episode) => {
