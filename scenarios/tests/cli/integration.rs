@@ -128,13 +128,11 @@ fn tables_fit_eighty_columns() {
     let names = scenarios.map(|scenario| scenario["name"].as_str().unwrap());
     let longest = names.max_by_key(|name| name.len()).unwrap();
     let output = steadfast.run(&format!(
-        "run {longest} unsupervised_spawn --seeds 0..1 --shrink 0"
+        "run {longest} unsupervised_spawn --seeds 0..1 --shrink 0 --verbose"
     ));
     let (_, tables) = output.stdout.split_once("\nSCENARIO").unwrap();
-    for line in tables
-        .lines()
-        .filter(|line| !line.starts_with("replay one with: "))
-    {
+    assert!(tables.contains("\nFAILURE"), "{tables}");
+    for line in tables.lines() {
         assert!(line.chars().count() <= 80, "{line}");
     }
 }

@@ -109,26 +109,37 @@ fn failure_report_is_short_and_ends_with_the_replay_command() {
     let steadfast = Steadfast::new();
     let output = steadfast.run("run unsupervised_spawn --seeds 0..3");
     let parts: Vec<_> = output.stdout.split("\n\n").collect();
-    // The immediate notice comes first, then the report of the shrunk run.
-    for report in &parts[..2] {
-        assert!(report.starts_with("unsupervised_spawn seed "), "{report}");
-        assert!(report.lines().count() <= LINES_MAX, "{report}");
-        assert!(report.contains("orphans"), "{report}");
-        let command = report.lines().last().unwrap();
-        let line = command
-            .strip_prefix(env!("CARGO_BIN_EXE_steadfast"))
-            .unwrap();
-        let again = steadfast.run(line);
-        assert_eq!(again.code, 10, "{again:?}");
-        assert!(
-            again.stdout.starts_with("same digest in two processes: "),
-            "{again:?}"
-        );
-        assert_eq!(again.stdout.lines().last(), Some(command));
+    let notice = parts[0];
+    assert!(
+        notice.starts_with("found: unsupervised_spawn seed "),
+        "{notice}"
+    );
+    assert_eq!(notice.lines().count(), 1, "{notice}");
+    let report = parts[1];
+    let heading = report.lines().next().unwrap();
+    assert!(heading.starts_with("unsupervised_spawn seed "), "{report}");
+    assert!(heading.ends_with(": violated (shrunk run)"), "{report}");
+    assert!(report.lines().count() <= LINES_MAX, "{report}");
+    for part in [
+        "orphans",
+        "shrunk: ",
+        "regression test: capsules/unsupervised_spawn-",
+    ] {
+        assert!(report.contains(part), "{report}");
     }
-    for part in ["shrunk: ", "regression test: capsules/unsupervised_spawn-"] {
-        assert!(parts[1].contains(part), "{}", parts[1]);
-    }
+    assert_eq!(output.stdout.matches(" replay ").count(), 1, "{output:?}");
+    assert!(!output.stdout.contains("\nFAILURE"), "{output:?}");
+    let command = report.lines().last().unwrap();
+    let line = command
+        .strip_prefix(env!("CARGO_BIN_EXE_steadfast"))
+        .unwrap();
+    let again = steadfast.run(line);
+    assert_eq!(again.code, 10, "{again:?}");
+    assert!(
+        again.stdout.starts_with("same digest in two processes: "),
+        "{again:?}"
+    );
+    assert_eq!(again.stdout.lines().last(), Some(command));
 }
 
 #[test]

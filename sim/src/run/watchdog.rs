@@ -1,6 +1,10 @@
 //! Runs a scenario once in its own process.
 
+use std::fs::File;
+use std::io;
 use std::time::Duration;
+
+use nix::unistd::{dup2_stderr, dup2_stdout};
 
 use super::driver::{busy_tasks, run_plan_reseeded};
 use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
@@ -50,6 +54,8 @@ pub struct Watchdog {
     pub limit: Duration,
     pub(crate) separation: Separation,
     pub(crate) model: SimulationModel,
+    /// Whether the output of a run in its own process is discarded.
+    pub(crate) is_silent: bool,
 }
 
 impl Watchdog {
@@ -60,6 +66,7 @@ impl Watchdog {
             limit,
             separation: Separation::Process,
             model: SimulationModel::V2,
+            is_silent: false,
         }
     }
 
@@ -72,6 +79,14 @@ impl Watchdog {
 
     pub(crate) const fn with(self, separation: Separation) -> Self {
         Self { separation, ..self }
+    }
+
+    /// Discards the output of runs, for repeating a run that has already printed it.
+    pub(crate) const fn silent(self) -> Self {
+        Self {
+            is_silent: true,
+            ..self
+        }
     }
 }
 
@@ -111,7 +126,13 @@ fn run_in_isolation(
 ) -> Result<PlannedRun, IsolationError> {
     let work = || run_on_this_thread(scenario, source, watchdog.model, reseed, keep);
     let ending = match watchdog.separation {
-        Separation::Process => isolate(watchdog.limit, work)?,
+        Separation::Process => isolate(watchdog.limit, || {
+            if watchdog.is_silent {
+                // If this fails, the output is only repeated.
+                discard_output().unwrap_or_default();
+            }
+            work()
+        })?,
         Separation::Thread => on_fresh_thread(work)?,
     };
     let outcome = match ending {
@@ -148,6 +169,14 @@ fn run_in_isolation(
             prefix_digests: Vec::new(),
         },
     })
+}
+
+/// Redirects the standard output and standard error of this process to `/dev/null`.
+fn discard_output() -> io::Result<()> {
+    let null = File::options().write(true).open("/dev/null")?;
+    dup2_stdout(&null)?;
+    dup2_stderr(&null)?;
+    Ok(())
 }
 
 /// Reruns a hung run and returns the tasks that it is stuck in.

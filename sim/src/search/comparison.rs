@@ -41,7 +41,7 @@ pub(crate) fn run_source(
     if report.outcome == Outcome::Passed || report.known_digest().is_none() {
         return Ok(first);
     }
-    let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog)?;
+    let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog.silent())?;
     match compare(&first, &second) {
         None => Ok(second),
         // On threads, process-wide state may legitimately differ in the second run.

@@ -36,6 +36,7 @@ pub(super) struct Failure<'a> {
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
     let mut remarks = failure.remarks.clone();
+    let mut is_shrunk = false;
     // A property test does its own shrinking and fails many times in the process.
     if failure.watchdog.separation == Separation::Process {
         if !failure.shrink.is_zero() {
@@ -44,8 +45,10 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                 Ok(shrunk) => {
                     let before = shrunk.before;
                     if before != shrunk.after && before.episodes + before.operations > 0 {
+                        is_shrunk = true;
                         remarks.push(format!("shrunk: {shrunk}"));
                     } else if planned.plan.episodes != shrunk.planned.plan.episodes {
+                        is_shrunk = true;
                         let text = "shrunk: the faults are earlier, shorter or simpler";
                         remarks.push(text.to_owned());
                     } else if !shrunk.finished && before.episodes + before.operations > 0 {
@@ -61,7 +64,11 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
         }
         remarks.extend(write_files(failure, &planned));
     }
-    failure_text(&planned, &remarks, &failure.command)
+    let text = failure_text(&planned, &remarks, &failure.command);
+    if is_shrunk {
+        return text.replacen('\n', " (shrunk run)\n", 1);
+    }
+    text
 }
 
 /// Returns the failure report with `remarks` inserted before the command.
@@ -86,7 +93,8 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
         let traced = planned.run.report.known_digest().map(|_| {
             failure.monitor.forget_installed_files();
             let source = Source::Plan(&planned.plan);
-            run_isolated(failure.scenario, source, Keep::Trace, failure.watchdog)
+            let watchdog = failure.watchdog.silent();
+            run_isolated(failure.scenario, source, Keep::Trace, watchdog)
         });
         let run = traced.as_ref().and_then(|traced| traced.as_ref().ok());
         let original = failure.original.unwrap_or(&failure.planned.plan);

@@ -132,6 +132,17 @@ impl Failure {
         }
     }
 
+    /// Returns the report for text output, whose first line states if the run is shrunk.
+    fn text(&self) -> Option<String> {
+        let report = self.report.as_ref()?;
+        Some(match self.shrunk {
+            Some(ShrunkSummary {
+                capsule: Some(_), ..
+            }) => report.replacen('\n', " (shrunk run)\n", 1),
+            Some(_) | None => report.clone(),
+        })
+    }
+
     /// Returns one line with the scenario, the outcome and the number of failed runs.
     pub(crate) fn headline(&self) -> String {
         format!(
@@ -213,7 +224,7 @@ impl Summary {
 
     pub(crate) fn write_text(&self, builtins: &Builtins, output: &mut Output) {
         for failure in self.failures.iter().take(REPORTS_MAX) {
-            if let Some(report) = &failure.report {
+            if let Some(report) = failure.text() {
                 output.line(report);
                 output.line("");
             }
@@ -223,7 +234,9 @@ impl Summary {
             output.line("");
             self.write_faults(output);
         }
-        if !self.failures.is_empty() {
+        // For a single failure, the table would repeat its report.
+        let failures = self.failures.len();
+        if failures > 1 || self.has_unreported() || (self.options.verbose && failures > 0) {
             output.line("");
             self.write_failures(output);
         }
@@ -340,10 +353,18 @@ impl Summary {
             }
             output.line(format!("  {}", failure.outcome));
         }
-        let program = program();
-        output.line(format!(
-            "replay one with: {program} replay SCENARIO --seed SEED"
-        ));
+        if self.has_unreported() {
+            let program = program();
+            output.line(format!(
+                "replay one with: {program} replay SCENARIO --seed SEED"
+            ));
+        }
+    }
+
+    /// Returns `true` if the text has no report, and so no command, for some failure.
+    fn has_unreported(&self) -> bool {
+        let lacks_report = |failure: &Failure| failure.report.is_none();
+        self.failures.len() > REPORTS_MAX || self.failures.iter().any(lacks_report)
     }
 }
 

@@ -45,7 +45,13 @@ impl CapsuleOrigin {
         watchdog: Watchdog,
     ) -> Self {
         let traced = shrunk.run.report.known_digest().and_then(|_| {
-            run_isolated(scenario, Source::Plan(&shrunk.plan), Keep::Trace, watchdog).ok()
+            run_isolated(
+                scenario,
+                Source::Plan(&shrunk.plan),
+                Keep::Trace,
+                watchdog.silent(),
+            )
+            .ok()
         });
         Self::of_run(original, &traced.as_ref().unwrap_or(shrunk).run)
     }

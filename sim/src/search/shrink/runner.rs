@@ -100,7 +100,7 @@ impl<'a> Runner<'a> {
         let since = Stopwatch::start();
         let watchdog = Watchdog {
             limit,
-            ..self.watchdog
+            ..self.watchdog.silent()
         };
         let run = || run_isolated(self.scenario, Source::Plan(plan), keep, watchdog);
         let mut planned = run()?;

@@ -68,7 +68,10 @@ fn report_names_a_shrink_limit_that_allowed_no_progress() {
 #[test]
 fn failure_is_shrunk_and_replays_from_its_capsule() {
     let text = failure(fragile(1));
-    assert!(text.starts_with("fragile seed 4: violated"), "{text}");
+    assert!(
+        text.starts_with("fragile seed 4: violated (shrunk run)\n"),
+        "{text}"
+    );
     assert!(text.contains("faults: 1 planned, 1 effective"), "{text}");
     assert!(text.lines().count() <= LINES_MAX, "{text}");
     assert!(after(&text, "shrunk: ").contains(" became 1 "), "{text}");
@@ -108,7 +111,7 @@ fn report_is_independent_of_the_number_of_jobs() {
     let report = |jobs| failure(fragile(jobs).shrink(Duration::ZERO));
     let alone = report(1);
     assert_eq!(alone, report(3));
-    assert!(alone.starts_with("fragile seed 4: violated"), "{alone}");
+    assert!(alone.starts_with("fragile seed 4: violated\n"), "{alone}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use steadfast_sim::shrink::{ShrinkLimits, shrink};
 use steadfast_sim::sweep::PlannedRun;
 use steadfast_sim::{
-    Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Scenario,
+    Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Plan, Scenario,
 };
 
 use super::arguments::RunArguments;
@@ -76,21 +76,15 @@ impl<'a> FailureHandler<'a> {
         Some(failed)
     }
 
-    /// Prints a short notice for the first run of a distinct failure. The full report
-    /// follows after the sweep, which may take hours.
-    pub(super) fn announce(&self, planned: &PlannedRun, command: &str, output: &mut Output) {
+    /// Prints a one-line notice for the first run of a distinct failure. The report follows
+    /// after the sweep, which may take hours.
+    pub(super) fn announce(&self, planned: &PlannedRun, output: &mut Output) {
         if self.arguments.format != Format::Text {
             return;
         }
-        let (plan, outcome) = (&planned.plan, &planned.run.report.outcome);
-        let headline = headline(outcome);
-        output.line(format!("{} seed {}: {headline}", plan.scenario, plan.seed));
-        if let Outcome::Violated(violation) = outcome
-            && let Some(detail) = violation.detail.lines().next()
-        {
-            output.line(format!("  {}", detail.trim_end_matches(':')));
-        }
-        output.line(command);
+        let Plan { scenario, seed, .. } = &planned.plan;
+        let headline = headline(&planned.run.report.outcome);
+        output.line(format!("found: {scenario} seed {seed}: {headline}"));
         output.line("");
         output.flush();
     }

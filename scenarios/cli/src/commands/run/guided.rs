@@ -59,9 +59,8 @@ pub(super) fn run_guided(
         let Some(failed) = failures.record(planned, covered.is_drawn, &groups) else {
             return ControlFlow::Continue(());
         };
-        let command = failed.command("replay");
         if groups.add(failed) && groups.len() <= REPORTS_MAX && !arguments.fail_fast {
-            bar.suspend(|| failures.announce(planned, &command, output));
+            bar.suspend(|| failures.announce(planned, output));
         }
         match arguments.fail_fast {
             true => ControlFlow::Break(()),

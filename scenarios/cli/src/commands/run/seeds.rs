@@ -207,7 +207,6 @@ impl<'a> SeedSweep<'a> {
             }
             return Ok(ControlFlow::Continue(()));
         };
-        let command = failed.command("replay");
         let known = self.results.groups.len();
         self.builder.add(result, Some(failed));
         self.flush()?;
@@ -216,7 +215,7 @@ impl<'a> SeedSweep<'a> {
         }
         let is_new = self.results.groups.len() > known;
         if is_new && known < REPORTS_MAX {
-            self.failures.announce(planned, &command, output);
+            self.failures.announce(planned, output);
         }
         Ok(ControlFlow::Continue(()))
     }
