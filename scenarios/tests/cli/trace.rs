@@ -118,6 +118,8 @@ fn filters_select_events_and_errors_list_valid_values() {
         .lines()
         .map(|line| line.trim_start().split(' ').next().unwrap());
     assert_eq!(numbers.collect::<Vec<_>>(), ["38", "39", "40", "41", "42"]);
+    let implied = steadfast.run("trace run.json --around 40 --context 2");
+    assert_eq!(implied.stdout, around);
 
     for (filter, what) in [
         ("--node n9", "no events on n9; available: world, n1, n2, n3"),

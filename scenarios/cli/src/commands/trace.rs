@@ -91,7 +91,7 @@ struct FilterArguments {
     #[arg(long = "subject", value_name = "NAME")]
     subjects: Vec<String>,
     /// Show the record with this number, as used in failure reports, and the records around
-    /// it.
+    /// it. Implies --numbers.
     #[arg(long, value_name = "RECORD")]
     around: Option<u64>,
     /// Number of records to show before and after the --around record.
@@ -393,7 +393,7 @@ impl<'a> Selection<'a> {
             let Some(line) = renderer.line(record) else {
                 continue;
             };
-            if self.arguments.numbers {
+            if self.arguments.numbers || self.arguments.filter.around.is_some() {
                 write!(out, "{:>7} ", record.index)?;
             }
             writeln!(out, "{line}")?;
