@@ -6,8 +6,8 @@ use steadfast::collections::{CompactSort, SortedMap};
 use super::relevance::Ranked;
 use crate::check::Claims;
 use crate::history::{Kind, event_of_note, history_of};
-use crate::trace::render::{Domain, Domains, Options, Renderer, domain};
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::trace::render::{Domain, Domains, Options, Renderer, domain, rounded};
+use crate::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
 /// Maximum number of records in an explanation.
 const RECORDS_MAX: usize = 64;
@@ -109,7 +109,11 @@ impl Explanation {
 /// Renders a record, or returns `None` if it only carries machine-readable data.
 pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
     let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
-        return renderer.line(record);
+        let mut record = record.clone();
+        if let TraceEvent::Fault(FaultEvent::Fired { fault, .. }) = &mut record.event {
+            *fault = rounded(*fault);
+        }
+        return renderer.line(&record);
     };
     let Some(history) = history_of(text) else {
         let is_data = text.contains('{') || text.starts_with(Claims::PREFIX);

@@ -69,7 +69,8 @@ impl FailureReport<'_> {
         let taken = lines.len() + plan_lines.len() + commands.len() + 1;
         let available = LINES_MAX.saturating_sub(taken);
         let events = &report.tail[report.tail.len().saturating_sub(available)..];
-        if !events.is_empty() {
+        // The last line may only count the omitted records.
+        if events.iter().any(|line| !line.starts_with('…')) {
             lines.push("  relevant events, by record number:".to_owned());
             lines.extend(events.iter().map(|line| format!("  {line}")));
         }

@@ -6,7 +6,7 @@ use steadfast::collections::SortedMap;
 
 use crate::fault::{Episode, Start, Trigger};
 use crate::plan::{Limits, Plan, Topology};
-use crate::trace::render::{describe_parameters, describe_target};
+use crate::trace::render::{describe_parameters, describe_target, rounded};
 
 /// Describes a plan in one line: its nodes and operations, then any non-default settings.
 #[must_use]
@@ -34,7 +34,7 @@ pub fn describe_plan(plan: &Plan) -> String {
     }
     let (limits, default) = (&plan.limits, Limits::default());
     let durations = [
-        ("safety", limits.safety, default.safety),
+        ("duration", limits.safety, default.safety),
         ("liveness", limits.liveness, default.liveness),
         ("stop", limits.stop, default.stop),
     ];
@@ -63,7 +63,7 @@ pub fn describe_plan(plan: &Plan) -> String {
 pub fn describe_episode(episode: &Episode) -> String {
     let word = episode.fault.word_on(&episode.target);
     let mut text = format!("{word} {}", describe_target(&episode.target));
-    if let Some(strength) = describe_parameters(&episode.fault) {
+    if let Some(strength) = describe_parameters(&rounded(episode.fault)) {
         write!(text, " ({strength})").expect("writing to a String cannot fail");
     }
     text.push(' ');
@@ -105,7 +105,7 @@ fn describe_start(start: &Start) -> String {
         Trigger::FollowerStored => format!("on write {count} to a follower's disk"),
         Trigger::LeaderApplied => format!("on commit {count} applied by the leader"),
         Trigger::Note(text) => match event.event_spec() {
-            Some(event) => format!("on event {count} {event}"),
+            Some(event) => format!("at occurrence {count} of {event}"),
             None => format!("on note {count} {text:?}"),
         },
     }

@@ -182,7 +182,7 @@ fn plan_description_lists_only_non_default_settings() {
     }
     assert_eq!(
         describe_plan(&plan),
-        "1 node, 3 operations (2 kill, 1 start), delays 500µs to 9ms, safety 1s, \
+        "1 node, 3 operations (2 kill, 1 start), delays 500µs to 9ms, duration 1s, \
          at most 5 records, scheduler seed 4"
     );
 }
@@ -216,4 +216,19 @@ fn episode_description_has_fault_target_start_and_duration() {
         describe_episode(&described),
         "drop between n1 and n2, n3 (probability 0.25) on restart 2, permanent"
     );
+    described.fault = Fault::Slow {
+        factor: 42.876_988_204,
+    };
+    described.target = Target::Node(Target::EVENT_NODE);
+    assert_eq!(
+        describe_episode(&described),
+        "slow on the triggering node (42.88 times) on restart 2, permanent"
+    );
+}
+
+#[test]
+fn report_without_relevant_events_omits_their_heading() {
+    let mut planned = planned(violated("top/worker still runs"), 0, 0);
+    planned.run.report.tail = vec!["… 9 other records: 9 run".to_owned()];
+    assert!(!text(&planned, None).contains("relevant events"));
 }

@@ -233,7 +233,7 @@ const fn is_placeholder(node: NodeId) -> bool {
 pub(crate) fn describe_node(node: NodeId) -> String {
     match node {
         Target::LEADER => "the leader".to_owned(),
-        Target::EVENT_NODE => "the node of the event".to_owned(),
+        Target::EVENT_NODE => "the triggering node".to_owned(),
         Target::EVENT_PEER => "its peer".to_owned(),
         named => named.to_string(),
     }

@@ -107,7 +107,7 @@ pub enum Separation {
 #[non_exhaustive]
 pub enum RelayError {
     /// An I/O error occurred. A retry may succeed.
-    #[error("the inner process of a test could not be run")]
+    #[error("the inner process of a test could not be run: {0}")]
     Io(#[from] io::Error),
     /// The inner process could not fork. See [`ForkError`].
     #[error(transparent)]

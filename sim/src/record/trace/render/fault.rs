@@ -41,6 +41,27 @@ fn group(nodes: &[NodeId]) -> String {
     join(nodes.iter().copied().map(describe_node), ", ")
 }
 
+/// Rounds a fault's probability or factor to four digits, for a report. Event logs keep all
+/// digits, because users compare them with snapshots.
+pub(crate) fn rounded(fault: Fault) -> Fault {
+    let mut fault = fault.decode();
+    if let AnyFault::Drop { probability: value }
+    | AnyFault::Duplicate { probability: value }
+    | AnyFault::Reorder {
+        probability: value, ..
+    }
+    | AnyFault::DiskError { probability: value }
+    | AnyFault::Delay(Delay::Bimodal {
+        slow_probability: value,
+        ..
+    })
+    | AnyFault::Slow { factor: value } = &mut fault
+    {
+        *value = format!("{value:.3e}").parse().unwrap_or(*value);
+    }
+    fault.into()
+}
+
 /// Describes the parameters of a fault, if it has any.
 pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
     match fault.decode() {

@@ -20,7 +20,7 @@ mod template;
 mod tests;
 mod world;
 
-pub(crate) use fault::{describe_parameters, describe_target};
+pub(crate) use fault::{describe_parameters, describe_target, rounded};
 pub(crate) use names::{Marks, Name, OneLine};
 pub use options::{Domain, Domains, Options};
 pub use renderer::{Renderer, domain, render};

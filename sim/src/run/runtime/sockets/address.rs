@@ -32,7 +32,7 @@ pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
     if name == "localhost" {
         return Ok(vec![Ipv4Addr::LOCALHOST.into()]);
     }
-    let host = with_kernel(runtime, |kernel| {
+    with_kernel(runtime, |kernel| {
         let state = &*kernel.state;
         let numbered = name
             .strip_prefix('n')
@@ -40,13 +40,13 @@ pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
         let numbered = numbered
             .map(NodeId)
             .filter(|node| state.find(*node).is_some());
-        state.sockets.names.get(name).copied().or(numbered)
-    });
-    let unknown = || {
-        let text = format!("no simulated host is named {name}; nodes are n1, n2 and so on");
-        io::Error::new(io::ErrorKind::NotFound, text)
-    };
-    host.map(|host| vec![address(host)]).ok_or_else(unknown)
+        let Some(host) = state.sockets.names.get(name).copied().or(numbered) else {
+            let names = host_names(state).join(", ");
+            let text = format!("no simulated host is named {name}; the names are {names}");
+            return Err(io::Error::new(io::ErrorKind::NotFound, text));
+        };
+        Ok(vec![address(host)])
+    })
 }
 
 /// Registers an additional name for the runtime's host. Each incarnation may register it
