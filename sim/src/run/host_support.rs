@@ -42,6 +42,15 @@ pub fn spawn_thread(runtime: &SimRuntime, name: String, task: impl Future<Output
     start_detached(&runtime.0, name.into(), Location::caller(), task, || true);
 }
 
+/// Makes reports describe the calling task as a thread of an operating-system process.
+pub fn mark_as_thread(runtime: &SimRuntime) {
+    let ordinal = runtime.0.polled.load(Relaxed);
+    let mut state = runtime.0.shared.lock();
+    if let Some(task) = state.node_mut(runtime.0.node).tasks.get_mut(&ordinal) {
+        task.is_thread = true;
+    }
+}
+
 /// Returns the readings of the node's monotonic clock, in nanoseconds, and of its wall clock.
 /// Unlike a read by the program, this does not make a clock fault effective.
 #[must_use]

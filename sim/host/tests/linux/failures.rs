@@ -88,6 +88,16 @@ fn crash_handler_does_not_hide_a_fault() {
 }
 
 #[test]
+fn stalled_threads_are_listed_without_a_location_in_the_simulator() {
+    let main = || thread::spawn(thread::park).join().unwrap();
+    let parts = [
+        "client \"client\" is waiting for another thread or process",
+        "workload client thread 1 is waiting for another thread or process",
+    ];
+    assert_fails(test().process_client("client", Process::new(main)), &parts);
+}
+
+#[test]
 fn stalled_client_is_listed_with_its_socket() {
     let main = || drop(TcpListener::bind("0.0.0.0:81").unwrap().accept());
     let parts = [

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nix::libc;
 use steadfast::runtime::Clock as _;
-use steadfast_sim::__host::during_turn;
+use steadfast_sim::__host::{during_turn, mark_as_thread};
 
 use super::call::{Call, Failure, Outcome, Request};
 use super::dispatch::dispatch;
@@ -61,6 +61,7 @@ pub(super) fn run(kernel: Rc<Kernel>, thread: Rc<Thread>) -> impl Future<Output 
     let task = Task(kernel);
     async move {
         let task = task;
+        mark_as_thread(&task.0.runtime);
         run_until_end(&task.0, &thread).await;
     }
 }

@@ -13,6 +13,10 @@ use crate::run::runtime::State;
 /// The maximum number of waits listed per task.
 const WAITS_MAX: usize = 3;
 
+/// The waits of a task, and of a process's thread, that the simulator cannot identify.
+const TASK_WAITS: &str = "a channel, a lock, a signal or another task";
+const THREAD_WAITS: &str = "another thread or process, a pipe or a signal";
+
 /// Identifies a task by its waker. Sockets, timers and disks hold the wakers of their
 /// waiters, so the waits of a task can be found after a stall at no cost to a passing run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,7 +51,14 @@ pub(crate) fn live_tasks(state: &State) -> Vec<String> {
         None => boot(state, id),
         // The events of a process show what it is waiting for.
         Some((ordinal, task)) if !task.is_detached => name(state, id, ordinal, task),
-        Some((ordinal, task)) => waiting(state, &name(state, id, ordinal, task), task.waker),
+        Some((ordinal, task)) => {
+            let other = if task.is_thread {
+                THREAD_WAITS
+            } else {
+                TASK_WAITS
+            };
+            waiting(state, &name(state, id, ordinal, task), task.waker, other)
+        }
     });
     lines.collect()
 }
@@ -57,7 +68,7 @@ pub(crate) fn describe_workload(state: &State) -> Option<String> {
     let host = state.node(state.workload_host());
     let mut clients = host.program.main_tasks.keys();
     let has_clients = clients.any(|ordinal| host.tasks.contains_key(ordinal));
-    (!has_clients).then(|| waiting(state, "the test body", state.workload_waker))
+    (!has_clients).then(|| waiting(state, "the test body", state.workload_waker, TASK_WAITS))
 }
 
 /// Returns one line per task being polled or, if there is none, per booting node.
@@ -84,13 +95,16 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
     let program = node.program.main_tasks.get(&ordinal);
     match (id == state.workload_host(), program) {
         (true, Some(client)) => format!("client {:?}", client.as_str()),
+        // The location of a thread's task is inside the simulator.
+        (true, None) if task.is_thread => format!("workload {}", task.name),
+        (false, None) if task.is_thread => format!("{id}.{} {}", node.incarnation, task.name),
         (true, None) => format!("workload {} ({})", task.name, task.place),
         (false, Some(host)) => format!("{id}.{} host {:?}", node.incarnation, host.as_str()),
         (false, None) => describe(id, node.incarnation, task),
     }
 }
 
-fn waiting(state: &State, name: &str, waker: WakerId) -> String {
+fn waiting(state: &State, name: &str, waker: WakerId, unidentified: &str) -> String {
     let is_task = |other: &Waker| WakerId::of(other) == waker;
     let mut waits = state.sockets.waits(&is_task, state.workload_host());
     let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
@@ -107,7 +121,7 @@ fn waiting(state: &State, name: &str, waker: WakerId) -> String {
     }));
     waits.truncate(WAITS_MAX);
     if waits.is_empty() {
-        waits.push("a channel, a lock, a signal or another task".to_owned());
+        waits.push(unidentified.to_owned());
     }
     format!("{name}{WAITING_FOR}{}", waits.join(" or "))
 }

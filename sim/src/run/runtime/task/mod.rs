@@ -49,6 +49,8 @@ pub(crate) struct LiveTask {
     pub(crate) place: Label,
     /// Whether the task has no owner. It then stops with its node at the latest.
     pub(crate) is_detached: bool,
+    /// Whether the task stands for a thread of an operating-system process.
+    pub(crate) is_thread: bool,
     /// The waker that the task was last polled with.
     pub(crate) waker: WakerId,
 }
@@ -155,6 +157,7 @@ pub(crate) fn register_task(
         name: name.clone(),
         place: place.clone(),
         is_detached,
+        is_thread: false,
         waker: WakerId::default(),
     };
     node.tasks.insert(ordinal, live);
