@@ -11,6 +11,9 @@ type Crates = [(&'static str, &'static str)];
 const SIMULATOR: &Crates = &[
     ("steadfast_sim", "/sim/src/"),
     ("steadfast_host", "/sim/host/src/"),
+    // The directories of the published packages.
+    ("steadfast_sim", "/steadfast-sim-0."),
+    ("steadfast_host", "/steadfast-host-0."),
     ("madsim", "/madsim-"),
     ("async_task", "/async-task-"),
 ];
@@ -88,7 +91,9 @@ mod tests {
              at /home/a/shop/src/lib.rs:7:9
    5: <core::pin::Pin<P> as core::future::future::Future>::poll
    6: <unknown>
-   7: shop::main";
+   7: poll
+             at /registry/src/index/steadfast-sim-0.1.3/src/run/runtime/mod.rs:1:1
+   8: shop::main";
         let expected = "  std::fs::write\n  save at shop/src/lib.rs:7:9\n  shop::main";
         assert_eq!(call_site(backtrace), expected);
     }
