@@ -166,7 +166,7 @@ fn panicked(run: &Run) -> (&str, &str) {
 
 #[test]
 fn panic_outside_a_process_is_reported_with_its_location() {
-    let place = "sim/src/run/driver/tests.rs:";
+    let place = concat!(file!(), ":");
     let boot = script().boot(|_, _| async { panic!("no boot") });
     let drive = script().drive(|_| async { panic!("no drive") });
     let settle = script().settle(|world| async move {
@@ -261,7 +261,7 @@ fn quorum_that_does_not_converge_stalls_with_its_live_tasks() {
     assert_eq!(bound, "liveness");
     assert_eq!(live.len(), 2);
     assert!(
-        live[1].starts_with("n2.1 main (sim/src/run/script.rs:"),
+        live[1].starts_with("n2.1 main (") && live[1].contains("src/run/script.rs:"),
         "{}",
         live[1]
     );

@@ -101,7 +101,7 @@ fn failure_is_shrunk_and_replays_from_its_capsule() {
     );
     let kept = after(&text, "to keep it as a test: ");
     assert!(
-        kept.contains("sim/src/testing/tests/ and `.replay(include_str!("),
+        kept.contains("src/testing/tests/ and `.replay(include_str!("),
         "{text}"
     );
 }

@@ -364,7 +364,7 @@ fn unobserved_panic_fails_the_test_with_its_location() {
             text.starts_with("beside seed 0: panicked\n  on purpose\n  in "),
             "{site:?}: {text}"
         );
-        for part in [expected, "\n  at sim/src/testing/tests/mod.rs:"] {
+        for part in [expected, concat!("\n  at ", file!(), ":")] {
             assert!(text.contains(part), "{site:?}: {part}: {text}");
         }
     }

@@ -363,8 +363,5 @@ fn tasks_have_an_owner_and_a_location_and_foreign_tasks_are_detected() {
         panic!("{tasks:?}");
     };
     assert_eq!((owner, name.as_str()), (outer, "inner"));
-    assert!(
-        place.starts_with("sim/src/run/runtime/faults/tests/nodes.rs:"),
-        "{place}"
-    );
+    assert!(place.starts_with(concat!(file!(), ":")), "{place}");
 }
