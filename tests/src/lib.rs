@@ -59,3 +59,7 @@ struct SimulatedNetwork;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/checkers.md")]
 struct Checkers;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/process-hosts.md")]
+struct ProcessHosts;

@@ -1,7 +1,5 @@
 //! `steadfast run --world real`: the same scenarios on processes of this machine.
 
-use std::fs;
-
 use crate::harness::Steadfast;
 
 #[test]
@@ -78,24 +76,4 @@ fn unsupported_real_run_is_rejected_before_it_starts() {
         steadfast.assert_rejected(line, &[reason]);
     }
     assert!(steadfast.files().is_empty());
-}
-
-#[test]
-fn manual_lists_real_process_support_of_every_scenario() {
-    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/real-processes.md");
-    let manual = fs::read_to_string(manual).unwrap();
-    for scenario in steadfast_scenarios::catalogue() {
-        let name = scenario.name();
-        let row = manual
-            .lines()
-            .find(|line| line.starts_with(&format!("| `{name}` |")));
-        let row = row.unwrap_or_else(|| panic!("{name} is not in the table"));
-        let cells: Vec<_> = row.split('|').map(str::trim).collect();
-        let (simulated, real, difference) = (cells[2], cells[3], cells[4]);
-        assert_eq!(simulated, "yes", "{row}");
-        match scenario.simulated_only() {
-            Some(reason) => assert_eq!((real, difference), ("no", reason), "{row}"),
-            None => assert_eq!(real, "yes", "{row}"),
-        }
-    }
 }

@@ -91,7 +91,3 @@ fn complete(name: &str, process: Process) -> Arc<Process> {
         Err(error) => panic!("cannot add the process {name}: {error}"),
     }
 }
-
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/process-hosts.md")]
-struct Manual;
