@@ -251,6 +251,11 @@ fn upgrade_a_node(service: &mut Service) {
 
 #[test]
 fn operator_handles_a_lost_node_a_stuck_lock_an_upgrade_and_a_lost_cluster() {
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // The published package does not contain the example.
+    if package.join("Cargo.toml.orig").exists() {
+        return;
+    }
     let mut service = Service::new();
     let new_cluster = "--cluster jobs --node 1 --data 1";
     service

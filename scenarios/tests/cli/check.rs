@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use crate::harness::{CommandOutput, Steadfast, decode};
+use crate::harness::{CommandOutput, Steadfast, decode, is_packaged};
 
 /// Returns the directory of the recorded histories.
 fn histories() -> PathBuf {
@@ -33,6 +33,9 @@ fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> CommandOutput
 
 #[test]
 fn recorded_histories_get_the_expected_verdict() {
+    if is_packaged() {
+        return;
+    }
     let steadfast = Steadfast::new();
     let verdicts = fs::read_to_string(histories().join("verdicts.txt")).unwrap();
     let mut count = 0;
@@ -61,6 +64,9 @@ fn recorded_histories_get_the_expected_verdict() {
 
 #[test]
 fn json_verdict_includes_the_witness() {
+    if is_packaged() {
+        return;
+    }
     let steadfast = Steadfast::new();
     let file = histories().join("kv_c01-bad.txt");
     let output = check(&steadfast, "--model kv --format json", &file);
@@ -107,6 +113,9 @@ fn reads_standard_input_and_the_native_format() {
 
 #[test]
 fn reached_limit_is_reported_and_does_not_pass() {
+    if is_packaged() {
+        return;
+    }
     let steadfast = Steadfast::new();
     let file = histories().join("etcd_002.log");
     let few = check(&steadfast, "--model register --steps 20", &file);

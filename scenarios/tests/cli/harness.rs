@@ -7,6 +7,12 @@ use std::process::{Child, Command, Output, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
+/// Returns whether this is the published package, which lacks the repository's test data.
+pub(crate) fn is_packaged() -> bool {
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    package.join("Cargo.toml.orig").exists()
+}
+
 /// The built command, with an empty temporary working directory.
 pub(crate) struct Steadfast {
     folder: TempDir,

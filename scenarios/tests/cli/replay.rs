@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::harness::Steadfast;
+use crate::harness::{Steadfast, is_packaged};
 
 /// Returns the capsule of a failed seed.
 fn capsule(steadfast: &Steadfast) -> Value {
@@ -108,6 +108,9 @@ fn capsule_of_another_build_runs_without_a_digest_check() {
 
 #[test]
 fn bare_plan_is_replayed() {
+    if is_packaged() {
+        return;
+    }
     let steadfast = Steadfast::new();
     let plan = repository("capsules/boot-71.json");
     let output = steadfast.run(&format!("replay {plan}"));
@@ -129,6 +132,9 @@ fn bare_plan_is_replayed() {
 /// Files of commit 23b4237, which every later build reads.
 #[test]
 fn released_files_are_still_readable() {
+    if is_packaged() {
+        return;
+    }
     let steadfast = Steadfast::new();
     let replayed = steadfast.run(&format!("replay {}", repository("released/capsule.json")));
     assert_eq!(replayed.code, 10, "{replayed:?}");
@@ -143,6 +149,9 @@ fn released_files_are_still_readable() {
 
 #[test]
 fn files_are_read_in_any_supported_encoding() {
+    if is_packaged() {
+        return;
+    }
     let steadfast = Steadfast::new();
     let saved = |name: &str, text: &str| {
         let units = format!("\u{feff}{}", text.replace('\n', "\r\n"));

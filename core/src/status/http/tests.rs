@@ -195,6 +195,11 @@ fn full() -> Status {
 
 #[test]
 fn documented_metrics_match_the_exported_ones() {
+    let package = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    // The published package does not contain the manual.
+    if package.join("Cargo.toml.orig").exists() {
+        return;
+    }
     let metrics = crate::telemetry::Metrics::new();
     let text = exposition::write(&full(), Some(&metrics), Format::Prometheus).unwrap();
     let names = text.lines().filter_map(|line| {
@@ -202,8 +207,7 @@ fn documented_metrics_match_the_exported_ones() {
         Some(name.to_owned())
     });
     let names: BTreeSet<String> = names.collect();
-    let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md");
-    let docs = std::fs::read_to_string(docs).unwrap();
+    let docs = std::fs::read_to_string(package.join("../docs/monitoring.md")).unwrap();
     let documented = docs
         .lines()
         .filter_map(|line| line.strip_prefix("| `steadfast_"));

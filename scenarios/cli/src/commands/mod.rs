@@ -116,7 +116,12 @@ mod tests {
 
     #[test]
     fn command_lines_in_the_manual_parse() {
-        let manual = include_str!("../../../../docs/sweeps.md");
+        let package = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+        // The published package does not contain the manual.
+        if package.join("Cargo.toml.orig").exists() {
+            return;
+        }
+        let manual = std::fs::read_to_string(package.join("../../docs/sweeps.md")).unwrap();
         let lines = manual
             .lines()
             .map(|line| line.trim_start_matches("- run: "));
