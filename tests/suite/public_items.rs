@@ -1,5 +1,6 @@
 //! Compares the public items of both crates with `public_items.txt`, one per line, so that
-//! API changes are visible in review.
+//! API changes are visible in review. They must include all of `public_items_released.txt`, the
+//! list of the last release, which an update does not change.
 //!
 //! Items of all features are parsed from the source, which avoids a second build. For
 //! macro-generated items only the exported names are seen. Bounds on an `impl` are not
@@ -513,12 +514,29 @@ fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
     }
 }
 
+/// Asserts that `lines` contains every item of the last release, deprecated or not.
+fn assert_released_items_remain(lines: &BTreeSet<String>) {
+    let undeprecated = |line: &str| line.replace("#[deprecated] ", "");
+    let current: BTreeSet<String> = lines.iter().map(|line| undeprecated(line)).collect();
+    let missing: String = include_str!("public_items_released.txt")
+        .lines()
+        .filter(|line| !current.contains(&undeprecated(line)))
+        .map(|line| format!("- {line}\n"))
+        .collect();
+    assert!(
+        missing.is_empty(),
+        "\n{missing}\nThese released items were removed or changed. Restore them. If a change is \
+         compatible, such as another derive, edit its line in public_items_released.txt.\n"
+    );
+}
+
 #[test]
 fn public_items_match_the_list() {
     let mut lines = BTreeSet::new();
     for (name, folder) in CRATES {
         Source::read(folder).list(name, &mut lines);
     }
+    assert_released_items_remain(&lines);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("suite/public_items.txt");
     if env::var_os(UPDATE).is_some() {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
