@@ -49,6 +49,10 @@ bench *args:
 deny:
     cargo deny check
 
+# Document and test the output of `cargo package`, or run another Cargo command on it.
+packages *args:
+    .ci/packages {{args}}
+
 # Run the checks that a change must pass.
 ready: check test
     cargo run --release -- run --seeds 0..50

@@ -39,6 +39,16 @@ jobs:
       - uses: actions/checkout@v4
       - uses: EmbarkStudios/cargo-deny-action@v2
 
+  # Documents and tests the packages as they would be published.
+  packages:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    container: rust:1.95-bookworm
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/packages
+
   # Runs every scenario with seeds that differ each night.
   sweep:
     if: github.event_name == 'schedule'
