@@ -49,6 +49,24 @@ jobs:
       - uses: actions/checkout@v4
       - run: .ci/packages
 
+  # Compares the public API, with all features, with that of the last release.
+  semver:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    env:
+      RUSTFLAGS: --cfg madsim
+      RUSTDOCFLAGS: --cfg madsim
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler
+      # Each version reads the rustdoc output of only a few Rust releases.
+      - run: cargo install --locked cargo-semver-checks@0.51.0
+      # The last release does not contain `steadfast-ctl`.
+      - run: cargo semver-checks --workspace --exclude steadfast-ctl --baseline-rev 6771922a
+
   # Runs every scenario with seeds that differ each night.
   sweep:
     if: github.event_name == 'schedule'
