@@ -2,13 +2,15 @@
 //!
 //! `mentions` finds the subjects of the failure, and `subject` those of each record.
 //! `relevance` ranks the records by both, or `step` does if the failure names a workload step.
-//! `pending`, `origins` and `causal_past` add remarks, and `explanation` renders the result.
+//! `pending`, `origins`, `last_sync` and `causal_past` add remarks, and `explanation` renders the
+//! result.
 //!
 //! All of this is computed from the trace after the run, so it adds no cost to passing runs.
 
 mod causal_past;
 mod divergence;
 mod explanation;
+mod last_sync;
 mod mentions;
 mod origins;
 mod pending;
@@ -70,6 +72,9 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
         ranked
     } else {
         remarks.extend(origins::origins(records, end, &mentions));
+        if !mentions.are_exact && named.is_empty() {
+            remarks.extend(last_sync::remarks(&records[..records.len().min(end + 1)]));
+        }
         let named = named.into_iter().chain(remarks.keys().copied());
         let ranked = relevance::rank(records, end, &mentions, named);
         match mentions.since.as_ref().and_then(position) {
@@ -77,30 +82,31 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
             Some(_) | None => ranked,
         }
     };
-    if let Some(node) = records.get(end).and_then(|record| record.node) {
-        let past = causal_past::causal_past(records, end);
-        for candidate in ranked.iter().filter(|ranked| ranked.is_direct) {
-            let known = |on| {
-                past.get(&on)
-                    .is_some_and(|last| candidate.position <= *last)
-            };
-            // Only library and workload events can propagate to other nodes through
-            // messages.
-            let is_reported = matches!(
-                records[candidate.position].event,
-                TraceEvent::Core(_) | TraceEvent::Run(_)
-            );
-            if is_reported
-                && records[candidate.position]
-                    .node
-                    .is_some_and(|on| !known(on))
-            {
-                remarks
-                    .entry(candidate.position)
-                    .or_insert_with(|| format!("not yet visible to {node}"));
-            }
-        }
-    }
+    mark_invisible(records, end, &ranked, &mut remarks);
     // Show process IDs only if the failure message contains some.
     Explanation::new(records, ranked, &remarks, mentions.has_processes())
+}
+
+/// Adds a remark to the records that cannot have influenced the one at `end`.
+fn mark_invisible(
+    records: &[Record],
+    end: usize,
+    ranked: &[relevance::Ranked],
+    remarks: &mut SortedMap<usize, String>,
+) {
+    let Some(node) = records.get(end).and_then(|record| record.node) else {
+        return;
+    };
+    let past = causal_past::causal_past(records, end);
+    for candidate in ranked.iter().filter(|ranked| ranked.is_direct) {
+        let record = &records[candidate.position];
+        let is_known = |on| past.get(&on) >= Some(&candidate.position);
+        // Only library and workload events can propagate to other nodes through messages.
+        let is_reported = matches!(record.event, TraceEvent::Core(_) | TraceEvent::Run(_));
+        if is_reported && record.node.is_some_and(|on| !is_known(on)) {
+            remarks
+                .entry(candidate.position)
+                .or_insert_with(|| format!("not yet visible to {node}"));
+        }
+    }
 }

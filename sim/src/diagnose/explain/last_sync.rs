@@ -1,0 +1,60 @@
+//! Finds the last sync before a crash that lost data in many files.
+//!
+//! A database loses many files in every crash, and recovers them from its log. A lost write is
+//! explained by when that log was last synced, which the list of losses does not show.
+
+use std::time::Duration;
+
+use steadfast::collections::SortedMap;
+use steadfast::runtime::{NodeId, StorageOperation};
+
+use crate::trace::{DiskEvent, NodeEvent, Record, TraceEvent};
+
+/// The number of files that a crash must affect. Fewer losses explain themselves.
+const FILES_MIN: usize = 3;
+
+/// The number of crashes that get remarks, counted from the last one.
+const CRASHES_MAX: usize = 2;
+
+/// The disk events of a node's current incarnation.
+#[derive(Default)]
+struct Disk<'a> {
+    /// The position and the file of the last sync.
+    last_sync: Option<(usize, &'a str)>,
+    losses: Vec<(usize, &'a str)>,
+}
+
+/// Returns remarks, by position, on the last sync before a crash and on the loss in that file.
+pub(super) fn remarks(records: &[Record]) -> Vec<(usize, String)> {
+    let mut disks: SortedMap<Option<NodeId>, Disk<'_>> = SortedMap::new();
+    let mut crashes = Vec::new();
+    for (position, record) in records.iter().enumerate() {
+        if let TraceEvent::Disk(DiskEvent::Done {
+            operation: StorageOperation::Sync,
+            file,
+            len: 1..,
+        }) = &record.event
+        {
+            disks.entry(record.node).or_default().last_sync = Some((position, file.as_str()));
+        } else if let TraceEvent::Disk(DiskEvent::Lost { file, .. }) = &record.event {
+            let disk = disks.entry(record.node).or_default();
+            disk.losses.push((position, file.as_str()));
+        } else if let TraceEvent::Node(NodeEvent::Crashed { .. }) = record.event
+            && let Some(disk) = disks.remove(&record.node)
+            && let Some((sync, file)) = disk.last_sync
+            && disk.losses.len() >= FILES_MIN
+        {
+            let before = Duration::from_nanos(record.time.saturating_sub(records[sync].time));
+            let remark = format!("the last sync, {before:.0?} before the crash");
+            let mut remarks = vec![(sync, remark)];
+            // Losses name a file without its leading slash.
+            let file = file.trim_start_matches('/');
+            if let Some((loss, _)) = disk.losses.iter().find(|(_, lost)| *lost == file) {
+                remarks.push((*loss, "the file that was synced last".to_owned()));
+            }
+            crashes.push(remarks);
+        }
+    }
+    let last = crashes.into_iter().rev().take(CRASHES_MAX);
+    last.flatten().collect()
+}
