@@ -229,8 +229,9 @@ impl Source {
             if is_test(attributes) {
                 continue;
             }
-            // The protocol of `steadfastctl` is not part of the API.
-            let public = matches!(vis, Visibility::Public(_)) && name != "control";
+            // The protocol of `steadfastctl` and the collections are not part of the API.
+            let is_internal = name == "control" || name == "collections";
+            let public = matches!(vis, Visibility::Public(_)) && !is_internal;
             match item {
                 Item::Use(item) => uses(&item.tree, &mut Vec::new(), public, &mut names),
                 Item::Mod(item) => {

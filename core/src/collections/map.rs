@@ -110,28 +110,6 @@ impl<K, V> SortedMap<K, V> {
         (!self.is_empty()).then(|| self.remove_at(Position::START))
     }
 
-    pub fn pop_last(&mut self) -> Option<(K, V)> {
-        let mut last = self.end();
-        last.index = last.index.checked_sub(1)?;
-        Some(self.remove_at(last))
-    }
-
-    pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
-        self.retain_dyn(&mut keep);
-    }
-
-    fn retain_dyn(&mut self, keep: &mut dyn FnMut(&K, &mut V) -> bool) {
-        let mut chunk = 0;
-        while let Some(entries) = self.chunks.get_mut(chunk) {
-            let before = entries.len();
-            entries.retain_mut(|(key, value)| keep(key, value));
-            self.len -= before - entries.len();
-            let is_left = !entries.is_empty() || self.chunks.len() == 1;
-            self.trim(chunk);
-            chunk += usize::from(is_left);
-        }
-    }
-
     fn end(&self) -> Position {
         Position {
             chunk: self.chunks.len().saturating_sub(1),
@@ -349,6 +327,12 @@ impl<K: Ord, V> SortedMap<K, V> {
         ))
     }
 
+    pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
+        self.extract_between(Position::START, self.end(), &mut |key, value| {
+            !keep(key, value)
+        });
+    }
+
     /// Removes the entries in `range` that `select` accepts, and returns them in order.
     ///
     /// Unlike `BTreeMap`, it removes all of them before it returns.
@@ -379,7 +363,7 @@ impl<K: Ord, V> SortedMap<K, V> {
             }
             position.index += 1;
         }
-        // A removal changes only later positions.
+        // The map stays intact if `select` panics. A removal changes only later positions.
         let mut extracted = Vec::new();
         while let Some(position) = selected.pop() {
             extracted.push(self.remove_at(position));
@@ -406,6 +390,9 @@ impl<K: Ord, V> SortedMap<K, V> {
         rest
     }
 }
+
+// As for `BTreeMap`: a map never pins its entries.
+impl<K, V> Unpin for SortedMap<K, V> {}
 
 impl<K, V> Default for SortedMap<K, V> {
     fn default() -> Self {

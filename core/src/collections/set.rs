@@ -45,14 +45,6 @@ impl<T> SortedSet<T> {
     pub fn pop_first(&mut self) -> Option<T> {
         Some(self.0.pop_first()?.0)
     }
-
-    pub fn pop_last(&mut self) -> Option<T> {
-        Some(self.0.pop_last()?.0)
-    }
-
-    pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
-        self.0.retain(|value, ()| keep(value));
-    }
 }
 
 impl<T: Ord> SortedSet<T> {
@@ -72,6 +64,10 @@ impl<T: Ord> SortedSet<T> {
         T: Borrow<Q>,
     {
         self.0.remove(value).is_some()
+    }
+
+    pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
+        self.0.retain(|value, ()| keep(value));
     }
 
     pub fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(&self, range: R) -> Keys<'_, T, ()>

@@ -1,9 +1,11 @@
+//! Compares the collections with those of the standard library.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeBounds};
 
 use proptest::prelude::*;
 
-use super::{CompactSort, SortedMap, SortedSet};
+use super::{CompactSort, Entry, SortedMap, SortedSet};
 
 /// A value so large that a chunk holds only 19 entries.
 type Value = (u16, [[u64; 32]; 4]);
@@ -16,7 +18,6 @@ enum Step {
     RemoveRun(u16, u16),
     Count(u16),
     PopFirst,
-    PopLast,
     RetainMultiples(u16),
     KeepBelow(u16),
     KeepFrom(u16),
@@ -40,7 +41,6 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (key(), 0..60_u16).prop_map(|(first, count)| Step::RemoveRun(first, count)),
         4 => key().prop_map(Step::Count),
         2 => Just(Step::PopFirst),
-        2 => Just(Step::PopLast),
         1 => (1..50_u16).prop_map(Step::RetainMultiples),
         2 => (key(), 0..60_u16, 1..4_u16)
             .prop_map(|(first, count, factor)| Step::ExtractMultiples(first, count, factor)),
@@ -82,7 +82,6 @@ fn apply(step: &Step, map: &mut SortedMap<u16, Value>, model: &mut BTreeMap<u16,
             model.entry(key).or_default().0 += 1;
         }
         Step::PopFirst => assert_eq!(map.pop_first(), model.pop_first()),
-        Step::PopLast => assert_eq!(map.pop_last(), model.pop_last()),
         Step::RetainMultiples(factor) => {
             map.retain(|key, _| key % factor == 0);
             model.retain(|key, _| key % factor == 0);
@@ -123,7 +122,28 @@ proptest! {
     }
 
     #[test]
-    fn set_relations_are_those_of_a_btree_set(left: Vec<u8>, right: Vec<u8>) {
+    fn accessors_are_those_of_a_btree_map(entries: Vec<(u8, u8)>, key: u8) {
+        let mut map = SortedMap::from_iter(entries.clone());
+        let mut model = BTreeMap::from_iter(entries);
+        prop_assert_eq!(map.values().last(), model.values().last());
+        let mut ours = map.iter();
+        let mut standard = model.iter();
+        prop_assert_eq!(ours.next(), standard.next());
+        prop_assert_eq!(ours.next_back(), standard.next_back());
+        prop_assert_eq!(ours.size_hint(), standard.size_hint());
+        let mut shorter = map.clone();
+        let rest = shorter.split_off(&key);
+        prop_assert_eq!(shorter == map, rest.is_empty());
+        if let Entry::Occupied(entry) = map.entry(key) {
+            prop_assert_eq!(Some(entry.remove_entry()), model.remove_entry(&key));
+        }
+    }
+
+    #[test]
+    fn set_relations_are_those_of_a_btree_set(
+        left in prop::collection::vec(0..4_u8, 0..8),
+        right in prop::collection::vec(0..4_u8, 0..8),
+    ) {
         let sets = [&left, &right].map(SortedSet::from_iter);
         let models = [&left, &right].map(BTreeSet::from_iter);
         prop_assert!(sets[0].difference(&sets[1]).eq(models[0].difference(&models[1])));

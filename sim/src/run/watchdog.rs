@@ -186,6 +186,8 @@ pub(crate) fn diagnose_hang(
     watchdog: Watchdog,
 ) -> Result<Vec<String>, IsolationError> {
     busy_tasks(watchdog.limit, || {
+        // The first run has printed the same output.
+        discard_output().unwrap_or_default();
         run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
     })
 }

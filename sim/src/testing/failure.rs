@@ -45,10 +45,8 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                 Ok(shrunk) => {
                     let before = shrunk.before;
                     if before != shrunk.after && before.episodes + before.operations > 0 {
-                        is_shrunk = true;
                         remarks.push(format!("shrunk: {shrunk}"));
                     } else if planned.plan.episodes != shrunk.planned.plan.episodes {
-                        is_shrunk = true;
                         let text = "shrunk: the faults are earlier, shorter or simpler";
                         remarks.push(text.to_owned());
                     } else if !shrunk.finished && before.episodes + before.operations > 0 {
@@ -57,6 +55,7 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                             "not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
                         ));
                     }
+                    is_shrunk = planned.plan != shrunk.planned.plan;
                     planned = shrunk.planned;
                 }
                 Err(error) => remarks.push(format!("shrinking failed: {error}")),

@@ -4,7 +4,6 @@ use super::config::OnLoss;
 use super::job::{Job, Reply};
 use super::shared_view::Consistent;
 use super::view::{Effects, Role, View};
-use crate::collections::CompactSort;
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
@@ -161,7 +160,7 @@ impl Backend for Consistent {
             let mut found: Vec<_> = found
                 .map(|(store_key, entry)| (store_key.clone(), entry))
                 .collect();
-            found.compact_sort_by(|(_, one), (_, other)| {
+            found.sort_by(|(_, one), (_, other)| {
                 (&one.key, one.revision).cmp(&(&other.key, other.revision))
             });
             found.truncate(query.most().unwrap_or(usize::MAX));
@@ -269,7 +268,7 @@ impl Backend for Consistent {
             })
         });
         let mut entries: Vec<_> = own.collect();
-        entries.compact_sort_by_key(|it| it.entry.revision);
+        entries.sort_by_key(|it| it.entry.revision);
         Ok(BackendSnapshot {
             scopes: view.table.scopes().collect(),
             revision: view.revision,

@@ -5,6 +5,7 @@
 //! reflects the result of its previous request. Callers do not write to the store themselves,
 //! because nothing would then complete a cancelled request.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -16,7 +17,6 @@ use super::job::Pending;
 use super::plan::required_revision;
 use super::shared_view::Shared;
 use super::view::Role;
-use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, impl_into_exit_reason};
@@ -182,7 +182,7 @@ impl Driver<'_> {
         let read = Read::new(range.clone()).limit(page);
         let mut reading = self.store.read(read).await.map_err(|e| e.to_string())?;
         let revision = reading.revision;
-        let mut all = SortedMap::new();
+        let mut all = BTreeMap::new();
         loop {
             let more = reading.more;
             let found = reading.entries.into_iter();

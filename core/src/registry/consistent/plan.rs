@@ -1,10 +1,11 @@
 //! Builds the transaction for each change, and replies to the caller once the store has
 //! responded and the view has caught up.
 
+use std::collections::BTreeMap;
+
 use super::encoding::{Row, decoded, encoded};
 use super::job::{BatchResult, Job, Pending, Reply};
 use super::view::{Effects, Role, StoredRow, View};
-use crate::collections::SortedMap;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
@@ -145,7 +146,7 @@ impl View {
             (0, RegistryError::unavailable(why))
         })?;
         let mut compares = Vec::new();
-        let mut puts: SortedMap<store::Key, Row> = SortedMap::new();
+        let mut puts: BTreeMap<store::Key, Row> = BTreeMap::new();
         let mut store_keys = StoreKeys::new();
         for (index, request) in rows.iter().enumerate() {
             let keys = keys(&self.table, &request.key.scope);
@@ -372,7 +373,7 @@ impl View {
             return registered.collect();
         }
         self.forget_handles(store_keys);
-        let holders: SortedMap<_, _> = found(&done)
+        let holders: BTreeMap<_, _> = found(&done)
             .filter_map(|entry| Some((&entry.key, decoded::<Row>(&entry.value)?.process)))
             .collect();
         for (index, (row, (store_key, _))) in rows.iter().zip(store_keys).enumerate() {

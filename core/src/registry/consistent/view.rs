@@ -1,13 +1,12 @@
 //! This node's view of the registrations in the store, including its own.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
 use super::config::{ConsistentConfig, OnLoss};
 use super::encoding::{DecodedKey, KeyLayout, Row, decoded};
 use super::job::Job;
-use crate::collections::{SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
@@ -86,15 +85,15 @@ pub(super) struct View {
     pub(super) rules: Rules,
     pub(super) layout: KeyLayout,
     pub(super) table: Table,
-    pub(super) rows: SortedMap<store::Key, StoredRow>,
+    pub(super) rows: BTreeMap<store::Key, StoredRow>,
     /// The registrations of each local process.
-    pub(super) held: SortedMap<ProcessId, SortedSet<store::Key>>,
+    pub(super) held: BTreeMap<ProcessId, BTreeSet<store::Key>>,
     /// Keys to delete from the store unless they have been recreated.
-    pub(super) deletions: SortedMap<store::Key, Revision>,
+    pub(super) deletions: BTreeMap<store::Key, Revision>,
     /// Keys whose removal a caller has requested.
-    pub(super) removing: SortedSet<store::Key>,
+    pub(super) removing: BTreeSet<store::Key>,
     /// Handles of registrations that the watch has not yet delivered.
-    pub(super) handles: SortedMap<store::Key, (ProcessId, Option<Handle>)>,
+    pub(super) handles: BTreeMap<store::Key, (ProcessId, Option<Handle>)>,
     pub(super) fields: BTreeMap<Label, Value>,
     /// Registry-wide values of the previous backend that are not yet in the store.
     pub(super) inherited: BTreeMap<Label, Value>,
@@ -135,11 +134,11 @@ impl View {
             config,
             layout: KeyLayout::new(registry),
             table,
-            rows: SortedMap::new(),
-            held: SortedMap::new(),
-            deletions: SortedMap::new(),
-            removing: SortedSet::new(),
-            handles: SortedMap::new(),
+            rows: BTreeMap::new(),
+            held: BTreeMap::new(),
+            deletions: BTreeMap::new(),
+            removing: BTreeSet::new(),
+            handles: BTreeMap::new(),
             fields: BTreeMap::new(),
             inherited: BTreeMap::new(),
             revision: 0,
@@ -164,7 +163,7 @@ impl View {
 
     /// Returns the number of registrations of local processes.
     pub(super) fn own_count(&self) -> usize {
-        self.held.values().map(SortedSet::len).sum()
+        self.held.values().map(BTreeSet::len).sum()
     }
 
     /// Returns the number of visible registrations.
@@ -371,7 +370,7 @@ impl View {
     /// Reconciles the view with a full read of the store.
     pub(super) fn resync(
         &mut self,
-        entries: &SortedMap<store::Key, store::Entry>,
+        entries: &BTreeMap<store::Key, store::Entry>,
         revision: Revision,
         admits: Admits<'_>,
     ) -> Effects {
@@ -385,7 +384,7 @@ impl View {
         for store_key in &removed {
             self.deleted(store_key, &mut out);
         }
-        let fields: SortedSet<_> = entries
+        let fields: BTreeSet<_> = entries
             .keys()
             .filter_map(|store_key| match self.layout.decode(store_key) {
                 Some(DecodedKey::Field(field)) => Some(field),
@@ -540,7 +539,7 @@ impl View {
     /// Reconciles the claimed names with the previous backend's export and continues its
     /// revision numbering. Has no effect on failure.
     pub(super) fn take_over(&mut self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
-        let mut claimed: SortedMap<(Key, ProcessId), Vec<store::Key>> = SortedMap::new();
+        let mut claimed: BTreeMap<(Key, ProcessId), Vec<store::Key>> = BTreeMap::new();
         for (process, store_keys) in &self.held {
             for store_key in store_keys {
                 if let Some(stored) = self

@@ -1,5 +1,6 @@
 //! The replication driver of one node. All waiting in this backend happens here.
 
+use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -11,7 +12,6 @@ use super::feed::{MemberFeed, MemberUpdate};
 use super::replica::Replica;
 use super::shared_replica::Shared;
 use super::wire::PACKET_LEN;
-use crate::collections::SortedMap;
 use crate::failure::{Failure, Severity};
 use crate::membership::OpenError;
 use crate::process::{Context, ExitReason, Signal};
@@ -68,7 +68,7 @@ struct Driver {
     /// Whether remote changes are waiting to be applied.
     behind: bool,
     /// Time of the last reported send failure, per peer.
-    send_failures: SortedMap<NodeId, Timestamp>,
+    send_failures: BTreeMap<NodeId, Timestamp>,
 }
 
 /// Runs the driver process.
@@ -97,7 +97,7 @@ pub(super) async fn run(
         flush: None,
         timer: None,
         behind: false,
-        send_failures: SortedMap::new(),
+        send_failures: BTreeMap::new(),
     };
     driver.shared.lock().driven = true;
     driver.schedule_tick(now);

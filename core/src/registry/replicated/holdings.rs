@@ -1,9 +1,9 @@
 //! The state of one owner at a given sequence number.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::row::{Record, Row, ScopeClaim, Step};
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::registry::data::Cause;
 
@@ -11,8 +11,8 @@ use crate::registry::data::Cause;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Holdings {
     pub(super) sequence: u64,
-    pub(super) scopes: SortedMap<Label, ScopeClaim>,
-    pub(super) rows: SortedMap<u64, Arc<Row>>,
+    pub(super) scopes: BTreeMap<Label, ScopeClaim>,
+    pub(super) rows: BTreeMap<u64, Arc<Row>>,
 }
 
 /// The effect of a step on the holdings.

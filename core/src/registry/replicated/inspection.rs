@@ -1,5 +1,6 @@
 //! Statistics, audits, export and import of a replica.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,6 @@ use super::replica::Replica;
 use super::row::{Row, ScopeClaim, Step};
 use super::snapshot::SnapshotCache;
 use super::view::{Contender, View};
-use crate::collections::{CompactSort, SortedSet};
 use crate::label::Label;
 use crate::membership::Member;
 use crate::registry::backend::{BackendSnapshot, TransferEntry};
@@ -83,7 +83,7 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
         })
     });
     let mut entries: Vec<_> = own.collect();
-    entries.compact_sort_by_key(|it| it.entry.revision);
+    entries.sort_by_key(|it| it.entry.revision);
     let scopes = replica.view.scopes().iter();
     let meta = replica.meta.present();
     BackendSnapshot {
@@ -230,7 +230,7 @@ fn audit_own(replica: &Replica, lives: &dyn Fn(&Row) -> bool, problems: &mut Vec
         let (key, process) = (&row.claim.key, row.claim.process);
         problems.push(format!("{process} has ended and holds {key}").into());
     }
-    let held: usize = replica.held.values().map(SortedSet::len).sum();
+    let held: usize = replica.held.values().map(BTreeSet::len).sum();
     let rows = replica.own.rows.len();
     if held != rows || replica.own.sequence != replica.log.last() {
         let (sequence, last) = (replica.own.sequence, replica.log.last());

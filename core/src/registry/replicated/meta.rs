@@ -1,10 +1,11 @@
 //! Registry-wide values, replicated as a last-writer-wins map.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::row::Origin;
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::registry::data::{Stamp, Value};
 
@@ -28,7 +29,7 @@ pub(super) struct Written {
 /// nodes exchange the whole map when their hashes differ.
 #[derive(Debug, Default)]
 pub(super) struct Meta {
-    fields: SortedMap<Label, Written>,
+    fields: BTreeMap<Label, Written>,
     hash: u64,
 }
 
@@ -104,7 +105,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::collections::SortedSet;
 
     fn writes() -> impl Strategy<Value = Vec<(Label, Written)>> {
         let writer = (1..4_u32, 0..2_u64);
@@ -120,7 +120,7 @@ mod tests {
         });
         // A real clock never yields the same stamp twice.
         prop::collection::vec(write, 0..12).prop_map(|writes| {
-            let mut seen = SortedSet::new();
+            let mut seen = std::collections::BTreeSet::new();
             let fresh =
                 |(_, written): &(Label, Written)| seen.insert((written.stamp, written.origin));
             writes.into_iter().filter(fresh).collect()

@@ -1,13 +1,14 @@
 //! The replication state of one peer. Its snapshot is applied, and its rows are removed,
 //! incrementally, so that local callers can run in between.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::IntoValues;
 use std::sync::Arc;
 use std::vec::IntoIter;
 
 use super::holdings::{Applied, Holdings};
 use super::row::{Origin, Record, Row, ScopeClaim, Step};
 use super::snapshot::Reassembly;
-use crate::collections::SortedMap;
 use crate::label::Label;
 use crate::membership::Member;
 use crate::runtime::{NodeId, Timestamp};
@@ -40,12 +41,12 @@ pub(super) struct Peer {
     /// no older snapshot is accepted when it returns.
     pub(super) high_water: u64,
     /// Steps received out of order.
-    pub(super) pending: SortedMap<u64, Step>,
+    pub(super) pending: BTreeMap<u64, Step>,
     /// Whether steps were dropped because `pending` was full. Reset after catching up.
     pub(super) overflowed: bool,
     pub(super) reassembly: Option<Reassembly>,
     /// The peer's open scopes while its snapshot is being applied.
-    pub(super) arriving: Option<SortedMap<Label, ScopeClaim>>,
+    pub(super) arriving: Option<BTreeMap<Label, ScopeClaim>>,
     /// Time at which the in-flight pull, if any, was sent or last made progress.
     pub(super) pull: Option<Timestamp>,
     /// Time of the last pull, regardless of its outcome.
@@ -71,7 +72,7 @@ impl Peer {
             ended: false,
             holdings: None,
             high_water: 0,
-            pending: SortedMap::new(),
+            pending: BTreeMap::new(),
             overflowed: false,
             reassembly: None,
             arriving: None,
@@ -137,11 +138,15 @@ impl Peer {
             }
             if self.pending.len() >= most && !self.pending.contains_key(&sequence) {
                 // Prefer earlier steps to later ones.
-                self.overflowed = true;
-                match self.pending.last_key_value() {
-                    Some((last, _)) if *last > sequence => drop(self.pending.pop_last()),
-                    Some(_) | None => continue,
+                let last = self.pending.last_entry();
+                match last.filter(|last| *last.key() > sequence) {
+                    Some(last) => drop(last.remove()),
+                    None => {
+                        self.overflowed = true;
+                        continue;
+                    }
                 }
+                self.overflowed = true;
             }
             self.pending.insert(sequence, step);
         }
@@ -215,7 +220,7 @@ pub(super) struct Arrival {
 #[derive(Debug)]
 pub(super) struct Departure {
     pub(super) member: Member,
-    pub(super) rows: IntoIter<Arc<Row>>,
+    pub(super) rows: IntoValues<u64, Arc<Row>>,
     pub(super) entries: u64,
     pub(super) scopes: Vec<Label>,
 }

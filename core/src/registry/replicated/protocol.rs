@@ -6,6 +6,7 @@
 //! If the owner does not respond, it is pulled from a peer that is further ahead, because
 //! an owner's data is valid regardless of which node relays it.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,6 @@ use super::replica::Replica;
 use super::row::{Origin, Record, Row, Step};
 use super::snapshot::{Reassembly, Snapshot, Splitter};
 use super::wire::{self, Body, Head, Packet};
-use crate::collections::{CompactSort, SortedMap};
 use crate::label::Label;
 use crate::membership::Member;
 use crate::registry::data::Cause;
@@ -434,7 +434,7 @@ impl Replica {
             now.is_none_or(|now| now.keys != claim.keys)
         });
         let changed: Vec<_> = changed.map(|(scope, _)| scope.clone()).collect();
-        let (gone, kept): (SortedMap<_, _>, SortedMap<_, _>) = before
+        let (gone, kept): (BTreeMap<_, _>, BTreeMap<_, _>) = before
             .rows
             .into_iter()
             .partition(|(_, row)| changed.contains(&row.claim.key.scope));
@@ -463,8 +463,8 @@ impl Replica {
     fn replace_rows(
         &mut self,
         node: NodeId,
-        before: &SortedMap<u64, Arc<Row>>,
-        after: SortedMap<u64, Arc<Row>>,
+        before: &BTreeMap<u64, Arc<Row>>,
+        after: BTreeMap<u64, Arc<Row>>,
     ) {
         let mut changes = Vec::new();
         for (number, row) in before {
@@ -595,7 +595,7 @@ impl Replica {
         });
         let (origin, sequence) = (self.me, self.own.sequence);
         let mut heads: Vec<_> = others.chain([Head { origin, sequence }]).collect();
-        heads.compact_sort();
+        heads.sort_unstable();
         heads
     }
 
@@ -730,7 +730,7 @@ impl Replica {
             .up()
             .filter(|(_, peer)| peer.pull.is_none() && is_behind(peer));
         let mut behind: Vec<_> = behind.map(|(node, peer)| (peer.last_pull, node)).collect();
-        behind.compact_sort();
+        behind.sort_unstable();
         behind
             .into_iter()
             .for_each(|(_, node)| self.pull(node, now));

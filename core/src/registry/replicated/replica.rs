@@ -2,7 +2,7 @@
 //! view. It performs no I/O and uses no clock or randomness; side effects are returned as
 //! values.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -18,7 +18,6 @@ use super::row::{Origin, Record, Row, ScopeClaim, Step};
 use super::snapshot::{SnapshotCache, Splitter};
 use super::view::{Contender, View};
 use super::wire::Body;
-use crate::collections::{CompactSort, SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::Member;
@@ -62,22 +61,22 @@ pub(super) struct Replica {
     pub(super) payload_max: usize,
     pub(super) own: Holdings,
     /// Local row numbers, by process.
-    pub(super) held: SortedMap<ProcessId, SortedSet<u64>>,
+    pub(super) held: BTreeMap<ProcessId, BTreeSet<u64>>,
     pub(super) log: Log,
     /// The last local step pushed to peers.
     pub(super) pushed: u64,
     pub(super) clock: u64,
     /// Whether no message from a peer has been received yet.
     pub(super) alone: bool,
-    pub(super) peers: SortedMap<NodeId, Peer>,
+    pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) view: View,
     pub(super) meta: Meta,
     /// Locally written fields not yet pushed to peers.
-    pub(super) meta_unsent: SortedSet<Label>,
+    pub(super) meta_unsent: BTreeSet<Label>,
     /// Locally closed scopes. Peers' rows in them are hidden.
     pub(super) closed: VecDeque<Label>,
     /// The scopes and owners whose claims have a conflicting key kind.
-    clashes: SortedSet<(Label, NodeId)>,
+    clashes: BTreeSet<(Label, NodeId)>,
     pub(super) snapshot_cache: SnapshotCache,
     /// Requested snapshots that are still being prepared.
     pub(super) splitters: VecDeque<Splitter>,
@@ -89,13 +88,13 @@ pub(super) struct Replica {
     pub(super) arrivals: VecDeque<Arrival>,
     pub(super) departures: VecDeque<Departure>,
     /// Deferred pull requests from nodes that are not yet members.
-    pub(super) deferred_pulls: SortedMap<NodeId, DeferredPull>,
+    pub(super) deferred_pulls: BTreeMap<NodeId, DeferredPull>,
     /// Nodes whose next step is buffered.
     pub(super) ready: BTreeSet<NodeId>,
     /// The node whose steps were applied last.
     pub(super) served: NodeId,
     /// Unique names to check for a conflict with a local row.
-    contested: SortedSet<Key>,
+    contested: BTreeSet<Key>,
     /// Registrations rejected because another process held the name.
     pub(super) rejected_count: u64,
     pub(super) out: Vec<Effect>,
@@ -120,25 +119,25 @@ impl Replica {
             config,
             payload_max,
             own: Holdings::default(),
-            held: SortedMap::new(),
+            held: BTreeMap::new(),
             pushed: 0,
             clock: 0,
             alone: true,
-            peers: SortedMap::new(),
+            peers: BTreeMap::new(),
             meta: Meta::default(),
-            meta_unsent: SortedSet::new(),
+            meta_unsent: BTreeSet::new(),
             closed: VecDeque::new(),
-            clashes: SortedSet::new(),
+            clashes: BTreeSet::new(),
             snapshot_cache: SnapshotCache::default(),
             splitters: VecDeque::new(),
             drained: false,
             ended: false,
             arrivals: VecDeque::new(),
             departures: VecDeque::new(),
-            deferred_pulls: SortedMap::new(),
+            deferred_pulls: BTreeMap::new(),
             ready: BTreeSet::new(),
             served: me.node,
-            contested: SortedSet::new(),
+            contested: BTreeSet::new(),
             rejected_count: 0,
             out: Vec::new(),
         }
@@ -594,7 +593,7 @@ impl Replica {
         let inside = rows.filter(|row| row.claim.key.scope == *scope);
         let entries = inside.map(|row| (row.number, self.own_entry(&row.claim.key, row.number)));
         let mut entries: Vec<_> = entries.filter(|(_, entry)| query.matches(entry)).collect();
-        entries.compact_sort_by(|(_, one), (_, other)| {
+        entries.sort_by(|(_, one), (_, other)| {
             (&one.key, one.revision).cmp(&(&other.key, other.revision))
         });
         entries.truncate(query.most().unwrap_or(usize::MAX));
@@ -868,7 +867,7 @@ impl Replica {
         let departure = Departure {
             member,
             entries: holdings.rows.len() as u64,
-            rows: Vec::from_iter(holdings.rows.into_values()).into_iter(),
+            rows: holdings.rows.into_values(),
             scopes: holdings.scopes.into_keys().collect(),
         };
         if departure.rows.len() > self.config.apply_batch_max {

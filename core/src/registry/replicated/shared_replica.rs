@@ -1,5 +1,6 @@
 //! The replicated backend and its locked replica, shared by callers and the driver.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +16,6 @@ use super::inspection::{self, PeerStats};
 use super::replica::Replica;
 use super::row::Origin;
 use super::wire::{self, Body, Codec, Packet};
-use crate::collections::SortedMap;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::{Membership, MembershipConfig};
@@ -44,7 +44,7 @@ impl Outbox {
 /// not notified yet.
 pub(super) struct Arriving {
     node: NodeId,
-    entries: SortedMap<u64, RegistryEntry>,
+    entries: BTreeMap<u64, RegistryEntry>,
 }
 
 /// Values to drop and actions to run after the lock is released.
@@ -355,12 +355,12 @@ impl Shared {
         match effect {
             Effect::Change(change) => deferred.queue(change, &mut state.arriving),
             Effect::Arriving(node, _) => {
-                let entries = SortedMap::new();
+                let entries = BTreeMap::new();
                 state.arriving = Some(Arriving { node, entries });
             }
             Effect::Arrived => {
                 let arrived = state.arriving.take().map(|arriving| arriving.entries);
-                let arrived = arrived.into_iter().flat_map(SortedMap::into_values);
+                let arrived = arrived.into_iter().flat_map(BTreeMap::into_values);
                 deferred
                     .batch
                     .extend(arrived.map(RegistryChange::Registered));

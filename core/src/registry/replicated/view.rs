@@ -1,12 +1,12 @@
 //! The readers' view on this node: the winning claim of each unique name, and all members
 //! of each group.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::conflict::{Claim, Rank, Resolver, decide};
 use super::effect::Effect;
 use super::row::Row;
-use crate::collections::{CompactSort, SortedMap};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
@@ -65,10 +65,10 @@ impl Held for &Contender {
 pub(super) struct ScopeView {
     pub(super) keys: Keys,
     /// Contenders by name. Each list is non-empty; in a unique scope the winner is first.
-    pub(super) names: SortedMap<Label, Vec<Contender>>,
+    pub(super) names: BTreeMap<Label, Vec<Contender>>,
 }
 
-type Scopes = SortedMap<Label, ScopeView>;
+type Scopes = BTreeMap<Label, ScopeView>;
 
 /// The view of all visible scopes.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl View {
         Self {
             registry,
             resolver,
-            scopes: SortedMap::new(),
+            scopes: BTreeMap::new(),
             revision: 0,
             visible: 0,
             registered: 0,
@@ -127,7 +127,7 @@ impl View {
     }
 
     pub(super) fn open(&mut self, scope: &Label, keys: Keys, out: &mut Vec<Effect>) {
-        let names = SortedMap::new();
+        let names = BTreeMap::new();
         self.scopes.insert(scope.clone(), ScopeView { keys, names });
         out.push(Effect::OpenScope(scope.clone(), keys));
     }
@@ -266,7 +266,7 @@ impl View {
                 })
             }));
         }
-        contenders.compact_sort_by(|one, other| compare(one, other).0);
+        contenders.sort_by(|one, other| compare(one, other).0);
         let Some(visible_index) = contenders.iter().position(|it| it.revision.is_some()) else {
             return;
         };

@@ -1,4 +1,4 @@
-//! A reference model of the whole store API, which shares no code with the library.
+//! A reference model of the whole store API, which shares no logic with the library.
 //!
 //! `call` has the requests and responses that clients record. `checker` compares them with
 //! the model's keys (`state`) and `leases`.

@@ -230,5 +230,5 @@ pub fn run_covered(
             RunCoverage::default()
         }
     };
-    Ok((run_source(scenario, source, watchdog)?, coverage))
+    Ok((run_source(scenario, source, watchdog.silent())?, coverage))
 }

@@ -1,12 +1,12 @@
 //! Randomized tests against a reference model: readers see the union of all owners'
 //! entries, and the best claim for each unique name.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::network::{GROUPS, Network, SCOPE};
-use crate::collections::{SortedMap, SortedSet};
 use crate::process::ProcessId;
 use crate::registry::data::{Key, Keys, Metadata, Registration, Update, Value};
 use crate::registry::replicated::ReplicatedConfig;
@@ -16,10 +16,10 @@ use crate::registry::replicated::replica::Replica;
 use crate::registry::replicated::row::Row;
 
 /// A reader's view: names with holders and metadata, without node-local fields.
-type Seen = SortedSet<(Key, ProcessId, Metadata, usize)>;
+type Seen = BTreeSet<(Key, ProcessId, Metadata, usize)>;
 
 fn counted(all: impl Iterator<Item = (Key, ProcessId, Metadata)>) -> Seen {
-    let mut counts = SortedMap::new();
+    let mut counts = BTreeMap::new();
     for it in all {
         *counts.entry(it).or_insert(0) += 1;
     }
@@ -32,7 +32,7 @@ impl Network {
     /// Returns the expected view according to the owners, and the names that are still
     /// contested.
     fn expected_view(&self) -> (Seen, Vec<Key>) {
-        let mut names: SortedMap<Key, &Row> = SortedMap::new();
+        let mut names: BTreeMap<Key, &Row> = BTreeMap::new();
         let (mut groups, mut contested) = (Vec::new(), Vec::new());
         for replica in self
             .test_nodes
@@ -68,12 +68,12 @@ impl Network {
         if !contested.is_empty() {
             return Some(format!("held twice: {contested:?}"));
         }
-        let mut meta: Option<SortedMap<_, _>> = None;
+        let mut meta: Option<BTreeMap<_, _>> = None;
         let replicas = self
             .test_nodes
             .values()
             .filter_map(|test_node| test_node.replica.as_ref());
-        let summaries: SortedSet<u64> = replicas.map(Replica::summary).collect();
+        let summaries: BTreeSet<u64> = replicas.map(Replica::summary).collect();
         if summaries.len() > 1 {
             return Some("the summaries differ".to_owned());
         }
@@ -87,7 +87,7 @@ impl Network {
                 return Some(format!("n{node} sees {seen:?}, expected {expected_view:?}"));
             }
             let fields = replica.meta.present();
-            let fields: SortedMap<_, _> = fields
+            let fields: BTreeMap<_, _> = fields
                 .map(|(field, value)| (field.clone(), value.clone()))
                 .collect();
             if meta.get_or_insert_with(|| fields.clone()) != &fields {

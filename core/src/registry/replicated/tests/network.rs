@@ -1,9 +1,9 @@
 //! A test network of replicas, their messages and their readers' views.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::collections::{SortedMap, SortedSet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::Member;
@@ -33,12 +33,12 @@ pub(super) struct TestNode {
     incarnation: u32,
     lives: u64,
     processes: u64,
-    pub(super) alive: SortedSet<ProcessId>,
+    pub(super) alive: BTreeSet<ProcessId>,
     /// The entries of a joining node, which are not visible yet.
-    arriving: Option<(NodeId, SortedMap<u64, RegistryEntry>)>,
+    arriving: Option<(NodeId, BTreeMap<u64, RegistryEntry>)>,
     /// The readers' view, derived only from changes.
-    pub(super) seen: SortedMap<(Key, ProcessId, u64), RegistryEntry>,
-    pub(super) scopes: SortedMap<Label, Keys>,
+    pub(super) seen: BTreeMap<(Key, ProcessId, u64), RegistryEntry>,
+    pub(super) scopes: BTreeMap<Label, Keys>,
     /// Changes and events reported since they were last taken.
     pub(super) changes: Vec<RegistryChange>,
     pub(super) events: Vec<RegistryEvent>,
@@ -47,10 +47,10 @@ pub(super) struct TestNode {
 
 /// Some nodes and the messages between them.
 pub(super) struct Network {
-    pub(super) test_nodes: SortedMap<u32, TestNode>,
+    pub(super) test_nodes: BTreeMap<u32, TestNode>,
     pub(super) in_flight: Vec<Message>,
     /// Links that drop all messages, as (lower node, higher node).
-    pub(super) cut: SortedSet<(u32, u32)>,
+    pub(super) cut: BTreeSet<(u32, u32)>,
     pub(super) now: Timestamp,
     pub(super) rng: EntropyStream,
     pub(super) config: Arc<ReplicatedConfig>,
@@ -92,9 +92,9 @@ impl Network {
     /// Creates nodes that do not know each other.
     pub(super) fn unconnected(nodes: u32, config: ReplicatedConfig) -> Self {
         let mut network = Self {
-            test_nodes: SortedMap::new(),
+            test_nodes: BTreeMap::new(),
             in_flight: Vec::new(),
-            cut: SortedSet::new(),
+            cut: BTreeSet::new(),
             now: Timestamp(1),
             rng: EntropyStream::from_seed([7; 32]),
             config: Arc::new(config),
@@ -263,7 +263,7 @@ impl Network {
                 assert!(known.is_some(), "a refreshed entry is visible");
             }
             Effect::Arriving(of, _) => {
-                let known = self.node(node).arriving.replace((of, SortedMap::new()));
+                let known = self.node(node).arriving.replace((of, BTreeMap::new()));
                 assert!(known.is_none(), "snapshots are applied one at a time");
             }
             Effect::Arrived => {

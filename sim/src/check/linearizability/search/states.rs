@@ -1,6 +1,6 @@
 //! Interning of states.
 
-use steadfast::collections::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::check::linearizability::Model;
 
@@ -13,7 +13,7 @@ const BYTES_PER_STEP: usize = 64;
 /// Assigns a unique number to each distinct state.
 pub(crate) struct States<'a, M: Model> {
     model: &'a M,
-    numbers: SortedMap<M::State, u32>,
+    numbers: BTreeMap<M::State, u32>,
     states: Vec<M::State>,
     bytes: usize,
     /// Number of bytes already counted as steps.
@@ -24,7 +24,7 @@ impl<'a, M: Model> States<'a, M> {
     pub(crate) const fn new(model: &'a M) -> Self {
         Self {
             model,
-            numbers: SortedMap::new(),
+            numbers: BTreeMap::new(),
             states: Vec::new(),
             bytes: 0,
             charged: 0,
