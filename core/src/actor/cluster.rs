@@ -1,4 +1,10 @@
 //! The settings of a type of cluster actors.
+//!
+//! A cluster actor is a cluster child whose record the sender's node creates, and which exists only
+//! while the actor is active. Its state has its own key outside the watched prefix, so neither
+//! checkpoints nor inactive actors affect the nodes' views. There are no fixed shards, because a
+//! shard that moves makes unrelated actors wait for each other, and cannot leave one undecodable
+//! state to another node.
 
 use std::fmt;
 use std::pin::pin;

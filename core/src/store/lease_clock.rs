@@ -1,4 +1,9 @@
 //! Lease deadlines, measured by the leader's clock.
+//!
+//! The state machine has no clock, because deadlines in the log would compare the clocks of
+//! different nodes. As in etcd, a new leader starts from the full TTL or from a checkpoint. It
+//! writes checkpoints only of leases that have not been renewed since it took over, so steady
+//! renewals never touch the log.
 
 use std::time::Duration;
 

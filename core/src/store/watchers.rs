@@ -1,4 +1,7 @@
 //! The watches of a state machine, and their positions.
+//!
+//! A watch is a cursor into the store's bounded, shared history, not a queue. A watch that falls
+//! behind that history fails with an explicit error.
 
 use std::task::{Poll, Waker};
 

@@ -8,6 +8,11 @@
 //! | `hub.rs`, `peer.rs` | requests to other nodes, and their flow control |
 //! | `incoming.rs`, `endpoint.rs`, `task.rs` | requests from other nodes, and their receivers |
 //! | `driver.rs` | the process that connects the links to the network |
+//!
+//! Each pair of nodes has its own link over the lossy `Network`: a retransmitted byte stream with a
+//! 64 KiB window and credit per receiver. A failed link is never resumed, which gives order and at-
+//! most-once delivery. Its failure fires monitors and kills remote tasks. One `Requester` request
+//! per message would give no order, allow duplicates and cost a packet each.
 
 mod driver;
 mod endpoint;

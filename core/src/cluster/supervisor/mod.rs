@@ -17,6 +17,11 @@
 //! | `plan.rs`, `placement.rs` | the pure decisions about one child, and about its node |
 //! | `tenure.rs` | the process of a host, and its successive leases |
 //! | `host.rs`, `instances.rs`, `moves.rs`, `writes.rs` | a host under one lease |
+//!
+//! Every host computes the same placement from its view, so each rebalances or drains by handing
+//! over its own children, at a bounded rate. Children are located through that view, not through
+//! the replicated registry, which keeps a dead node's names for seconds and would terminate the
+//! successor.
 
 mod activation;
 mod child;

@@ -1,4 +1,7 @@
 //! An ordered map that is cheap to clone, so that a snapshot does not copy the state.
+//!
+//! Snapshots, backups and slow commands work on a copy, which costs one pointer per 128 keys. A
+//! snapshot transfer therefore encodes the live state instead of reading files.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -8,6 +8,10 @@
 //! responding. The mark then lags by up to half an election timeout, and records that it does.
 //!
 //! The file is a sequence of [`Mark`]s, framed like log records. The last valid one counts.
+//!
+//! A node that finds a torn end after a lagging mark is *suspect*, and an election with its vote
+//! needs a spare one (`replication/ballot.rs`). If it abstained instead, a power failure would stop
+//! the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;

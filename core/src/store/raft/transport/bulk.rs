@@ -1,4 +1,7 @@
 //! Sending and fetching large messages in chunks, within a congestion window per node.
+//!
+//! A message is identified by its hash, so that a retry resumes it. A second connection would not
+//! protect heartbeats, because it shares the queue at the bottleneck.
 
 use std::ops::Range;
 use std::sync::Arc;
