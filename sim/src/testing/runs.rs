@@ -45,7 +45,7 @@ pub(super) struct Runs {
 #[derive(Serialize, Deserialize)]
 pub(super) enum TestResult {
     /// All runs passed.
-    Passed(Summary),
+    Passed(Box<Summary>),
     /// A run failed. Holds the failure report.
     Failed(String),
 }
@@ -96,7 +96,7 @@ impl Runs {
             .collect();
         summary.scheduled = self.scheduled.iter().map(ToString::to_string).collect();
         summary.run_warnings = self.monitor.warnings();
-        Ok(TestResult::Passed(summary))
+        Ok(TestResult::Passed(Box::new(summary)))
     }
 
     /// Runs every seed, continuing after failures.
