@@ -83,8 +83,8 @@ fn apply(step: &Step, map: &mut SortedMap<u16, Value>, model: &mut BTreeMap<u16,
         }
         Step::PopFirst => assert_eq!(map.pop_first(), model.pop_first()),
         Step::RetainMultiples(factor) => {
-            map.retain(|key, _| key % factor == 0);
-            model.retain(|key, _| key % factor == 0);
+            map.retain(|key, _| key.is_multiple_of(factor));
+            model.retain(|key, _| key.is_multiple_of(factor));
         }
         Step::KeepBelow(key) => assert!(map.split_off(&key).into_iter().eq(model.split_off(&key))),
         Step::KeepFrom(key) => {
@@ -99,7 +99,7 @@ fn apply(step: &Step, map: &mut SortedMap<u16, Value>, model: &mut BTreeMap<u16,
             assert_eq!(from_both_ends(map.range(range)), from_both_ends(expected));
         }
         Step::ExtractMultiples(first, count, factor) => {
-            let select = |key: &u16, _: &mut Value| key % factor == 0;
+            let select = |key: &u16, _: &mut Value| key.is_multiple_of(factor);
             let expected = model.extract_if(first..first + count, select);
             assert!(map.extract_if(first..first + count, select).eq(expected));
         }
