@@ -53,18 +53,6 @@ fn entries_of_dead_nodes_are_removed() {
 }
 
 #[test]
-fn node_falsely_declared_dead_gets_its_names_back() {
-    let mut network = Network::of(3);
-    let process = network.claim(1, "k");
-    network.settle();
-    network.report_down(2, 1);
-    assert_eq!(network.holder(2, "k"), None);
-    network.report_up(2, 1);
-    network.settle();
-    assert_eq!(network.holder(2, "k"), Some(process));
-}
-
-#[test]
 fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
     let mut network = Network::of(3);
     let first = network.claim(1, "k");

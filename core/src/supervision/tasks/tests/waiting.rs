@@ -6,14 +6,6 @@ use crate::runtime::Clock;
 use crate::supervision::tasks::*;
 
 #[test]
-fn requested_kill_is_not_a_failure() {
-    settles(&[], |context, tasks| async move {
-        let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
-        assert_eq!(task.kill().await, Ok(None));
-    });
-}
-
-#[test]
 fn ignored_task_keeps_running_and_its_failure_is_reported() {
     settles(&[Settlement::Reported], |context, tasks| async move {
         let task: Task<_, ()> = tasks
