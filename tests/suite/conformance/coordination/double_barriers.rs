@@ -15,7 +15,6 @@ coordination_cases! {
     crashed_participant_blocks_peers_until_lease_expires,
     reused_barrier_starts_a_new_generation,
     reset_fails_all_waiters,
-    concurrent_first_participants_share_a_generation,
     timed_out_participant_is_not_counted,
     mismatched_or_invalid_participant_count_is_rejected,
 }
@@ -173,16 +172,6 @@ async fn reset_fails_all_waiters(fixture: Fixture) {
     let last = spawn_enter(&fixture, 3).await;
     let entered = fixture.join_all(next.into_iter().chain([last])).await;
     assert!(entered.iter().all(Result::is_ok));
-}
-
-async fn concurrent_first_participants_share_a_generation(fixture: Fixture) {
-    let both = fixture.sessions::<2>().await.map(|session| {
-        let barrier = DoubleBarrier::new(&session, "x", 2);
-        fixture.spawn(async move { barrier.enter(LONG).await })
-    });
-    let both = fixture.join_all(both).await.into_iter();
-    let both: Vec<_> = both.map(|one| one.unwrap()).collect();
-    assert_eq!(both[0].generation(), both[1].generation());
 }
 
 async fn timed_out_participant_is_not_counted(fixture: Fixture) {

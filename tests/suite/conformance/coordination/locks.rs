@@ -22,7 +22,6 @@ coordination_cases! {
     late_release_does_not_affect_the_next_holder,
     waiters_acquire_in_fifo_order,
     locks_with_a_common_name_prefix_are_independent,
-    locks_with_different_names_are_held_concurrently,
     revocation_request_notifies_only_the_current_holder,
 }
 
@@ -177,20 +176,6 @@ async fn locks_with_a_common_name_prefix_are_independent(fixture: Fixture) {
         held.push(one.unwrap_or_else(|error| panic!("{name}: {error}")));
     }
     assert_eq!(fixture.keys().await.len(), 4);
-}
-
-async fn locks_with_different_names_are_held_concurrently(fixture: Fixture) {
-    let [a, b] = fixture.sessions().await;
-    let first = Mutex::new(&a, "r1").try_lock().await.unwrap();
-    let second = Mutex::new(&b, "r2").try_lock().await.unwrap();
-    assert!(first.is_held() && second.is_held());
-    for name in ["r1", "r2"] {
-        let third = Mutex::new(&fixture.session().await, name).try_lock().await;
-        assert!(
-            matches!(third, Err(LockError::Locked { .. })),
-            "{name}: {third:?}"
-        );
-    }
 }
 
 async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {

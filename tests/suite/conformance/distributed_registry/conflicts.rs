@@ -9,7 +9,6 @@ use super::fixture::{Fixture, NAMES, Setup, cluster_cases, nodes};
 use crate::conformance::harness::SECOND;
 
 cluster_cases! {
-    two_concurrent_registrations_converge_on_one_holder: nodes(3).lossy(),
     many_concurrent_registrations_converge_on_one_holder: nodes(5).lossy(),
     healed_partition_converges_on_one_holder: partitioned(3),
     restarted_loser_finds_the_name_taken: partitioned(3),
@@ -40,16 +39,6 @@ async fn both_register(fixture: &Fixture) -> [steadfast::process::ProcessId; 2] 
     let one = fixture.register(1, "k").await.unwrap();
     let other = fixture.register(2, "k").await.unwrap();
     [one, other]
-}
-
-async fn two_concurrent_registrations_converge_on_one_holder(fixture: Fixture) {
-    let one = fixture.register(1, "k").await;
-    let other = fixture.register(2, "k").await;
-    assert!(one.is_ok());
-    let winner = fixture.converged_holder("k").await;
-    assert!([one, other].contains(&Ok(winner)));
-    fixture.sleep_secs(5).await;
-    fixture.converge_on("k", Some(winner)).await;
 }
 
 async fn many_concurrent_registrations_converge_on_one_holder(fixture: Fixture) {

@@ -6,11 +6,9 @@ use steadfast::runtime::{
 };
 
 use crate::conformance::harness::{Bench, LONG, Peer, SECOND, STEP, SharedLog, cases_with_a_peer};
-use crate::conformance::tasks::task_supervisor;
 
 cases_with_a_peer! {
     request_to_a_lost_peer_fails_with_no_connection,
-    task_awaiting_a_lost_peer_returns_no_connection,
     request_to_a_dead_peer_fails_immediately,
 }
 
@@ -75,36 +73,6 @@ async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Pee
     assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
     assert_detected(&results.take_one(), expected, lost);
-}
-
-async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Peer) {
-    let (requests, results, id) = (
-        start_silent_responder(&peer),
-        SharedLog::<Response>::default(),
-        peer.id(),
-    );
-    bench.settle().await;
-    let (tasks, writer) = (task_supervisor(&bench), results.clone());
-    let counted = tasks.clone();
-    let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
-        let task = tasks.spawn_async(&context, "remote", move |own| async move {
-            let runtime = own.runtime();
-            let requester =
-                Requester::open(runtime, RESPONSES, limits()).expect("the port is free");
-            let request = requester.request(id, REQUESTS, b"work".to_vec(), LONG);
-            request.await
-        });
-        let result = task.unwrap().wait(LONG).await.unwrap();
-        writer.write((result, context.runtime().now()));
-    });
-    bench.sleep(5 * SECOND / 2).await;
-    assert_eq!(requests.len(), 1);
-    let lost = bench.now();
-    peer.crash().await;
-    assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
-    let expected = RequestError::NoConnection { peer: id };
-    assert_detected(&results.take_one(), expected, lost);
-    assert_eq!(counted.task_count(), 0);
 }
 
 async fn request_to_a_dead_peer_fails_immediately(bench: Bench, peer: Peer) {

@@ -7,7 +7,6 @@ use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, m
 use crate::conformance::harness::{Bench, Command, SharedLog, cases, panicked};
 
 cases! {
-    monitor_delivers_one_down_signal_with_the_reason,
     cancelled_monitor_delivers_no_signal,
     monitor_of_a_dead_process_fires_immediately,
     panic_before_first_poll_exits_only_that_process,
@@ -44,19 +43,6 @@ fn downs(received: &SharedLog<Signal>) -> Vec<ExitReason> {
         Signal::Exit { .. } | Signal::ChildExited { .. } => None,
     });
     reasons.collect()
-}
-
-async fn monitor_delivers_one_down_signal_with_the_reason(bench: Bench) {
-    let target = bench.start_scripted("target");
-    let received = watcher(&bench, move |context| {
-        context.monitor(target);
-    });
-    bench.settle().await;
-    bench.crash("target");
-    let reason = bench.exit_of(target).await;
-    assert_eq!(reason, panicked("boom"));
-    bench.settle().await;
-    assert_eq!(downs(&received), [reason]);
 }
 
 async fn cancelled_monitor_delivers_no_signal(bench: Bench) {

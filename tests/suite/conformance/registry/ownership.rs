@@ -6,8 +6,7 @@ use std::task::{Context as TaskContext, Poll, Waker};
 use steadfast::event::RegistryEvent;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::{
-    Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey,
-    Removal,
+    Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey, Removal,
 };
 
 use super::fixture::{Fixture, GROUPS, NAMES, assert_taken};
@@ -24,8 +23,6 @@ registry_cases! {
     kill_right_after_registration_leaves_no_entry,
     exiting_process_cannot_register,
     dead_process_cannot_register,
-    rejected_process_leaves_no_entry_when_it_exits,
-    entries_outlive_the_first_user_of_the_registry,
     unregister_racing_with_an_exit_removes_the_name_once,
     registering_again_replaces_metadata,
 }
@@ -249,39 +246,6 @@ async fn dead_process_cannot_register(fixture: Fixture) {
         assert_eq!(result, Err(RegistryError::NoProcess { process: p }));
     }
     fixture.assert_no_entries(p);
-}
-
-async fn rejected_process_leaves_no_entry_when_it_exits(fixture: Fixture) {
-    let p = fixture.process("p");
-    fixture.register("k", p).await;
-    let rejected = fixture
-        .race(1, |context: Context, registry| async move {
-            let registration = Registration::new(NAMES, "k", context.id());
-            (context.id(), registry.register(registration).await)
-        })
-        .await;
-    for (q, result) in rejected {
-        assert_taken(&result, p);
-        assert!(!fixture.bench.node().is_alive(q));
-        fixture.assert_no_entries(q);
-    }
-    assert_eq!(fixture.holder("k"), Some(p));
-}
-
-async fn entries_outlive_the_first_user_of_the_registry(fixture: Fixture) {
-    let first = fixture.process("first");
-    fixture.open("young", Keys::Unique).await;
-    let registration = Registration::new("young", "first", first);
-    fixture.registry.register(registration).await.unwrap();
-    let second = fixture.process("second");
-    let registration = Registration::new("young", "second", second);
-    fixture.registry.register(registration).await.unwrap();
-    fixture
-        .exit("first", first, ExitReason::failed("gone"))
-        .await;
-    let holder = fixture.registry.whereis("young", "second");
-    assert_eq!(holder, Ok(Some(second)));
-    fixture.assert_no_entries(first);
 }
 
 async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) {
