@@ -172,8 +172,8 @@ fn postgres_keeps_acknowledged_writes() {
 fn postgres_loses_writes_without_synchronous_commit() {
     let server = servers::postgres().args(["-c", "synchronous_commit=off"]);
     if let Some(test) = crashing(server, postgres_client) {
-        let cause = "before the crash";
-        assert_fails(test.seeds(0..20), &[LOST, "disk sync /data/pg_wal/", cause]);
+        let expected = [LOST, "disk sync \"/data/pg_wal/", "before the crash"];
+        assert_fails(test.seeds(0..20), &expected);
     }
 }
 
