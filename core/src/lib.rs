@@ -106,31 +106,51 @@
 //! | `tls` | TLS for connections between nodes. Implies `tokio`. |
 //! | `http` | A status page, probes and Prometheus metrics; see [`SystemBuilder::http`]. Implies `tokio`. |
 //! | `etcd` | The client that connects [`store::etcd`] to a real cluster. Building it requires `protoc`. |
+//!
+//! The compiler flag `--cfg steadfast_minimal` omits everything except processes, events and the
+//! runtime. It is for projects that use only the simulator.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    steadfast_minimal,
+    allow(unused, reason = "the omitted modules use these items")
+)]
 
+#[cfg(not(steadfast_minimal))]
 pub mod actor;
+#[cfg(not(steadfast_minimal))]
 pub mod boot;
+#[cfg(not(steadfast_minimal))]
 pub mod cluster;
 #[doc(hidden)]
 pub mod collections;
-#[cfg(all(unix, feature = "control"))]
+#[cfg(all(unix, feature = "control", not(steadfast_minimal)))]
 #[doc(hidden)]
 pub mod control;
+#[cfg(not(steadfast_minimal))]
 pub mod coordination;
 pub mod event;
 pub mod failure;
 mod label;
+#[cfg(not(steadfast_minimal))]
 pub mod membership;
 mod milliseconds;
+#[cfg(steadfast_minimal)]
+mod minimal;
+#[cfg(not(steadfast_minimal))]
 pub mod prelude;
 pub mod process;
+#[cfg(not(steadfast_minimal))]
 pub mod registry;
 pub mod runtime;
+#[cfg(not(steadfast_minimal))]
 pub mod status;
+#[cfg(not(steadfast_minimal))]
 pub mod store;
+#[cfg(not(steadfast_minimal))]
 pub mod supervision;
 mod sync;
+#[cfg(not(steadfast_minimal))]
 mod system;
 pub mod telemetry;
 #[cfg(test)]
@@ -138,8 +158,12 @@ mod testing;
 mod types;
 
 pub use label::Label;
+#[cfg(steadfast_minimal)]
+#[doc(hidden)]
+pub use minimal::{coordination, membership, registry, store, supervision};
 pub use process::{Context, Node};
 pub use runtime::TlsFiles;
+#[cfg(not(steadfast_minimal))]
 pub use system::{
     StartMode, StoreSettings, System, SystemBuilder, SystemConfig, SystemError, TlsSettings,
 };

@@ -80,6 +80,11 @@
 //! | | [`report`] | failure reports as text |
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 
+#![cfg_attr(
+    steadfast_minimal,
+    allow(unused, reason = "the omitted modules use these items")
+)]
+
 // The source is layered in the order in which a run uses it: `plan` is its input and `record`
 // its output; `check` and `diagnose` read that output; `run` executes one plan; `search`
 // and `testing` execute many. Each uses only the layers before it.
@@ -99,16 +104,21 @@ pub use diagnose::{report, view};
 pub use insta as __insta;
 pub use plan::{Key, Limits, Operation, Plan, PlanError, SimulationModel, Topology, fault};
 pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
+#[cfg(not(steadfast_minimal))]
+pub use run::etcd;
 /// Implementation detail of `steadfast-host`; not public API.
 #[doc(hidden)]
 pub use run::host_support as __host;
+#[doc(hidden)]
+pub use run::isolation;
+#[cfg(not(steadfast_minimal))]
+#[doc(hidden)]
+pub use run::real;
 /// Implementation detail of `steadfast-tokio`; not public API.
 #[doc(hidden)]
 pub use run::runtime::tokio_support as __tokio;
 pub use run::runtime::{SimRuntime, sockets};
-pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, etcd, run_plan};
-#[doc(hidden)]
-pub use run::{isolation, real};
+pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, run_plan};
 pub use search::capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
 #[doc(hidden)]
 pub use search::guided;

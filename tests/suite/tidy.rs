@@ -184,6 +184,7 @@ const CORE_LAYERS: &[&str] = &[
     "milliseconds",
     "sync",
     "types",
+    "minimal",
     "event",
     "runtime",
     "failure",

@@ -33,6 +33,7 @@ mod any;
 #[doc(hidden)]
 pub mod audit;
 mod clock;
+#[cfg(not(steadfast_minimal))]
 pub mod contract;
 mod entropy;
 #[cfg(feature = "raft")]

@@ -1,12 +1,12 @@
 //! The checkers that every scenario uses.
 
-use super::coordination::PerNamespace;
+#[cfg(not(steadfast_minimal))]
 use super::{
-    Answers, Barriers, Checker, ChildOrder, Claims, ClusterChildren, Conflicts, DoubleBarriers,
-    ErrorAccounting, Exits, Fencing, Handover, Holders, Leaderships, Liveness, LockHolders,
-    Membership, NoDeadHolders, Orphans, RaftLogs, RaftTerms, Refusals, RemoteMessages, RemoteTasks,
-    RestartBudget, Shutdown, Watchers,
+    Answers, Barriers, ChildOrder, ClusterChildren, Conflicts, DoubleBarriers, Fencing, Handover,
+    Holders, Leaderships, LockHolders, Membership, NoDeadHolders, RaftLogs, RaftTerms, Refusals,
+    RemoteMessages, RemoteTasks, RestartBudget, Shutdown, Watchers, coordination::PerNamespace,
 };
+use super::{Checker, Claims, ErrorAccounting, Exits, Liveness, Orphans};
 
 /// Returns the checkers for Steadfast's guarantees, in a fixed order.
 ///
@@ -15,15 +15,32 @@ use super::{
 /// to a scenario to check them unconditionally.
 #[must_use]
 pub fn standard() -> Vec<Box<dyn Checker>> {
-    vec![
+    let mut checkers: Vec<Box<dyn Checker>> = vec![
         Box::new(Orphans::new()),
         Box::new(ErrorAccounting::new()),
         Box::new(Exits::new()),
+    ];
+    #[cfg(not(steadfast_minimal))]
+    checkers.extend(of_supervisors());
+    checkers.push(Box::new(Liveness::new()));
+    checkers.push(Box::new(Claims::new()));
+    #[cfg(not(steadfast_minimal))]
+    checkers.extend(of_distributed_components());
+    checkers
+}
+
+#[cfg(not(steadfast_minimal))]
+fn of_supervisors() -> Vec<Box<dyn Checker>> {
+    vec![
         Box::new(ChildOrder::new()),
         Box::new(RestartBudget::new()),
         Box::new(Shutdown::new()),
-        Box::new(Liveness::new()),
-        Box::new(Claims::new()),
+    ]
+}
+
+#[cfg(not(steadfast_minimal))]
+fn of_distributed_components() -> Vec<Box<dyn Checker>> {
+    vec![
         Box::new(Holders::new()),
         Box::new(NoDeadHolders::new()),
         Box::new(Refusals::new()),

@@ -17,6 +17,7 @@
 //! | `real` | runs on operating-system processes instead of the simulator |
 
 mod driver;
+#[cfg(not(steadfast_minimal))]
 pub mod etcd;
 mod history_recorder;
 pub mod host_support;
@@ -25,6 +26,7 @@ mod injector;
 pub mod isolation;
 mod os;
 mod panic;
+#[cfg(not(steadfast_minimal))]
 pub mod real;
 pub(crate) mod runtime;
 mod scenario;

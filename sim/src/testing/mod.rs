@@ -1,5 +1,6 @@
 //! Simulated runs inside `cargo test` and `cargo nextest`.
 
+#[cfg(not(steadfast_minimal))]
 mod actors;
 mod clients;
 mod determinism;
@@ -14,6 +15,7 @@ mod services;
 mod snapshot;
 mod stored_plan;
 mod summary;
+#[cfg(not(steadfast_minimal))]
 mod systems;
 mod test;
 mod test_id;

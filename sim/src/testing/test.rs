@@ -8,11 +8,14 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+#[cfg(not(steadfast_minimal))]
 use steadfast::SystemBuilder;
+#[cfg(not(steadfast_minimal))]
 use steadfast::actor::ClusterActor;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
+#[cfg(not(steadfast_minimal))]
 use super::actors;
 use super::clients::{ClientWorkload, Clients, OperationMix, Tally};
 use super::determinism::first_difference;
@@ -23,6 +26,7 @@ use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::snapshot::exact_snapshot_model;
 use super::stored_plan::{self, StoredPlan};
+#[cfg(not(steadfast_minimal))]
 use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
 use crate::check::Checker;
@@ -331,6 +335,7 @@ impl Test {
     /// Panics under the same conditions as [`run`](Self::run), and if the handler waits or uses
     /// its process. Check such an actor with [`Clients`] and a model of your own.
     #[track_caller]
+    #[cfg(not(steadfast_minimal))]
     pub fn run_actor<A: ClusterActor<Reply: fmt::Debug>>(
         mut self,
         message: impl Fn(u64) -> A::Message + Send + Sync + 'static,
@@ -454,6 +459,7 @@ impl Test {
     /// and fails the test if it keeps giving up. See
     /// [`restart_on_failure`](Self::restart_on_failure) and
     /// [`allow_failure`](Self::allow_failure).
+    #[cfg(not(steadfast_minimal))]
     pub fn system(
         self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
@@ -463,6 +469,7 @@ impl Test {
 
     /// Like [`system`](Self::system), but also passes the ID of the node that starts, so that
     /// nodes can have different roles.
+    #[cfg(not(steadfast_minimal))]
     pub fn system_per_node(
         mut self,
         service: impl Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync + 'static,

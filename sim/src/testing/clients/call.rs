@@ -1,8 +1,10 @@
 //! The arguments passed to client closures.
 
+use steadfast::Label;
+#[cfg(not(steadfast_minimal))]
+use steadfast::System;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
-use steadfast::{Label, System};
 
 use crate::history::Value;
 use crate::run::World;
@@ -44,6 +46,7 @@ impl Client {
     /// # Cancel safety
     ///
     /// Dropping the future has no effect.
+    #[cfg(not(steadfast_minimal))]
     pub async fn system(&self) -> System {
         self.world.system(self.id).await
     }
