@@ -49,6 +49,19 @@ jobs:
       - uses: actions/checkout@v4
       - run: .ci/packages
 
+  # Tests and documents the build for projects that use only the simulator.
+  minimal:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    env:
+      RUSTFLAGS: --cfg madsim --cfg steadfast_minimal
+      RUSTDOCFLAGS: --cfg madsim --cfg steadfast_minimal
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo test --locked -p stock -p steadfast-libraries
+      - run: cargo doc --locked -p steadfast-tokio -p steadfast-sim --no-deps
+
   # Compares the public API, with all features, with that of the last release.
   semver:
     if: github.event_name != 'schedule'

@@ -116,6 +116,21 @@
     allow(unused, reason = "the omitted modules use these items")
 )]
 
+// `control` is a default feature that the simulator does not enable, so this reaches a project that
+// depends on the library itself.
+#[cfg(all(
+    steadfast_minimal,
+    any(
+        feature = "control",
+        feature = "etcd",
+        feature = "http",
+        feature = "raft"
+    )
+))]
+compile_error!(
+    "`--cfg steadfast_minimal` omits most of this library: remove it from .cargo/config.toml"
+);
+
 #[cfg(not(steadfast_minimal))]
 pub mod actor;
 #[cfg(not(steadfast_minimal))]

@@ -14,6 +14,12 @@
 //! }
 //! ```
 
+#[cfg(steadfast_minimal)]
+compile_error!(
+    "the command line needs the whole simulator: remove `--cfg steadfast_minimal` from \
+     .cargo/config.toml"
+);
+
 mod capsules;
 mod catalogue;
 mod commands;
