@@ -45,7 +45,7 @@ use crate::common::panics;
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "whole_system",
-        "complete systems run random operations and misbehaving programs; every error has an excuse",
+        "complete systems run random operations and misbehaving programs; faults must explain errors",
     )
     .plan(setup::plan)
     .boot(setup::boot)

@@ -117,7 +117,8 @@ fn filters_select_events_and_errors_list_valid_values() {
     let numbers = around
         .lines()
         .map(|line| line.trim_start().split(' ').next().unwrap());
-    assert_eq!(numbers.collect::<Vec<_>>(), ["38", "39", "40", "41", "42"]);
+    assert_eq!(numbers.collect::<Vec<_>>(), ["38", "39", ">", "41", "42"]);
+    assert!(around.contains("\n>    40 "), "{around}");
     let implied = steadfast.run("trace run.json --around 40 --context 2");
     assert_eq!(implied.stdout, around);
 

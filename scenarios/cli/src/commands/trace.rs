@@ -393,7 +393,10 @@ impl<'a> Selection<'a> {
             let Some(line) = renderer.line(record) else {
                 continue;
             };
-            if self.arguments.numbers || self.arguments.filter.around.is_some() {
+            let around = self.arguments.filter.around;
+            if around == Some(record.index) {
+                write!(out, ">{:>6} ", record.index)?;
+            } else if self.arguments.numbers || around.is_some() {
                 write!(out, "{:>7} ", record.index)?;
             }
             writeln!(out, "{line}")?;

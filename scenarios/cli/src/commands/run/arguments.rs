@@ -25,6 +25,8 @@ const SHRINK: Duration = Duration::from_secs(10);
 
 /// Section headings in the help text.
 const RUNS: &str = "Run selection";
+const SPECIMENS: &str = "Specimens";
+const REAL: &str = "Real processes";
 const RESULTS: &str = "Output";
 
 #[derive(Debug, Clone, Args)]
@@ -65,15 +67,15 @@ pub(crate) struct RunArguments {
     pub(crate) journal: Option<PathBuf>,
     /// Run the specimens (known-bad scenarios) instead, each from several starting seeds
     /// until it is caught.
-    #[arg(help_heading = RUNS, long)]
+    #[arg(help_heading = SPECIMENS, long)]
     pub(crate) specimens: bool,
     /// With --specimens: the number of searches for each specimen, each from another
     /// starting seed.
-    #[arg(help_heading = RUNS, long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=1_000), requires = "specimens")]
+    #[arg(help_heading = SPECIMENS, long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=1_000), requires = "specimens")]
     pub(crate) searches: u64,
     /// With --specimens: also search with uniform plans (no swarm testing) and with
     /// coverage-guided plans, and compare the number of runs that each strategy needs.
-    #[arg(help_heading = RUNS, long, requires = "specimens")]
+    #[arg(help_heading = SPECIMENS, long, requires = "specimens")]
     pub(crate) compare: bool,
     /// Use coverage-guided search: prefer mutations of plans that reached new coverage.
     /// --seeds then sets the first seed and the number of runs per scenario.
@@ -196,14 +198,14 @@ pub(crate) enum World {
 pub(crate) struct WorldArguments {
     /// Run nodes in the simulator, or as local processes that are killed, paused and
     /// partitioned in real time. Real nodes use only local addresses. [default: simulated]
-    #[arg(help_heading = RUNS, long, value_enum, value_name = "WORLD", conflicts_with_all = ["date", "shard", "jobs", "shrink", "journal", "specimens", "guided", "until_stable", "junit", "seconds"])]
+    #[arg(help_heading = REAL, long, value_enum, value_name = "WORLD", conflicts_with_all = ["date", "shard", "jobs", "shrink", "journal", "specimens", "guided", "until_stable", "junit", "seconds"])]
     world: Option<World>,
     /// With --world real: number of nodes, for scenarios that support a variable number.
-    #[arg(help_heading = RUNS, long, value_name = "N", requires = "world", value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
+    #[arg(help_heading = REAL, long, value_name = "N", requires = "world", value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
     pub(crate) nodes: Option<u32>,
     /// With --world real: run in a network namespace, so that partitions and loss apply to
     /// packets. Requires Linux, `ip` and `nft`.
-    #[arg(help_heading = RUNS, long, requires = "world")]
+    #[arg(help_heading = REAL, long, requires = "world")]
     pub(crate) namespace: bool,
 }
 
