@@ -1,20 +1,17 @@
-//! Compares the manual's table of runs on real processes with the scenarios.
+//! Compares the manual's table of scenarios that run only in the simulator with the scenarios.
 
 #[test]
-fn manual_lists_real_process_support_of_every_scenario() {
+fn manual_lists_every_scenario_that_runs_only_in_the_simulator() {
     let manual = include_str!("../../docs/real-processes.md");
+    let (_, table) = manual.split_once("| Scenario | Reason |").unwrap();
     for scenario in steadfast_scenarios::catalogue() {
-        let name = scenario.name();
-        let row = manual
-            .lines()
-            .find(|line| line.starts_with(&format!("| `{name}` |")));
-        let row = row.unwrap_or_else(|| panic!("{name} is not in the table"));
-        let cells: Vec<_> = row.split('|').map(str::trim).collect();
-        let (simulated, real, difference) = (cells[2], cells[3], cells[4]);
-        assert_eq!(simulated, "yes", "{row}");
-        match scenario.simulated_only() {
-            Some(reason) => assert_eq!((real, difference), ("no", reason), "{row}"),
-            None => assert_eq!(real, "yes", "{row}"),
-        }
+        let name = match scenario.name() {
+            name if name.ends_with("_model") => "`*_model`".to_owned(),
+            name => format!("`{name}`"),
+        };
+        let mut rows = table.lines().take_while(|line| !line.starts_with('#'));
+        let row = rows.find(|line| line.contains(&name));
+        let reason = row.and_then(|row| row.split('|').nth(2)).map(str::trim);
+        assert_eq!(reason, scenario.simulated_only(), "{name}");
     }
 }
