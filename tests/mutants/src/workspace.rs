@@ -105,6 +105,10 @@ impl Workspace {
                 workspace.read(&domain, &file, String::from_utf8_lossy(&bytes).into_owned())?;
             } else {
                 workspace.write(&file, &bytes)?;
+                // Cargo runs a script of the repository as its compiler.
+                let copy = workspace.root.join(&file);
+                let metadata = fs::metadata(&from).map_err(file_error(&from))?;
+                fs::set_permissions(&copy, metadata.permissions()).map_err(file_error(&copy))?;
             }
         }
         let library = Path::new(LIBRARY);
