@@ -9,10 +9,11 @@ use std::thread;
 use std::time::Instant;
 
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use steadfast_host::{Process, ProcessHosts as _};
 
-use super::{Checked, MILLISECOND, SECOND, test};
+use super::{Checked, MILLISECOND, SECOND, assert_fails, test};
 
 /// Makes a test run the endless simulation that it kills.
 const VICTIM: &str = "STEADFAST_HOST_VICTIM";
@@ -70,13 +71,13 @@ fn status(process: i32, name: &str) -> Option<String> {
     value.map(|value| value.trim().to_owned())
 }
 
-/// Returns the host below `test` and its ancestors up to `test`, once it has two threads.
+/// Returns the host below `test` and its ancestors up to `test`, once it has several threads.
 fn family(test: i32) -> Option<Vec<i32>> {
     let entries = fs::read_dir("/proc").unwrap().flatten();
     let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let mut hosts = processes.filter(|process| {
         fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|line| line == b"victim\0")
-            && status(*process, "Threads").as_deref() == Some("2")
+            && status(*process, "Threads").is_some_and(|threads| threads != "1")
     });
     hosts.find_map(|host| {
         let parent = |process: &i32| status(*process, "PPid")?.parse().ok();
@@ -102,10 +103,11 @@ fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
 /// Executes the calling test again as the victim, and kills one ancestor of its host.
 fn kill_ancestor(choose: fn(&[i32]) -> usize) {
     if std::env::var_os(VICTIM).is_some() {
+        // The host may be killed while it creates a thread.
         let main = || {
             thread::spawn(thread::park);
             loop {
-                thread::sleep(MILLISECOND);
+                thread::spawn(|| {}).join().unwrap();
             }
         };
         let test = test().duration(1_000_000 * SECOND);
@@ -152,4 +154,27 @@ fn killing_the_test_kills_its_seeds_and_hosts() {
 #[test]
 fn killing_a_host_from_outside_fails_its_run() {
     kill_ancestor(|_| 0);
+}
+
+#[test]
+fn killing_a_host_between_its_turns_fails_its_run() {
+    let main = || {
+        thread::spawn(thread::park);
+        loop {
+            thread::sleep(MILLISECOND);
+        }
+    };
+    let killer = || async {
+        steadfast_tokio::time::sleep(SECOND).await;
+        let host = Pid::from_raw(family(std::process::id() as i32).ok_or("no host")?[0]);
+        kill(host, Signal::SIGKILL)?;
+        // The main thread stops to announce its exit before the simulator resumes it.
+        waitid(Id::Pid(host), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;
+        steadfast_tokio::time::sleep(SECOND).await;
+        Checked::Ok(())
+    };
+    let test = test()
+        .process_host("victim", Process::new::<()>(main))
+        .client("killer", killer);
+    assert_fails(test, &["victim", "was killed from outside the simulation"]);
 }

@@ -24,8 +24,9 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::Pid;
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
+use nix::unistd::{Pid, getpgid};
+use steadfast_sim::__host::unmonitored;
 
 pub(super) use self::core_file::write_core_file;
 pub(super) use self::cycle::Cycle;
@@ -80,6 +81,8 @@ enum Event {
 pub(super) struct Tracee {
     id: Pid,
     process: Pid,
+    /// The real process group, which all processes of its program share.
+    group: Pid,
     /// Whether it has been reaped, after which its ID can come to mean another thread.
     is_reaped: Cell<bool>,
 }
@@ -90,6 +93,7 @@ impl Tracee {
         let tracee = Self {
             id,
             process: process.unwrap_or(id),
+            group: getpgid(Some(id))?,
             is_reaped: Cell::new(false),
         };
         tracee.wait()?;
@@ -193,7 +197,7 @@ impl Tracee {
     fn step(&self) -> nix::Result<bool> {
         loop {
             ptrace::step(self.id, None)?;
-            if let Event::Signal(signal) = self.wait()?
+            if let Event::Signal(signal) = self.wait_after_resuming()?
                 && FAULTS.contains(&signal)
             {
                 return Ok(signal == Signal::SIGTRAP);
@@ -203,6 +207,25 @@ impl Tracee {
 
     fn run(&self) -> nix::Result<Event> {
         ptrace::cont(self.id, None)?;
+        self.wait_after_resuming()
+    }
+
+    /// Waits for the thread's next event, unless another thread of the program has been killed.
+    ///
+    /// A thread that was killed while it was stopped stops again to announce its exit, and resuming
+    /// it discards that event. If it is a main thread, no other event of it follows until the
+    /// tracer has reaped the rest of its process.
+    fn wait_after_resuming(&self) -> nix::Result<Event> {
+        let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
+        while self.id == self.process {
+            match waitid(Id::PGid(self.group), peek) {
+                Err(Errno::EINTR) => {}
+                Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXIT)) if id != self.id => {
+                    return Err(Errno::ESRCH);
+                }
+                Ok(_) | Err(_) => break,
+            }
+        }
         self.wait()
     }
 
@@ -239,7 +262,21 @@ impl Tracee {
         // A failure means that the process is ending already.
         while !self.is_reaped.get() {
             kill(self.id, Signal::SIGKILL).unwrap_or_default();
+            if self.id == self.process {
+                self.reap_other_threads();
+            }
             drop(self.wait());
+        }
+    }
+
+    /// Reaps the other threads of a process that is killed. One remains if the process was killed
+    /// from outside while it created that thread.
+    fn reap_other_threads(&self) {
+        let entries = unmonitored(|| std::fs::read_dir(format!("/proc/{}/task", self.process)));
+        let entries = entries.into_iter().flatten().flatten();
+        let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        for id in ids.map(Pid::from_raw).filter(|id| *id != self.id) {
+            drop(Self::adopt(id, Some(self.process)));
         }
     }
 
