@@ -85,6 +85,8 @@ pub(super) struct Host<'a> {
     contact_at: Timestamp,
     /// The last time at which each other host had a link to this one.
     contacts: SortedMap<NodeId, Timestamp>,
+    /// Whether the last check found other unreachable hosts than those that are published.
+    has_contact_change: bool,
     leaving: Option<Cause>,
     /// The time at which a node that is stopping abandons a handover without progress.
     abandon_at: Timestamp,
@@ -122,6 +124,7 @@ impl<'a> Host<'a> {
             rebalance_at: Timestamp::MAX,
             contact_at: Timestamp::ZERO,
             contacts: SortedMap::new(),
+            has_contact_change: false,
             leaving: None,
             abandon_at: Timestamp::MAX,
         };
@@ -372,7 +375,14 @@ impl<'a> Host<'a> {
             .contacts
             .iter()
             .filter(|(_, last)| now >= **last + limit);
-        self.record.extension.unreachable = unreachable.map(|(node, _)| *node).collect();
+        let unreachable = unreachable.map(|(node, _)| *node).collect();
+        // A partition ends several links, but not at the same instant. Publishing only the first
+        // could isolate the host at its other end, so a change waits for the next check.
+        if std::mem::take(&mut self.has_contact_change) {
+            self.record.extension.unreachable = unreachable;
+        } else {
+            self.has_contact_change = self.record.extension.unreachable != unreachable;
+        }
         if published.is_some_and(|published| published != self.record) && self.writes.has_room() {
             self.writes.send(self.record.publish(self.session.id()));
         }
