@@ -64,6 +64,20 @@ impl SystemBuilder {
         }
     }
 
+    /// Changes the configuration, for settings that have no method of their own.
+    ///
+    /// ```
+    /// let builder = steadfast::System::builder()
+    ///     .store()
+    ///     .configure(|config| config.snapshot_entries = Some(50));
+    /// ```
+    pub fn configure(mut self, change: impl FnOnce(&mut SystemConfig)) -> Self {
+        let store = self.config.store.clone();
+        change(&mut self.config);
+        self.is_store_inferred &= self.config.store == store;
+        self.infer_store()
+    }
+
     /// Sets the ID of this node, which must be unique in the cluster. Defaults to 1.
     pub const fn id(mut self, id: u32) -> Self {
         self.config.id = NodeId(id);

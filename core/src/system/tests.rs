@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use super::{StoreSettings, System, SystemConfig, SystemError};
+use super::{StartMode, StoreSettings, System, SystemConfig, SystemError};
 use crate::cluster::{Child, ChildType, Message};
 use crate::process::{Context, ExitReason, Reply};
 use crate::store::interceptor::Interceptor;
@@ -325,6 +325,9 @@ fn store_is_replicated_whether_peers_are_set_before_or_after_it() {
         System::builder().store().peers(peers),
         System::builder().store().nodes([1, 2]),
         System::builder().store().join(),
+        System::builder()
+            .store()
+            .configure(|config| config.start = StartMode::Join),
     ] {
         assert_eq!(builder.config.store, Some(StoreSettings::raft()));
     }
@@ -342,6 +345,10 @@ fn store_keeps_the_raft_settings_of_the_configuration() {
     };
     let builder = System::from_config(config).store().nodes([1, 2]);
     assert_eq!(builder.config.store, store);
+
+    let builder = System::builder().store();
+    let builder = builder.configure(|config| config.store.clone_from(&store));
+    assert_eq!(builder.nodes([1, 2]).config.store, store);
 }
 
 /// An engine that rejects the first watch.
