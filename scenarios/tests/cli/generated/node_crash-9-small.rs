@@ -1,4 +1,4 @@
-//! `node_crash` with seed 9 failed: violated/orphans/no_task_outlives_its_owner.
+//! `node_crash` with seed 9 failed: orphans: no task outlives its owner.
 
 #[test]
 fn node_crash_9() {

@@ -1,5 +1,6 @@
 //! Generates the source code of regression tests.
 
+use crate::report::describe_key;
 use crate::sweep::PlannedRun;
 
 /// Returns the source of a test file that replays a failed run. The test fails until the
@@ -27,9 +28,10 @@ pub fn test_source(planned: &PlannedRun, scenarios: &str, capsule: &str) -> Stri
     let scenario = plan.scenario.as_str();
     let key = run.report.outcome.key();
     let key = key.lines().next().unwrap_or_default();
+    let failure = describe_key(key).unwrap_or_else(|| key.to_owned());
     let function = identifier(&format!("{scenario}_{}", plan.seed));
     format!(
-        r#"//! `{scenario}` with seed {seed} failed: {key}.
+        r#"//! `{scenario}` with seed {seed} failed: {failure}.
 
 #[test]
 fn {function}() {{
