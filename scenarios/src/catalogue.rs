@@ -100,6 +100,8 @@ fn models() -> Vec<Arc<dyn Scenario>> {
         coordination::models::barriers::scenario(),
         coordination::models::crdts::scenario(),
         coordination::models::status::scenario(),
+        cluster::models::actors::scenario(),
+        cluster::models::children::scenario(),
     ]
 }
 

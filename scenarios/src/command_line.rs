@@ -12,13 +12,14 @@ use crate::specimens::specimens;
 
 /// Each domain, with the first words of the names of its scenarios, specimens and checkers.
 /// A specimen needs an entry only if its checker has none.
-const DOMAINS: [(&str, &str); 6] = [
+const DOMAINS: [(&str, &str); 7] = [
     (
         "supervision",
         "books boot bystanders child_order exits failure_model flapping_agent mailbox orphans \
          panic_at_boot processes restart shutdown storm supervision supervisor supervisors task \
-         tasks wait_without_limit error_accounting ownership cluster remote whole",
+         tasks wait_without_limit error_accounting ownership",
     ),
+    ("cluster", "actor cluster remote whole"),
     ("membership", "membership"),
     (
         "registry",

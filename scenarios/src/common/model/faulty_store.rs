@@ -60,7 +60,12 @@ pub(crate) struct FaultyStore {
 impl FaultyStore {
     /// Starts a store with a short history.
     pub(crate) fn new(world: &World, node: &Node) -> Checked<Arc<Self>> {
-        let options = LocalOptions::default().limits(Limits::default().history_len_max(12));
+        Self::with_limits(world, node, Limits::default().history_len_max(12))
+    }
+
+    /// Starts a store with the given limits.
+    pub(crate) fn with_limits(world: &World, node: &Node, limits: Limits) -> Checked<Arc<Self>> {
+        let options = LocalOptions::default().limits(limits);
         Ok(Arc::new(Self {
             world: world.clone(),
             inner: LocalStore::start(node, "store", options)?,

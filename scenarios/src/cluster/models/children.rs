@@ -1,0 +1,494 @@
+//! Checks cluster children against a model: their nodes, states, restarts and messages.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::cluster::{
+    Child, ChildError, ChildLocation, ChildType, Cluster, Message, Rejection, RemoteError,
+};
+use steadfast::collections::{SortedMap, SortedSet};
+use steadfast::process::{Context, ExitReason, Reply};
+use steadfast::registry::RegistryKey as Key;
+use steadfast::runtime::{Identity as _, NodeId};
+use steadfast::store::{LocalOptions, LocalStore, Store};
+use steadfast::{System, SystemConfig};
+use steadfast_sim::{Scenario, World};
+
+use crate::common::model::{
+    Checked, Host, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
+    operations, promptly, unknown,
+};
+use crate::common::{Mutex, Rng};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 20,
+    actions: &[
+        "start", "start", "stop", "return", "restart", "move", "stream", "fail", "drain",
+        "undrain", "node", "isolate",
+    ],
+};
+
+const CELLS: &str = "cells";
+const SINGLETON: &str = "singleton";
+const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+
+const LIMIT: Duration = ms(2_000);
+/// The delays before consecutive restarts, in milliseconds, after which a child is given up.
+const BACKOFFS: [u64; 3] = [100, 300, 500];
+const PERIOD: Duration = ms(1_000);
+/// The time within which children are rebalanced and restart counts are reset.
+const SETTLED: Duration = ms(1_300);
+/// The time within which a node becomes isolated, or ends its isolation.
+const ISOLATION: Duration = ms(12_000);
+const ISOLATED: &str = "reported this node hands over its children";
+
+pub(crate) fn scenario() -> Arc<dyn Scenario> {
+    let description = "cluster children are started, moved and failed while nodes stop and are \
+        drained; their nodes and states match a model";
+    builder("cluster_model", description, WORKLOAD, run).build()
+}
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    /// Mixes a number into the state, with padding.
+    Mix(u64, Vec<u8>),
+    Read(Reply<u64>),
+    Fail(Reply<u64>),
+    Return(Reply<u64>),
+}
+
+impl Message for Command {
+    const NAME: &str = "command";
+}
+
+/// Returns a state that depends on the order of the numbers.
+const fn mix(state: u64, number: u64) -> u64 {
+    state.wrapping_mul(31).wrapping_add(number)
+}
+
+/// The start of an instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Start {
+    node: NodeId,
+    state: u64,
+    was_interrupted: bool,
+}
+
+/// The starts since the last comparison, by the child's name.
+type Starts = SortedMap<String, Vec<Start>>;
+
+async fn cell(
+    starts: Arc<Mutex<Starts>>,
+    context: Context,
+    mut child: Child<Command, u64>,
+) -> Result<u64, ExitReason> {
+    let start = Start {
+        node: context.runtime().node(),
+        state: child.state,
+        was_interrupted: child.was_interrupted,
+    };
+    let name = child.name.to_string();
+    starts.lock().entry(name).or_default().push(start);
+    while let Some(command) = child.mailbox.receive().await {
+        match command {
+            Command::Mix(number, _) => child.state = mix(child.state, number),
+            Command::Read(reply) => reply.answer(child.state),
+            Command::Fail(reply) => {
+                reply.answer(child.state);
+                return Err(ExitReason::failed("the cell was told to fail"));
+            }
+            Command::Return(reply) => {
+                reply.answer(child.state);
+                break;
+            }
+        }
+    }
+    Ok(child.state)
+}
+
+fn place(name: &str, nodes: &[NodeId]) -> NodeId {
+    nodes[name.bytes().map(usize::from).sum::<usize>() % nodes.len()]
+}
+
+fn child_type(name: &str) -> &'static str {
+    if name == SINGLETON { SINGLETON } else { CELLS }
+}
+
+struct Cell {
+    node: NodeId,
+    state: u64,
+    stored: u64,
+    pinned: Option<NodeId>,
+}
+
+/// The behavior that the manual specifies.
+#[derive(Default)]
+struct Model {
+    rebalances: bool,
+    running: SortedSet<NodeId>,
+    drained: SortedSet<NodeId>,
+    isolated: Option<NodeId>,
+    cells: SortedMap<&'static str, Cell>,
+    starts: Starts,
+}
+
+impl Model {
+    fn available(&self) -> Vec<NodeId> {
+        let mut nodes = Vec::from_iter(self.running.iter().copied());
+        let is_avoided =
+            |node: &NodeId| self.drained.contains(node) || self.isolated == Some(*node);
+        if !nodes.iter().all(is_avoided) {
+            nodes.retain(|node| !is_avoided(node));
+        }
+        nodes
+    }
+
+    fn target(&self, name: &str, pinned: Option<NodeId>) -> NodeId {
+        let nodes = self.available();
+        let pinned = pinned.filter(|node| nodes.contains(node));
+        pinned.unwrap_or_else(|| place(name, &nodes))
+    }
+
+    /// Starts an instance on the node on which it is placed.
+    fn start(&mut self, name: &'static str, state: u64, pinned: Option<NodeId>) {
+        let cell = Cell {
+            node: self.target(name, pinned),
+            state,
+            stored: state,
+            pinned,
+        };
+        self.cells.insert(name, cell);
+        self.record_start(name, false);
+    }
+
+    /// Selects the node for the next attempt of a child that is given up.
+    fn place_again(&mut self, name: &str) {
+        let node = self.target(name, self.cells[name].pinned);
+        if let Some(cell) = self.cells.get_mut(name) {
+            cell.node = node;
+        }
+    }
+
+    /// Starts an instance with the stored state, on the same node.
+    fn record_start(&mut self, name: &str, was_interrupted: bool) {
+        if let Some(cell) = self.cells.get_mut(name) {
+            cell.state = cell.stored;
+            self.starts.entry(name.into()).or_default().push(Start {
+                node: cell.node,
+                state: cell.state,
+                was_interrupted,
+            });
+        }
+    }
+
+    /// Moves the children after the available nodes have changed.
+    fn rebalance(&mut self) {
+        for name in Vec::from_iter(self.cells.keys().copied()) {
+            let cell = &self.cells[name];
+            let may_move = self.rebalances && name != SINGLETON;
+            let is_misplaced = cell.node != self.target(name, cell.pinned);
+            if may_move && is_misplaced || !self.available().contains(&cell.node) {
+                self.start(name, cell.state, cell.pinned);
+            }
+        }
+    }
+}
+
+struct Client {
+    world: World,
+    store: Store,
+    nodes: SortedMap<NodeId, (Host, System)>,
+    starts: Arc<Mutex<Starts>>,
+    model: Model,
+}
+
+impl Client {
+    async fn start_node(&mut self, id: NodeId) -> Checked {
+        let starts = self.starts.clone();
+        let body = move |context, child| cell(starts.clone(), context, child);
+        let rate = if self.model.rebalances { 500 } else { 0 };
+        let cells = ChildType::new(CELLS, body.clone()).rebalance(rate);
+        let mut config = SystemConfig::default();
+        config.session_ttl = ms(1_000);
+        let store = self.store.clone();
+        let mut builder = System::from_config(config).store_from(move |_| store.clone());
+        for child_type in [cells, ChildType::singleton(SINGLETON, body)] {
+            let child_type = child_type.placement(place).intensity(3, PERIOD);
+            builder = builder.child_type(child_type.backoff(ms(BACKOFFS[0]), ms(BACKOFFS[2])));
+        }
+        let host = Host::new(&self.world, id)?;
+        let system = builder.id(id.0).nodes(1..=3).start_on(&host.node).await?;
+        self.nodes.insert(id, (host, system));
+        self.model.running.insert(id);
+        Ok(())
+    }
+
+    /// Stops a node unless it is the last, or starts it.
+    async fn toggle_node(&mut self, id: NodeId) -> Checked {
+        if !self.nodes.contains_key(&id) {
+            self.start_node(id).await?;
+        } else if self.nodes.len() > 1
+            && let Some((_, system)) = self.nodes.remove(&id)
+        {
+            let stop = promptly(&self.world, "a stop", ms(1_000), system.stop());
+            expect_eq!("a stop is orderly", stop.await?, true)?;
+            self.model.running.remove(&id);
+        }
+        self.model.rebalance();
+        Ok(())
+    }
+
+    async fn start(&mut self, cluster: &Cluster, name: &'static str, state: u64) -> Checked {
+        let started = cluster.start_child(child_type(name), name, LIMIT, state);
+        let mut expected = Err(ChildError::AlreadyStarted(Key::new(child_type(name), name)));
+        if !self.model.cells.contains_key(name) {
+            self.model.start(name, state, None);
+            expected = Ok(());
+        }
+        expect_eq!("the start of a child", started.await, expected)
+    }
+
+    async fn stop(&mut self, cluster: &Cluster, name: &'static str) -> Checked {
+        cluster.stop_child(child_type(name), name, LIMIT).await?;
+        self.model.cells.remove(name);
+        if name == SINGLETON {
+            self.model.start(name, 0, None);
+            return Ok(());
+        }
+        let found = cluster.find_child(CELLS, name, LIMIT).await;
+        expect_eq!("a child that is stopped", found, Ok(None))
+    }
+
+    /// Moves a child to `node`, or else restarts it.
+    async fn restart(
+        &mut self,
+        cluster: &Cluster,
+        name: &'static str,
+        node: Option<NodeId>,
+    ) -> Checked {
+        let scope = child_type(name);
+        let restarted = match node {
+            Some(node) => cluster.move_child(scope, name, node, LIMIT).await,
+            None => cluster.restart_child(scope, name, LIMIT).await,
+        };
+        let unavailable = node.filter(|node| !self.model.available().contains(node));
+        let expected = match (self.model.cells.get(name), unavailable) {
+            (None, _) => Err(ChildError::NotFound(Key::new(scope, name))),
+            (Some(_), Some(node)) => Err(ChildError::UnavailableNode(node)),
+            (Some(cell), None) => {
+                self.model.start(name, cell.state, node);
+                Ok(())
+            }
+        };
+        expect_eq!("the restart of a child", restarted, expected)
+    }
+
+    /// Sends numbers to a child, which may move meanwhile and must get all of them in order.
+    async fn stream(&mut self, cluster: &Cluster, name: &'static str, rng: &mut Rng) -> Checked {
+        let address = cluster.address(child_type(name), name);
+        let (count, len) = rng.one_of(&[(1, 0), (200, 0), (20, 20_000)]);
+        let node = rng.chance(0.5).then(|| rng.one_of(&self.model.available()));
+        let casts = rng.chance(0.7);
+        let send = async {
+            for number in 0..count {
+                let command = Command::Mix(number, vec![0; len]);
+                if casts {
+                    address.cast(LIMIT, command).await?;
+                } else {
+                    address.send(LIMIT, command).await?;
+                }
+            }
+            address.call(LIMIT, Command::Read).await
+        };
+        let moved = async {
+            match node {
+                Some(node) => self.restart(cluster, name, Some(node)).await,
+                None => Ok(()),
+            }
+        };
+        let (read, moved) = futures_util::future::join(send, moved).await;
+        moved?;
+        // A move can return before the new instance has run.
+        self.world.sleep(ms(1)).await;
+        let cell = self.model.cells.get_mut(name).ok_or("no such child")?;
+        let states = (0..count).scan(cell.state, |state, number| {
+            Some(std::mem::replace(state, mix(*state, number)))
+        });
+        let mut states = Vec::from_iter(states);
+        cell.state = (0..count).fold(cell.state, mix);
+        states.push(cell.state);
+        expect_eq!("messages arrive in order", read, Ok(cell.state))?;
+        // The child may have moved after any of the messages.
+        let start = self.starts.lock().get(name).map(|starts| starts[0]);
+        if let Some(start) = start.filter(|start| states.contains(&start.state))
+            && let Some(expected) = self.model.starts.get_mut(name)
+        {
+            cell.stored = start.state;
+            expected[0].state = start.state;
+        }
+        Ok(())
+    }
+
+    /// Fails a child several times in a row, possibly until it is given up.
+    async fn fail(&mut self, cluster: &Cluster, name: &'static str, rng: &mut Rng) -> Checked {
+        let address = cluster.address(child_type(name), name);
+        let failures = rng.between(1, 4) as usize;
+        for number in 0..failures {
+            address.call(LIMIT, Command::Fail).await?;
+            let failed_at = self.world.time();
+            let is_given_up = number == BACKOFFS.len();
+            if is_given_up {
+                self.model.place_again(name);
+            }
+            self.model.record_start(name, true);
+            let delay = BACKOFFS.get(number).map_or(PERIOD, |millis| ms(*millis));
+            if is_given_up {
+                self.world.sleep(ms(50)).await;
+                expect_matches!(
+                    "a call of a child that is given up",
+                    address.call(LIMIT, Command::Read).await,
+                    Err(RemoteError::NotDelivered(Rejection::GivenUp(_)))
+                )?;
+            }
+            let has_restarted = || *self.starts.lock() == self.model.starts;
+            self.world.until(LIMIT, has_restarted).await;
+            let waited = self.world.time() - failed_at;
+            let shortest = if is_given_up { delay } else { delay * 3 / 4 };
+            let expected = shortest - ms(20)..delay + ms(30);
+            expect_matches!("the delay of a restart", waited, it if expected.contains(it))?;
+        }
+        Ok(())
+    }
+
+    async fn drain(&mut self, cluster: &Cluster, node: NodeId) -> Checked {
+        let has_children = self.model.cells.values().any(|cell| cell.node == node);
+        self.model.drained.insert(node);
+        let drained = cluster.drain(node, LIMIT).await;
+        self.model.rebalance();
+        if has_children && self.model.available().contains(&node) {
+            expect_matches!("a drain", drained, Err(ChildError::NoOtherNode(_)))
+        } else {
+            expect_eq!("a drain", drained, Ok(()))
+        }
+    }
+
+    /// Cuts a node off from the others, though not from the store, and heals the cut.
+    async fn isolate(&mut self, node: NodeId) -> Checked {
+        let (own, _) = &self.nodes[&node];
+        let others = self.nodes.values().filter(|(host, _)| host.id != node);
+        others.for_each(|(host, _)| own.cut(host));
+        self.model.isolated = Some(node);
+        self.model.rebalance();
+        self.world.sleep(ISOLATION).await;
+        expect_emitted(&self.world, 1, ISOLATED);
+        self.compare_starts()?;
+        self.nodes.values().for_each(|(host, _)| host.heal());
+        self.model.isolated = None;
+        self.model.rebalance();
+        self.world.sleep(ISOLATION).await;
+        expect_emitted(&self.world, 0, ISOLATED);
+        Ok(())
+    }
+
+    fn compare_starts(&mut self) -> Checked {
+        let starts = std::mem::take(&mut *self.starts.lock());
+        let expected = std::mem::take(&mut self.model.starts);
+        expect_eq!("children start as they are placed", starts, expected)
+    }
+
+    /// Compares the view of every node, and the state of every child as `cluster` reads it.
+    async fn compare(&mut self, cluster: &Cluster) -> Checked {
+        self.compare_starts()?;
+        let cells = &self.model.cells;
+        for (_, system) in self.nodes.values() {
+            let children = system.cluster()?.children().into_iter();
+            let children = children.map(|child| (child.name.to_string(), child.location));
+            let expected = cells.iter();
+            let expected =
+                expected.map(|(name, cell)| ((*name).to_owned(), ChildLocation::Node(cell.node)));
+            expect_eq!(
+                "a node's view of the children",
+                Vec::from_iter(children),
+                expected.collect()
+            )?;
+            let drained = Vec::from_iter(self.model.drained.iter().copied());
+            expect_eq!("the drained nodes", system.cluster()?.drained(), drained)?;
+        }
+        for (name, cell) in cells {
+            let address = cluster.address(child_type(name), *name);
+            let read = address.call(ms(100), Command::Read).await;
+            expect_eq!("the state of a child", read, Ok(cell.state))?;
+        }
+        Ok(())
+    }
+
+    fn any_cluster(&self, rng: &mut Rng) -> Checked<Cluster> {
+        let node = rng.one_of(&Vec::from_iter(self.nodes.keys()));
+        Ok(self.nodes[node].1.cluster()?.clone())
+    }
+
+    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+        let cluster = self.any_cluster(rng)?;
+        let name = rng.one_of(&[NAMES.as_slice(), &[SINGLETON]].concat());
+        let existing = rng.one_of(&Vec::from_iter(self.model.cells.keys().copied()));
+        let node = rng.one_of(&NODES);
+        self.world.note(format!("with {name}, {existing}, {node}"));
+        match action {
+            "start" => self.start(&cluster, name, rng.between(1, 99)).await,
+            "stop" => self.stop(&cluster, name).await,
+            "return" if existing == SINGLETON => Ok(()),
+            "return" => {
+                self.model.cells.remove(existing);
+                let address = cluster.address(CELLS, existing);
+                Ok(address.call(LIMIT, Command::Return).await.map(drop)?)
+            }
+            "restart" => self.restart(&cluster, name, None).await,
+            "move" => self.restart(&cluster, name, Some(node)).await,
+            "stream" => self.stream(&cluster, existing, rng).await,
+            "fail" => self.fail(&cluster, existing, rng).await,
+            "drain" => self.drain(&cluster, node).await,
+            "undrain" => {
+                self.model.drained.remove(&node);
+                self.model.rebalance();
+                Ok(cluster.undrain(node, LIMIT).await?)
+            }
+            "node" => self.toggle_node(node).await,
+            // An isolation takes as long as all other operations together, so a run has at most one.
+            "isolate" if self.nodes.len() < 3 || self.world.time() > ISOLATION * 2 => Ok(()),
+            "isolate" => self.isolate(node).await,
+            other => unknown(other),
+        }
+    }
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    let mut rng = Rng::new(world.plan().seed, "cluster");
+    let mut client = Client {
+        store: LocalStore::start(context.node(), "store", LocalOptions::default())?,
+        nodes: SortedMap::new(),
+        starts: Arc::default(),
+        model: Model {
+            rebalances: rng.chance(0.7),
+            ..Model::default()
+        },
+        world: world.clone(),
+    };
+    for id in NODES {
+        client.start_node(id).await?;
+        if id == NODES[0] {
+            client.model.start(SINGLETON, 0, None);
+        }
+        // The nodes' periodic checks get different phases.
+        world.sleep(ms(rng.between(100, 1_100))).await;
+    }
+    world.sleep(SETTLED).await;
+    client.compare_starts()?;
+    for (action, mut rng) in operations(&world) {
+        client.perform(action, &mut rng).await?;
+        world.sleep(SETTLED).await;
+        client.compare(&client.any_cluster(&mut rng)?).await?;
+    }
+    Ok(())
+}
