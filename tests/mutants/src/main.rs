@@ -99,7 +99,7 @@ fn run(arguments: &Arguments) -> Result<(), ToolError> {
     if selected.is_empty() {
         return Err(ToolError::NoMutants);
     }
-    let compiled = sample::always_compiled(&all).chain(selected.iter().copied());
+    let compiled = sample::compiled(&all, arguments).chain(selected.iter().copied());
     workspace.retain(&compiled.map(|mutant| mutant.number).collect());
     let driver = Driver(match arguments.built {
         true => workspace.built()?,

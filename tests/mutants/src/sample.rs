@@ -40,24 +40,34 @@ pub(crate) fn select<'a>(all: &'a [Mutant], arguments: &Arguments) -> Vec<&'a Mu
     let mut selected: Vec<_> = if arguments.unreached || !arguments.only.is_empty() {
         all.iter().collect()
     } else {
-        let is_sampled = |rank: usize| {
-            rank.checked_div(arguments.each)
-                .is_some_and(|draw| arguments.draw.contains(&draw))
-        };
-        let ranked = shuffled(all).flat_map(|domain| domain.into_iter().enumerate());
-        ranked
-            .filter(|(rank, _)| is_sampled(*rank))
-            .map(|(_, mutant)| mutant)
-            .collect()
+        sampled(all, arguments, 0).collect()
     };
     selected.retain(|mutant| is_selected(mutant, arguments));
     selected.sort_by_key(|mutant| mutant.number);
     selected
 }
 
-/// Returns the mutants that are in every build.
-pub(crate) fn always_compiled(all: &[Mutant]) -> impl Iterator<Item = &Mutant> {
-    shuffled(all).flat_map(|domain| domain.into_iter().take(COMPILED))
+/// Returns the mutants that a build contains whichever are selected, so that a run of a part of
+/// a sample reuses the build of that sample.
+pub(crate) fn compiled<'a>(
+    all: &'a [Mutant],
+    arguments: &Arguments,
+) -> impl Iterator<Item = &'a Mutant> {
+    sampled(all, arguments, COMPILED)
+}
+
+/// Returns the mutants of the requested draws, and the `first` mutants of each domain.
+fn sampled<'a>(
+    all: &'a [Mutant],
+    arguments: &Arguments,
+    first: usize,
+) -> impl Iterator<Item = &'a Mutant> {
+    let is_sampled = move |rank: usize| {
+        let draw = rank.checked_div(arguments.each);
+        rank < first || draw.is_some_and(|draw| arguments.draw.contains(&draw))
+    };
+    let ranked = shuffled(all).flat_map(|domain| domain.into_iter().enumerate());
+    ranked.filter_map(move |(rank, mutant)| is_sampled(rank).then_some(mutant))
 }
 
 #[cfg(test)]
