@@ -8,7 +8,7 @@ use crate::failure::Severity;
 use crate::runtime::{Clock as _, Timestamp};
 use crate::store::{
     Change, Key, KeyRange, Read, ReadError, Reading, Revision, Store, TransactError, Transacted,
-    Transaction, WatchError,
+    Transaction, Unknown, WatchError,
 };
 
 /// The backoff state of one call, and whether an error has been reported.
@@ -119,7 +119,8 @@ pub(crate) const fn is_retryable(error: &TransactError) -> bool {
 pub(crate) struct IdempotentRetry {
     /// Whether an attempt had an unknown outcome and may have taken effect.
     pub(crate) in_doubt: bool,
-    pub(crate) last_error: Option<TransactError>,
+    /// The first unknown outcome, or else the rejection of the last attempt if that has ended.
+    error: Option<TransactError>,
 }
 
 impl IdempotentRetry {
@@ -135,15 +136,31 @@ impl IdempotentRetry {
         operation: &'static str,
     ) -> Result<Transacted, TransactError> {
         loop {
+            if !self.in_doubt {
+                self.error = None;
+            }
             let error = match backoff.client.store.transact(change.clone()).await {
                 Ok(done) => return Ok(done),
-                Err(error) if !is_retryable(&error) => return Err(error),
                 Err(error) => error,
             };
-            self.in_doubt |= matches!(error, TransactError::Unknown(_));
-            self.last_error = Some(error.clone());
-            backoff.sleep(operation, error).await;
+            if !self.in_doubt {
+                self.in_doubt = matches!(error, TransactError::Unknown(_));
+                self.error = Some(error.clone());
+            }
+            if is_retryable(&error) {
+                backoff.sleep(operation, error).await;
+            } else if matches!(error, TransactError::Unavailable(_)) {
+                return Err(self.error.take().unwrap_or(error));
+            } else {
+                return Err(error);
+            }
         }
+    }
+
+    /// Returns the error of a transaction that has timed out after `limit`. Its outcome is unknown
+    /// unless the store has rejected every attempt.
+    pub(crate) fn into_timeout_error(self, limit: Duration) -> TransactError {
+        self.error.unwrap_or(Unknown::TimedOut { limit }.into())
     }
 }
 

@@ -15,7 +15,7 @@ use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, WithdrawOn
 use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
-    TransactError, Transacted, Transaction, Unavailable, WatchError,
+    TransactError, Transacted, Transaction, WatchError,
 };
 use crate::sync::{Mutex, first};
 use crate::types::{FencingToken, LockKind, LossCause, SessionEnd};
@@ -315,10 +315,7 @@ impl Grant {
             Err(end) => Ok(Err(end)),
             Ok(Ok(Ok(done))) => Ok(Ok((done, retry.in_doubt))),
             Ok(Ok(Err(error))) => Err(error),
-            Ok(Err(_)) => {
-                let timed_out = Unavailable::TimedOut { limit };
-                Err(retry.last_error.unwrap_or(timed_out.into()))
-            }
+            Ok(Err(_)) => Err(retry.into_timeout_error(limit)),
         }
     }
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use steadfast::coordination::{
     Barrier, BarrierError, Consensus, ConsensusError, Coordinator, CoordinatorOptions, Counter,
-    CounterError, DoubleBarrier, Election, LockError, LossCause, MultiLock, Mutex, ReadWriteLock,
-    ReleaseError, Semaphore, Session, SessionEnd, SessionError, SessionOptions,
+    CounterError, DoubleBarrier, Election, ElectionError, LockError, LossCause, MultiLock, Mutex,
+    ReadWriteLock, ReleaseError, Semaphore, Session, SessionEnd, SessionError, SessionOptions,
 };
 use steadfast::process::Context;
-use steadfast::store::{KeyRange, Read, Store};
+use steadfast::store::{KeyRange, Read, Store, TransactError};
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
@@ -493,14 +493,22 @@ impl Model<'_> {
             .await??;
         }
         let mut calls = ["a", "b", "c"].map(|it| Polled::start(leadership.proclaim(it)));
-        let mut ended = 0;
+        let mut results = Vec::new();
         self.world
             .until(Store::LIMIT + ms(10), || {
-                ended += calls.iter_mut().filter_map(Polled::output).count();
-                ended == calls.len()
+                results.extend(calls.iter_mut().filter_map(Polled::output));
+                results.len() == calls.len()
             })
             .await;
-        expect_eq!("calls that end in time", ended, calls.len())
+        expect_eq!("calls that end in time", results.len(), calls.len())?;
+        expect_matches!(
+            "a call that times out while its request is pending",
+            results.into_iter().find_map(Result::err),
+            Some(ElectionError::Refused {
+                source: TransactError::Unknown(_),
+                ..
+            })
+        )
     }
 }
 
