@@ -216,17 +216,19 @@ impl Tracee {
     /// it discards that event. If it is a main thread, no other event of it follows until the
     /// tracer has reaped the rest of its process.
     fn wait_after_resuming(&self) -> nix::Result<Event> {
-        let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
-        while self.id == self.process {
-            match waitid(Id::PGid(self.group), peek) {
-                Err(Errno::EINTR) => {}
-                Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXIT)) if id != self.id => {
-                    return Err(Errno::ESRCH);
-                }
-                Ok(_) | Err(_) => break,
-            }
+        if self.id != self.process {
+            return self.wait();
         }
-        self.wait()
+        let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
+        loop {
+            return match waitid(Id::PGid(self.group), peek) {
+                Err(Errno::EINTR) => continue,
+                Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXIT)) if id != self.id => {
+                    Err(Errno::ESRCH)
+                }
+                Ok(_) | Err(_) => self.wait(),
+            };
+        }
     }
 
     fn wait(&self) -> nix::Result<Event> {
