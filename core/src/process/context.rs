@@ -11,7 +11,7 @@ use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
 use super::table::{Link, Watcher};
 use crate::event::Event;
-use crate::failure::Failure;
+use crate::failure::{Failure, Severity};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, NodeId, Port, Runtime, SendError};
 use crate::types::{ExitReason, IntoExit, ProcessId};
@@ -187,15 +187,25 @@ impl<R: Runtime> Context<R> {
     }
 
     /// Waits for an exit signal and returns its reason. For processes that trap exits.
-    /// Other signals received while waiting are discarded.
+    /// Other signals received while waiting are discarded, and the failure of a child among them
+    /// is reported as an incident.
     ///
     /// # Cancel safety
     ///
     /// This method is cancel safe: dropping the future does not consume an exit signal.
     pub async fn exit_requested(&self) -> ExitReason {
         loop {
-            if let Signal::Exit { reason, .. } = self.signal().await {
+            let next = std::future::poll_fn(|task| self.control.poll_unread_signal(task.waker()));
+            let signal = next.await;
+            let exited = signal.exited();
+            if let Signal::Exit { reason, .. } = signal {
+                if let Some(process) = exited {
+                    self.control.record_read(process);
+                }
                 return reason;
+            }
+            if let Some(exit) = exited.and_then(|process| self.control.take_unread(process)) {
+                self.node.failure(exit).report(Severity::Error);
             }
         }
     }
@@ -298,7 +308,8 @@ impl<R: Runtime> Context<R> {
     /// pass a child spec to a [supervisor](crate::supervision).
     ///
     /// The child cannot outlive this process. Its exit is delivered once, as
-    /// [`Signal::ChildExited`], and this process is responsible for handling it.
+    /// [`Signal::ChildExited`], and this process is responsible for handling it. An error or
+    /// panic that this process has not read when it exits is reported as an incident.
     ///
     /// # Errors
     ///

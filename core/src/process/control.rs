@@ -10,7 +10,9 @@ use std::task::{Poll, Waker};
 
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
+use crate::collections::SortedMap;
 use crate::failure::InterruptFlag;
+use crate::label::Label;
 use crate::runtime::AnyRuntime;
 use crate::runtime::audit::FailureEvidence;
 use crate::sync::{Mutex, register_waker};
@@ -50,11 +52,22 @@ pub(crate) enum Start {
     Exited(ExitReason),
 }
 
+/// The failure of a child or a linked process, whose signal has not been read.
+#[derive(Debug, thiserror::Error)]
+#[error("{process} ({path}) failed, and {receiver} did not read its exit: {reason}")]
+pub(super) struct UnreadExit {
+    pub(super) process: ProcessId,
+    pub(super) path: Label,
+    pub(super) receiver: Label,
+    pub(super) reason: ExitReason,
+}
+
 struct State {
     kill: bool,
     exit: Option<ExitReason>,
     trap: bool,
     signals: VecDeque<Signal>,
+    unread: SortedMap<ProcessId, UnreadExit>,
     start: Option<ReplySender<Start>>,
     // Separate from `task`, because a body may poll its signals with its own waker.
     receiver: Option<Waker>,
@@ -77,6 +90,7 @@ impl Control {
                 exit: None,
                 trap,
                 signals: VecDeque::new(),
+                unread: SortedMap::new(),
                 start,
                 receiver: None,
                 task: None,
@@ -158,12 +172,40 @@ impl Control {
     }
 
     pub(super) fn push(&self, signal: Signal) -> Option<Waker> {
-        if let Signal::ChildExited { process, reason } = &signal {
-            self.attest(Some(*process), true, reason);
-        }
         let mut state = self.state.lock();
         state.signals.push_back(signal);
         state.receiver.take()
+    }
+
+    /// Records a failure that is reported unless this process reads it. Call this before its signal
+    /// is queued.
+    pub(super) fn expect_read(&self, exit: UnreadExit) {
+        self.state.lock().unread.insert(exit.process, exit);
+    }
+
+    /// Records that this process has read the exit reason of another.
+    pub(super) fn record_read(&self, of: ProcessId) {
+        if !self.is_terminating()
+            && let Some(exit) = self.take_unread(of)
+        {
+            self.attest(Some(of), true, &exit.reason);
+        }
+    }
+
+    pub(super) fn take_unread(&self, of: ProcessId) -> Option<UnreadExit> {
+        self.state.lock().unread.remove(&of)
+    }
+
+    pub(super) fn take_all_unread(&self) -> impl Iterator<Item = UnreadExit> + use<> {
+        std::mem::take(&mut self.state.lock().unread).into_values()
+    }
+
+    /// Records that the body receives a signal.
+    fn read(&self, signal: Signal) -> Signal {
+        if let Some(process) = signal.exited() {
+            self.record_read(process);
+        }
+        signal
     }
 
     pub(super) fn discard_down_signal(&self, removed: MonitorRef) {
@@ -188,6 +230,12 @@ impl Control {
     }
 
     pub(super) fn poll_signal(&self, waker: &Waker) -> Poll<Signal> {
+        self.poll_unread_signal(waker)
+            .map(|signal| self.read(signal))
+    }
+
+    /// Like `poll_signal`, for a caller that may discard the signal.
+    pub(super) fn poll_unread_signal(&self, waker: &Waker) -> Poll<Signal> {
         let mut state = self.state.lock();
         if let Some(signal) = state.signals.pop_front() {
             return Poll::Ready(signal);
@@ -214,7 +262,8 @@ impl Control {
     }
 
     pub(super) fn try_signal(&self) -> Option<Signal> {
-        self.state.lock().signals.pop_front()
+        let signal = self.state.lock().signals.pop_front()?;
+        Some(self.read(signal))
     }
 
     /// Returns `true` if a start acknowledgement is expected and has not been sent.

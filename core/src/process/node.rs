@@ -192,9 +192,20 @@ impl<R: Runtime> Node<R> {
     ///
     /// Dropping the future cancels the wait.
     pub async fn exited(&self, process: ProcessId) -> ExitReason {
-        self.watch_exit(process)
-            .await
-            .unwrap_or(ExitReason::NoProcess)
+        let Some(reason) = self.watch_exit(process).await else {
+            return ExitReason::NoProcess;
+        };
+        if let Some(caller) = current(self.table_address()) {
+            self.record_read(caller, process);
+        }
+        reason
+    }
+
+    /// Records that `process` has received the exit reason of `other` without reading its signal.
+    pub(crate) fn record_read(&self, process: ProcessId, other: ProcessId) {
+        if let Some(entry) = self.table().entry(process) {
+            entry.control.record_read(other);
+        }
     }
 
     /// Stops all processes, and returns `true` if no top-level process had to be killed.
@@ -458,6 +469,9 @@ impl<R: Runtime> Node<R> {
         reason: &ExitReason,
         location: Option<&str>,
     ) {
+        for exit in control.take_all_unread() {
+            self.failure(exit).report(Severity::Error);
+        }
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);

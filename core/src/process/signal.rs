@@ -53,3 +53,13 @@ pub enum Signal {
         reason: ExitReason,
     },
 }
+
+impl Signal {
+    /// Returns the process whose exit this announces.
+    pub(super) fn exited(&self) -> Option<ProcessId> {
+        match self {
+            Self::Exit { from, linked, .. } => from.filter(|_| *linked),
+            Self::Down { process, .. } | Self::ChildExited { process, .. } => Some(*process),
+        }
+    }
+}

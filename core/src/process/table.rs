@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
-use super::control::Control;
+use super::control::{Control, UnreadExit};
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
 use crate::label::Label;
@@ -327,6 +327,24 @@ impl Table {
         }
     }
 
+    /// Makes the parent and the links of a failed process responsible for reading its exit. A link
+    /// that does not trap exits is terminated with the reason instead.
+    fn expect_reads(&self, process: ProcessId, failed: &Entry, reason: &ExitReason) {
+        for id in failed.links.iter().chain(&failed.parent) {
+            if let Some(receiver) = self.entries.get(id)
+                && !receiver.is_terminating()
+                && (receiver.control.traps_exits() || !failed.links.contains(id))
+            {
+                receiver.control.expect_read(UnreadExit {
+                    process,
+                    path: failed.path.clone(),
+                    receiver: receiver.path.clone(),
+                    reason: reason.clone(),
+                });
+            }
+        }
+    }
+
     /// Removes the process and notifies its links, monitors and parent.
     pub(super) fn publish(
         &mut self,
@@ -337,6 +355,9 @@ impl Table {
         let Some(entry) = self.entries.remove(&process) else {
             return ExitEffects::default();
         };
+        if let ExitReason::Error(_) | ExitReason::Panic(_) = reason {
+            self.expect_reads(process, &entry, reason);
+        }
         let mut effects = ExitEffects {
             path: Some(entry.path),
             task: entry.task,

@@ -174,13 +174,14 @@ pub enum FailureEvidence {
     InTransit(FailureId),
     /// A caller has read the error of this failure.
     Received(FailureId),
-    /// An abnormal exit reason was queued at a process, or will terminate it.
+    /// An abnormal exit reason has reached a process.
     Signalled {
         /// The receiver.
         to: ProcessId,
         /// The sender, if it is a process.
         from: Option<ProcessId>,
-        /// Whether the signal is the exit of a child.
+        /// Whether the receiver has read the exit of a child or link. Otherwise, an exit signal was
+        /// queued or will terminate the receiver.
         is_child_exit: bool,
         /// The reason.
         reason: ExitReason,

@@ -248,6 +248,7 @@ impl<R: Runtime, T> Task<R, T> {
     /// received it through the link.
     fn returned(&self, failure: Failure<TaskError>) -> Unread<TaskError> {
         if self.has_signalled() {
+            self.shared.node().record_read(self.caller, self.process);
             Unread::new(failure.into_error())
         } else {
             failure.into_unread()

@@ -33,6 +33,8 @@ pub(super) struct Receipts {
     reporters: SortedSet<ProcessId>,
     /// Failed processes, each with its parent, which has not received the exit, and the reason.
     unreceived_exits: SortedMap<ProcessId, (ProcessId, String)>,
+    /// The process whose exit is being published.
+    last_exited: Option<ProcessId>,
 }
 
 #[derive(Default)]
@@ -44,6 +46,9 @@ struct Process {
     has_returned_value: bool,
     /// The errors and panics of its body, which its exit reason must contain.
     body_failures: Vec<Label>,
+    /// The failed links whose exit signals it has yet to read, and their reasons unless an
+    /// incident has named them.
+    unread_links: SortedMap<ProcessId, Option<String>>,
     /// For one of the library's supervisors, the failed children for which it has yet to
     /// create a failure, and their reasons.
     failed_children: Option<Vec<(ProcessId, String)>>,
@@ -121,6 +126,7 @@ impl Receipts {
         is_child_exit: bool,
         reason: &ExitReason,
     ) {
+        let exited = from.filter(|sender| self.last_exited == Some(*sender));
         let receiver = self.processes.get_mut(&to);
         let Some(receiver) = receiver.filter(|it| it.body == Body::Running) else {
             return;
@@ -128,12 +134,22 @@ impl Receipts {
         match from {
             Some(_) if is_child_exit && receiver.is_terminated => {}
             Some(child) if is_child_exit => {
+                // Later signals are a supervisor's notifications, and it settles the failure.
+                self.last_exited = None;
+                let is_link = receiver.unread_links.remove(&child).is_some();
+                let parent = self.unreceived_exits.get(&child).map(|(parent, _)| *parent);
+                if is_link && parent != Some(to) {
+                    return;
+                }
                 self.unreceived_exits.remove(&child);
                 if let Some(failed) = &mut receiver.failed_children {
                     failed.extend(failure_text(reason).map(|text| (child, text)));
                 }
             }
             Some(_) | None => {
+                receiver
+                    .unread_links
+                    .extend(exited.map(|link| (link, failure_text(reason))));
                 self.signalled_by.extend(from);
                 self.discharge(reason);
             }
@@ -170,9 +186,16 @@ impl Receipts {
         for reporter in self.reporters.clone() {
             self.delivered(reporter, what);
         }
-        self.unreceived_exits.retain(|child, (_, text)| {
-            !(what.contains(&child.to_string()) && what.contains(&**text))
-        });
+        let is_named = |process: &ProcessId, text: &str| {
+            what.contains(&process.to_string()) && what.contains(text)
+        };
+        self.unreceived_exits
+            .retain(|child, (_, text)| !is_named(child, text));
+        for process in self.processes.values_mut() {
+            for (link, unreported) in &mut process.unread_links {
+                unreported.take_if(|text| is_named(link, text));
+            }
+        }
     }
 
     pub(super) fn settled(&mut self, settled: Settled, findings: &mut Findings) {
@@ -231,6 +254,18 @@ impl Receipts {
             return;
         };
         self.reporters.remove(&id);
+        self.last_exited = Some(id);
+        for (link, text) in &process.unread_links {
+            // The signal terminates a process that does not trap exits.
+            let Some(text) = text.as_ref().filter(|_| !process.is_terminated) else {
+                continue;
+            };
+            let detail = format!(
+                "{link} failed, but the linked process {id} did not read the exit and no incident \
+                 was reported: {text}"
+            );
+            findings.violated_by(ESCALATED, detail, [*link, id].map(Subject::Process));
+        }
         for text in &process.body_failures {
             if !reason.to_string().contains(&**text) {
                 let detail =

@@ -11,6 +11,7 @@ cases! {
     monitor_of_a_dead_process_fires_immediately,
     panic_before_first_poll_exits_only_that_process,
     duplicate_exit_requests_are_coalesced,
+    failures_that_a_process_never_reads_are_reported,
     time_advances_only_when_all_tasks_are_idle,
 }
 
@@ -145,5 +146,39 @@ async fn time_advances_only_when_all_tasks_are_idle(bench: Bench) {
     assert!(
         ended >= started_at + minute && error < Duration::from_millis(1),
         "{error:?}"
+    );
+}
+
+async fn failures_that_a_process_never_reads_are_reported(bench: Bench) {
+    let mark = bench.mark();
+    let linked = bench.start_scripted("linked");
+    let parent = move |context: Context| async move {
+        let fail = |text: &'static str| {
+            let body = move |_| async move { ExitReason::failed(text) };
+            context
+                .spawn_child(ProcessSpec::new("child"), body)
+                .unwrap()
+        };
+        fail("received");
+        context.signal().await;
+        context.node().exited(fail("awaited")).await;
+        fail("discarded");
+        context.exit_requested().await;
+        context.link(linked);
+        context.exit(linked, &ExitReason::failed("through a link"));
+        fail("queued");
+        context.sleep(Duration::from_secs(1)).await;
+    };
+    let parent = bench.start(ProcessSpec::new("parent").trap_exit(true), parent);
+    bench.settle().await;
+    bench.node().exit(parent, &ExitReason::SHUTDOWN);
+    assert_eq!(bench.exit_of(parent).await, ExitReason::Normal);
+    let incidents = bench.incidents(mark);
+    let causes = incidents
+        .iter()
+        .filter_map(|(_, text)| text.rsplit(": ").next());
+    assert_eq!(
+        Vec::from_iter(causes),
+        ["discarded", "through a link", "queued"]
     );
 }

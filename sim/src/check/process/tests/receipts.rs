@@ -200,3 +200,12 @@ fn parent_of_remote_tasks_must_report_a_failed_child() {
         ["a_supervisor_settles_each_failed_child"]
     );
 }
+
+#[test]
+fn queued_exit_of_a_link_is_not_received() {
+    let queued = parent_and_children().exited(2, reason()).signalled(2, 3);
+    assert_eq!(
+        violated(queued.exited(3, ExitReason::Normal)),
+        ["an_escalated_failure_is_received"]
+    );
+}
