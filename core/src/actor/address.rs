@@ -5,6 +5,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 
@@ -56,13 +57,13 @@ pub(super) enum NoResult {
 struct Unhandled(Label, usize);
 
 /// Fails the calls among messages that will never be handled, and reports the others together with
-/// `more`.
+/// `more`. Returns their number.
 pub(super) fn reject<A: Actor>(
     node: Option<&Node>,
     actor: impl FnOnce() -> Label,
     envelopes: impl Iterator<Item = Envelope<A>>,
     more: usize,
-) {
+) -> usize {
     let mut count = more;
     for envelope in envelopes {
         match envelope {
@@ -76,7 +77,9 @@ pub(super) fn reject<A: Actor>(
     {
         node.failure(Unhandled(actor(), count))
             .report(Severity::Warning);
+        node.stopping().count(|losses| losses.messages += count);
     }
+    count
 }
 
 /// A [`ClusterAddress`] without the bounds that it needs.
@@ -98,18 +101,20 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
     }
 }
 
-/// The source of the timeouts of a local actor's addresses.
+/// The state that a local actor shares with its addresses.
 #[derive(Default)]
-pub(super) struct LocalClock {
+pub(super) struct LocalState {
     /// Known once the actor has started.
     pub(super) node: Latch<Node>,
+    /// The number of requests to stop, for an actor that cannot start and so reads no message.
+    pub(super) stop_requests: AtomicUsize,
     /// The timer of an earlier operation, which is still set. Setting and cancelling one for each
     /// call would take about as long as the rest of the call.
     spare_timer: Mutex<Timer>,
 }
 
 enum Route<A: Actor> {
-    Local(Address<Envelope<A>>, Arc<LocalClock>),
+    Local(Address<Envelope<A>>, Arc<LocalState>),
     Cluster(Arc<dyn Remote<A>>),
 }
 
@@ -137,8 +142,8 @@ impl<A: Actor> ActorRef<A> {
         }
     }
 
-    pub(super) const fn local(address: Address<Envelope<A>>, clock: Arc<LocalClock>) -> Self {
-        Self::new(Route::Local(address, clock))
+    pub(super) const fn local(address: Address<Envelope<A>>, local: Arc<LocalState>) -> Self {
+        Self::new(Route::Local(address, local))
     }
 
     /// Returns the address with another timeout for each operation. Defaults to 30 seconds, which
@@ -165,8 +170,8 @@ impl<A: Actor> ActorRef<A> {
     pub async fn call(&self, message: A::Message) -> Result<A::Reply, ActorError> {
         let response = match &self.route {
             Route::Cluster(remote) => remote.call(self.limit, message).await?,
-            Route::Local(address, clock) => {
-                let mut timer = LazyTimer::new(clock, self.limit);
+            Route::Local(address, local) => {
+                let mut timer = LazyTimer::new(local, self.limit);
                 let (reply, mut response) = Reply::channel();
                 timer.send(address, Envelope::Call(message, reply)).await?;
                 let response = timer.run(&mut response).await;
@@ -203,14 +208,17 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// See [`call`](Self::call).
     pub async fn stop(&self) -> Result<(), ActorError> {
+        if let Route::Local(_, local) = &self.route {
+            local.stop_requests.fetch_add(1, Ordering::Relaxed);
+        }
         self.deliver(Envelope::Stop).await
     }
 
     async fn deliver(&self, envelope: Envelope<A>) -> Result<(), ActorError> {
         match &self.route {
             Route::Cluster(remote) => remote.send(self.limit, envelope).await,
-            Route::Local(address, clock) => {
-                LazyTimer::new(clock, self.limit)
+            Route::Local(address, local) => {
+                LazyTimer::new(local, self.limit)
                     .send(address, envelope)
                     .await
             }
@@ -221,7 +229,7 @@ impl<A: Actor> ActorRef<A> {
 /// The timeout of an operation on a local actor. It starts when the operation first waits, or when
 /// the actor first starts if that is later.
 struct LazyTimer<'a> {
-    clock: &'a LocalClock,
+    local: &'a LocalState,
     limit: Duration,
     first_start: Option<BoxFuture<'a, Node>>,
     /// The deadline, once the timeout has started.
@@ -229,9 +237,9 @@ struct LazyTimer<'a> {
 }
 
 impl<'a> LazyTimer<'a> {
-    const fn new(clock: &'a LocalClock, limit: Duration) -> Self {
+    const fn new(local: &'a LocalState, limit: Duration) -> Self {
         Self {
-            clock,
+            local,
             limit,
             first_start: None,
             running: None,
@@ -247,12 +255,12 @@ impl<'a> LazyTimer<'a> {
     }
 
     fn poll_timeout(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
-        let clock = self.clock;
+        let local = self.local;
         let runtime = loop {
-            if let Some(node) = clock.node.peek() {
+            if let Some(node) = local.node.peek() {
                 break node.runtime();
             }
-            let wait = || Box::pin(clock.node.wait()) as BoxFuture<'a, Node>;
+            let wait = || Box::pin(local.node.wait()) as BoxFuture<'a, Node>;
             ready!(
                 self.first_start
                     .get_or_insert_with(wait)
@@ -261,7 +269,7 @@ impl<'a> LazyTimer<'a> {
             );
         };
         let (deadline, timer) = self.running.get_or_insert_with(|| {
-            let timer = std::mem::take(&mut *clock.spare_timer.lock());
+            let timer = std::mem::take(&mut *local.spare_timer.lock());
             (runtime.now() + self.limit, timer)
         });
         loop {
@@ -290,7 +298,7 @@ impl<'a> LazyTimer<'a> {
 impl Drop for LazyTimer<'_> {
     fn drop(&mut self) {
         if let Some((_, timer)) = &mut self.running {
-            std::mem::swap(timer, &mut *self.clock.spare_timer.lock());
+            std::mem::swap(timer, &mut *self.local.spare_timer.lock());
         }
     }
 }
@@ -298,7 +306,7 @@ impl Drop for LazyTimer<'_> {
 impl<A: Actor> Clone for ActorRef<A> {
     fn clone(&self) -> Self {
         let route = match &self.route {
-            Route::Local(address, clock) => Route::Local(address.clone(), clock.clone()),
+            Route::Local(address, local) => Route::Local(address.clone(), local.clone()),
             Route::Cluster(remote) => Route::Cluster(remote.clone()),
         };
         Self {

@@ -1,5 +1,6 @@
 //! The context of an actor's handler and hooks.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::ops::Deref;
 use std::task::{self, Poll};
@@ -57,6 +58,8 @@ pub(super) struct Identity {
 
 struct Timers<M> {
     messages: SortedMap<TimerId, M>,
+    /// The messages to itself, with the times at which they were sent.
+    own: VecDeque<(Timestamp, M)>,
     last_number: u64,
     timer: Timer,
 }
@@ -122,11 +125,13 @@ impl<A: Actor> ActorContext<A> {
     ///
     /// A local actor has no stored state, so this has no effect on it.
     pub const fn checkpoint(&mut self) {
-        self.save = Save::Checkpoint;
+        if !matches!(self.save, Save::Delete) {
+            self.save = Save::Checkpoint;
+        }
     }
 
     /// Like [`checkpoint`](Self::checkpoint), but deletes the stored state, and resets the actor to
-    /// its default.
+    /// its default. It takes precedence over a checkpoint in the same handler or hook.
     pub const fn delete(&mut self) {
         self.save = Save::Delete;
     }
@@ -143,7 +148,9 @@ impl<A: Actor> ActorContext<A> {
     ///
     /// Fails if 65,536 timers and such messages are pending.
     pub fn send_self(&mut self, message: A::Message) -> Result<(), TooManyTimers> {
-        self.schedule(Timestamp::ZERO, message).map(drop)
+        let now = self.now();
+        self.timers_with_room()?.own.push_back((now, message));
+        Ok(())
     }
 
     /// Sends a message to this instance after a delay.
@@ -160,9 +167,12 @@ impl<A: Actor> ActorContext<A> {
         delay: Duration,
         message: A::Message,
     ) -> Result<TimerId, TooManyTimers> {
-        let process = self.process.as_ref();
-        let now = process.map_or(Timestamp::ZERO, |(context, _)| context.runtime().now());
-        self.schedule(now + delay.max(Duration::from_nanos(1)), message)
+        let at = self.now() + delay.max(Duration::from_nanos(1));
+        let timers = self.timers_with_room()?;
+        timers.last_number += 1;
+        let id = TimerId(at, timers.last_number);
+        timers.messages.insert(id, message);
+        Ok(id)
     }
 
     /// Cancels a timer, and returns its message unless that has been handled.
@@ -170,39 +180,46 @@ impl<A: Actor> ActorContext<A> {
         self.timers.as_mut()?.messages.remove(&timer)
     }
 
-    fn schedule(&mut self, at: Timestamp, message: A::Message) -> Result<TimerId, TooManyTimers> {
+    fn now(&self) -> Timestamp {
+        let process = self.process.as_ref();
+        process.map_or(Timestamp::ZERO, |(context, _)| context.runtime().now())
+    }
+
+    fn timers_with_room(&mut self) -> Result<&mut Timers<A::Message>, TooManyTimers> {
         let timers = self.timers.get_or_insert_with(|| {
             Box::new(Timers {
                 messages: SortedMap::new(),
+                own: VecDeque::new(),
                 last_number: 0,
                 timer: Timer::default(),
             })
         });
-        if timers.messages.len() >= TIMERS_MAX {
+        if timers.messages.len() + timers.own.len() >= TIMERS_MAX {
             return Err(TooManyTimers);
         }
-        timers.last_number += 1;
-        let id = TimerId(at, timers.last_number);
-        timers.messages.insert(id, message);
-        Ok(id)
+        Ok(timers)
     }
 
     pub(super) fn has_timers(&self) -> bool {
         self.timers
             .as_ref()
-            .is_some_and(|timers| !timers.messages.is_empty())
+            .is_some_and(|timers| !timers.messages.is_empty() || !timers.own.is_empty())
     }
 
     /// Takes the next message from [`send_self`](Self::send_self).
     pub(super) fn take_own_message(&mut self) -> Option<A::Message> {
-        let first = self.timers.as_mut()?.messages.first_entry()?;
-        (first.key().0 == Timestamp::ZERO).then(|| first.remove())
+        let (_, message) = self.timers.as_mut()?.own.pop_front()?;
+        Some(message)
     }
 
-    /// Takes the next message to itself or of a timer that is due.
+    /// Takes the message to itself or of a timer that has been due for longest.
     pub(super) fn poll_timers(&mut self, task: &mut task::Context<'_>) -> Poll<A::Message> {
         if let (Some(timers), Some((context, _))) = (&mut self.timers, &self.process)
             && let Some(first) = timers.messages.first_entry()
+            && timers
+                .own
+                .front()
+                .is_none_or(|(sent_at, _)| first.key().0 <= *sent_at)
         {
             let at = first.key().0;
             if at <= context.runtime().now() {
@@ -212,7 +229,7 @@ impl<A: Actor> ActorContext<A> {
                 task.waker().wake_by_ref();
             }
         }
-        Poll::Pending
+        self.take_own_message().map_or(Poll::Pending, Poll::Ready)
     }
 }
 

@@ -125,7 +125,7 @@ impl<A: ClusterActor> Instance<A> {
         Ok(Ok(Box::new(Self {
             shared,
             actor,
-            runner: Runner::new(context, mailbox, true),
+            runner: Runner::new(context, mailbox, Some(args.activity.clone())),
             own,
             stored,
             progress: args.progress,
@@ -154,6 +154,9 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn run(&mut self) -> Result<(), ExitReason> {
         Box::pin(self.start()).await?;
+        self.runner.context.require_finish();
+        // Such an instance may outlive the processes that its handler depends on.
+        let is_late = self.runner.context.node().stopping().limit().is_some();
         let runtime = self.runner.context.runtime().clone();
         let interval = (self.shared.idle_limit / 2).max(CHECK_INTERVAL_MIN);
         let mut timer = Timer::default();
@@ -183,6 +186,7 @@ impl<A: ClusterActor> Instance<A> {
             idle_checks = 0;
             awaited_until = Timestamp::ZERO;
             self.activity.is_saved.store(false, Ordering::Relaxed);
+            self.activity.steps.fetch_add(1, Ordering::Relaxed);
             let mut result = self
                 .actor
                 .handle(request.message, &mut self.runner.context)
@@ -193,6 +197,10 @@ impl<A: ClusterActor> Instance<A> {
                 result = Err(error);
             }
             request.reply.respond(result)?;
+            if is_late {
+                // The final save reports an error that lasts.
+                drop(Box::pin(self.save_if_changed(Urgency::Optional)).await);
+            }
         }
         Box::pin(self.finish()).await
     }
@@ -248,12 +256,13 @@ impl<A: ClusterActor> Instance<A> {
     /// stored stays available.
     async fn passivate(&mut self) {
         let saved = self.save_if_changed(Urgency::Optional).await;
-        let context = &mut self.runner.context;
+        let context = &self.runner.context;
         context
             .runtime()
             .sometimes("steadfast.actor.is_passivated", saved.is_ok());
         match saved {
-            Ok(()) => context.is_stopping = self.runner.mailbox.is_empty(),
+            // A message that has arrived meanwhile may set a timer.
+            Ok(()) => self.own.close_if_empty(),
             Err(error) => {
                 let error =
                     NotPassivated(context.path().clone(), ExitReason::from(error).to_string());
@@ -267,6 +276,7 @@ impl<A: ClusterActor> Instance<A> {
         if encode(&self.actor).is_ok() {
             self.save_for_handover().await?;
         }
+        self.activity.steps.fetch_add(1, Ordering::Relaxed);
         self.actor.stop(&mut self.runner.context).await?;
         self.activity.is_saved.store(false, Ordering::Relaxed);
         if self.runner.context.save == Save::Delete {

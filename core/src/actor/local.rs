@@ -3,15 +3,19 @@
 use std::any::type_name;
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::address::{ActorRef, Envelope, LocalClock, reject};
+use super::address::{ActorRef, Envelope, LocalState, reject};
 use super::context::ActorContext;
 use super::definition::Actor;
 use super::runner::Runner;
+use super::spawned::Registration;
+use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy};
+use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Node, ProcessId};
 use crate::supervision::{Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit};
+use crate::sync::Mutex;
 
 /// The delays before the restarts of an actor that keeps failing.
 pub(super) const BACKOFF: Backoff = Backoff {
@@ -22,11 +26,113 @@ pub(super) const BACKOFF: Backoff = Backoff {
     reset_after: Duration::from_secs(5),
 };
 
+/// The number of consecutive failed starts after which an actor that must stop drops its messages.
+const FAILED_STARTS_MAX: u32 = 5;
+
+#[derive(Debug, thiserror::Error)]
+#[error("the actor {0} is killed, because it has not stopped within `stop_limit` ({1:?})")]
+struct StopTimedOut(Label, Duration);
+
+#[derive(Default)]
+struct Instances {
+    latest: Option<ProcessId>,
+    /// The number of instances since the last `start` hook that succeeded.
+    unstarted: u32,
+    is_killed: bool,
+}
+
 /// The parts of an actor that outlive its instances.
-struct Shared<A: Actor, F> {
+pub(super) struct Shared<A: Actor, F> {
     new: F,
     mailbox: DurableMailbox<Envelope<A>>,
-    clock: Arc<LocalClock>,
+    local: Arc<LocalState>,
+    instances: Mutex<Instances>,
+}
+
+impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
+    pub(super) fn new(new: F) -> Arc<Self> {
+        let local = Arc::new(LocalState::default());
+        let limit = A::mailbox();
+        let reporter = local.clone();
+        let mailbox =
+            DurableMailbox::new(limit.messages, FullPolicy::Wait).on_undelivered(move |left| {
+                reject(
+                    reporter.node.peek(),
+                    || type_name::<A>().into(),
+                    left.into_iter(),
+                    0,
+                );
+            });
+        limit.limit_bytes(&mailbox.address());
+        Arc::new(Self {
+            new,
+            mailbox,
+            local,
+            instances: Mutex::default(),
+        })
+    }
+
+    fn address(&self) -> ActorRef<A> {
+        ActorRef::local(self.mailbox.address(), self.local.clone())
+    }
+
+    pub(super) fn into_spec(
+        self: Arc<Self>,
+        id: Label,
+        registration: Option<Registration>,
+    ) -> (ChildSpec, ActorRef<A>) {
+        let address = self.address();
+        let spec = ChildSpec::worker(id, move |context| {
+            let _registration = &registration;
+            run(self.clone(), context)
+        });
+        (spec.restart(Restart::Transient).trap_exit(true), address)
+    }
+
+    /// Records a new instance, and returns `false` if the actor must stop instead of restarting.
+    fn admit(&self, process: ProcessId, queued: usize) -> bool {
+        let mut instances = self.instances.lock();
+        let is_first = instances.latest.replace(process).is_none();
+        let failed_starts = instances.unstarted;
+        instances.unstarted = failed_starts.saturating_add(1);
+        let is_closed = self.mailbox.address().is_closed();
+        let stops = self.local.stop_requests.load(Ordering::Relaxed);
+        let has_nothing_left = if is_closed {
+            queued == 0 && !is_first
+        } else {
+            queued <= stops && failed_starts > 0
+        };
+        let may_end = has_nothing_left || failed_starts >= FAILED_STARTS_MAX;
+        !(instances.is_killed || may_end && (is_closed || stops > 0))
+    }
+}
+
+/// A local actor with its type erased.
+pub(super) trait Stoppable: Send + Sync {
+    /// Makes it stop after the messages that it has accepted.
+    fn close(&self);
+
+    /// Ends it for good, because it has exceeded `limit`.
+    fn kill(&self, node: &Node, limit: Duration);
+}
+
+impl<A: Actor, F: Send + Sync> Stoppable for Shared<A, F> {
+    fn close(&self) {
+        self.mailbox.address().hand_over();
+    }
+
+    fn kill(&self, node: &Node, limit: Duration) {
+        let mut instances = self.instances.lock();
+        instances.is_killed = true;
+        if let Some(process) = instances.latest
+            && let Some(path) = node.path(process)
+        {
+            node.failure(StopTimedOut(path, limit))
+                .report(Severity::Error);
+            node.stopping().count(|losses| losses.processes += 1);
+            node.kill(process);
+        }
+    }
 }
 
 /// Returns the spec of an actor for a supervisor of your own, and the actor's address. `new` creates
@@ -39,27 +145,7 @@ pub fn child_spec<A: Actor>(
     id: impl Into<Label>,
     new: impl Fn() -> A + Send + Sync + 'static,
 ) -> (ChildSpec, ActorRef<A>) {
-    let clock = Arc::new(LocalClock::default());
-    let limit = A::mailbox();
-    let reporter = clock.clone();
-    let mailbox =
-        DurableMailbox::new(limit.messages, FullPolicy::Wait).on_undelivered(move |left| {
-            reject(
-                reporter.node.peek(),
-                || type_name::<A>().into(),
-                left.into_iter(),
-                0,
-            );
-        });
-    limit.limit_bytes(&mailbox.address());
-    let address = ActorRef::local(mailbox.address(), clock.clone());
-    let shared = Arc::new(Shared {
-        new,
-        mailbox,
-        clock,
-    });
-    let spec = ChildSpec::worker(id, move |context| run(shared.clone(), context));
-    (spec.restart(Restart::Transient).trap_exit(true), address)
+    Shared::new(new).into_spec(id.into(), None)
 }
 
 /// Returns the spec of the supervisor of spawned actors, which restarts them indefinitely.
@@ -69,26 +155,26 @@ pub(crate) fn supervisor_spec() -> DynamicSupervisorSpec {
 }
 
 async fn run<A: Actor>(
-    shared: Arc<Shared<A, impl Fn() -> A>>,
+    shared: Arc<Shared<A, impl Fn() -> A + Send + Sync + 'static>>,
     context: Context,
 ) -> Result<ExitReason, ExitReason> {
     let mut runner = {
-        shared.clock.node.set(context.node().clone());
-        let mailbox = shared.mailbox.lend(&context)?;
-        if shared.mailbox.address().is_closed() && mailbox.is_empty() {
-            // The previous instance has failed while it was stopping.
+        shared.local.node.set(context.node().clone());
+        let mut mailbox = shared.mailbox.lend(&context)?;
+        if !shared.admit(context.id(), mailbox.len()) {
+            mailbox.close();
+            let left = std::iter::from_fn(|| mailbox.try_receive());
+            reject(Some(context.node()), || context.path().clone(), left, 0);
             return Ok(ExitReason::Normal);
         }
-        let address = ActorRef::local(shared.mailbox.address(), shared.clock.clone());
-        Runner::new(
-            ActorContext::new(Some((context, address)), None),
-            mailbox,
-            false,
-        )
+        let context = ActorContext::new(Some((context, shared.address())), None);
+        Runner::new(context, mailbox, None)
     };
     let mut actor = (shared.new)();
-    drop(shared);
     actor.start(&mut runner.context).await?;
+    shared.instances.lock().unstarted = 0;
+    drop(shared);
+    runner.context.require_finish();
     loop {
         let Some(request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;

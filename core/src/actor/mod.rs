@@ -39,7 +39,7 @@
 //! |---|---|
 //! | `definition.rs`, `context.rs`, `address.rs` | the traits, a handler's context, and addresses |
 //! | `runner.rs` | the inputs of an instance, on one node or in a cluster |
-//! | `local.rs` | an actor as the child of a supervisor |
+//! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
 //! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
 //! | `checkpoint.rs`, `saver.rs` | the stored state of one instance, and the batching of saves |
 
@@ -52,6 +52,7 @@ mod instance;
 mod local;
 mod runner;
 mod saver;
+mod spawned;
 
 pub use address::{ActorError, ActorRef};
 pub use checkpoint::{Checkpoint, CheckpointStore};
@@ -63,3 +64,4 @@ pub use context::{ActorContext, Resumed, TimerId, TooManyTimers};
 pub use definition::{Actor, ActorResult, ClusterActor, MailboxLimit};
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
+pub(crate) use spawned::Spawned;

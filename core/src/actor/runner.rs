@@ -1,18 +1,21 @@
 //! The inputs of an instance: its mailbox, its timers and its signals.
 
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{self, Poll};
 
 use super::address::{Envelope, NoResult, Response, reject};
 use super::context::ActorContext;
 use super::definition::{Actor, ActorResult};
-use crate::cluster::truncated;
+use crate::cluster::{Activity, truncated};
 use crate::process::{ExitReason, Mailbox, Reply, Signal};
+use crate::runtime::{Clock as _, Timestamp};
 
-/// The number of inputs after which an actor yields and looks at its signals.
+/// The number of inputs after which an actor yields.
 const BURST_MAX: u8 = 128;
 /// The number of messages to itself that an actor still handles when it stops.
-const LAST_OWN_MESSAGES_MAX: u16 = 1_024;
+const LAST_OWN_MESSAGES_MAX: u16 = 2_048;
 
 /// A message, and the channel for its reply if it is a call.
 pub(super) struct Request<A: Actor> {
@@ -48,27 +51,30 @@ impl<A: Actor> Responder<A> {
 pub(super) struct Runner<A: Actor> {
     pub(super) context: ActorContext<A>,
     pub(super) mailbox: Mailbox<Envelope<A>>,
-    /// Whether the mailbox ends with this instance.
-    owns_mailbox: bool,
+    /// Set for a cluster actor, whose mailbox ends with this instance.
+    activity: Option<Arc<Activity>>,
     /// The reason of an exit request, and the number of messages that were accepted before it.
     exit: Option<Box<(ExitReason, usize)>>,
     burst: u8,
     last_own_messages: u16,
+    /// The time at which it had handled all messages of others.
+    emptied_at: Option<Timestamp>,
 }
 
 impl<A: Actor> Runner<A> {
     pub(super) const fn new(
         context: ActorContext<A>,
         mailbox: Mailbox<Envelope<A>>,
-        owns_mailbox: bool,
+        activity: Option<Arc<Activity>>,
     ) -> Self {
         Self {
             context,
             mailbox,
-            owns_mailbox,
+            activity,
             exit: None,
             burst: 0,
             last_own_messages: 0,
+            emptied_at: None,
         }
     }
 
@@ -84,13 +90,6 @@ impl<A: Actor> Runner<A> {
         &mut self,
         task: &mut task::Context<'_>,
     ) -> Poll<Result<Option<Request<A>>, ExitReason>> {
-        self.burst += 1;
-        if self.burst > BURST_MAX {
-            task.waker().wake_by_ref();
-        } else if let Poll::Ready(request) = self.poll_messages(task) {
-            return Poll::Ready(Ok(request));
-        }
-        self.burst = 0;
         while let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
             match signal {
                 Signal::Exit {
@@ -99,7 +98,6 @@ impl<A: Actor> Runner<A> {
                     ..
                 } if self.exit.is_none() => {
                     self.exit = Some(Box::new((reason, self.mailbox.len())));
-                    task.waker().wake_by_ref();
                 }
                 Signal::Exit {
                     reason,
@@ -116,7 +114,28 @@ impl<A: Actor> Runner<A> {
                 Signal::Exit { .. } | Signal::ChildExited { .. } | Signal::Down { .. } => {}
             }
         }
+        self.burst += 1;
+        if self.burst > BURST_MAX {
+            task.waker().wake_by_ref();
+        } else if let Poll::Ready(request) = self.poll_messages(task) {
+            return Poll::Ready(Ok(request));
+        }
+        self.burst = 0;
         Poll::Pending
+    }
+
+    /// Takes a message to itself after the end of the mailbox, unless they must be cut off.
+    fn take_last_own_message(&mut self) -> Option<A::Message> {
+        let now = self.context.runtime().now();
+        let elapsed = now.since(*self.emptied_at.get_or_insert(now));
+        let limit = self.context.node().stopping().limit();
+        if self.last_own_messages == LAST_OWN_MESSAGES_MAX
+            || limit.is_some_and(|limit| elapsed > limit)
+        {
+            return None;
+        }
+        self.last_own_messages += 1;
+        self.context.take_own_message()
     }
 
     fn poll_messages(&mut self, task: &mut task::Context<'_>) -> Poll<Option<Request<A>>> {
@@ -125,7 +144,8 @@ impl<A: Actor> Runner<A> {
             reply: Responder(None),
         };
         // Timers and the mailbox take turns, so that neither starves.
-        let prefers_timers = self.burst % 2 == 1 && self.exit.is_none();
+        let prefers_timers =
+            self.burst % 2 == 1 && self.exit.is_none() && self.emptied_at.is_none();
         if prefers_timers && let Poll::Ready(message) = self.context.poll_timers(task) {
             return Poll::Ready(Some(without_reply(message)));
         }
@@ -153,11 +173,7 @@ impl<A: Actor> Runner<A> {
                     self.context.is_stopping = true;
                     continue;
                 }
-                Poll::Ready(None) if self.last_own_messages < LAST_OWN_MESSAGES_MAX => {
-                    self.last_own_messages += 1;
-                    Poll::Ready(self.context.take_own_message().map(without_reply))
-                }
-                Poll::Ready(None) => Poll::Ready(None),
+                Poll::Ready(None) => Poll::Ready(self.take_last_own_message().map(without_reply)),
                 Poll::Pending if prefers_timers => Poll::Pending,
                 Poll::Pending => self.context.poll_timers(task).map(without_reply).map(Some),
             };
@@ -168,11 +184,15 @@ impl<A: Actor> Runner<A> {
 impl<A: Actor> Drop for Runner<A> {
     fn drop(&mut self) {
         let own = std::iter::from_fn(|| self.context.take_own_message()).count();
-        if self.owns_mailbox {
+        let owns_mailbox = self.activity.is_some();
+        if owns_mailbox {
             self.mailbox.close();
         }
-        let left = std::iter::from_fn(|| self.owns_mailbox.then(|| self.mailbox.try_receive())?);
+        let left = std::iter::from_fn(|| owns_mailbox.then(|| self.mailbox.try_receive())?);
         let actor = || self.context.path().clone();
-        reject(Some(self.context.node()), actor, left, own);
+        let dropped = reject(Some(self.context.node()), actor, left, own);
+        if let Some(activity) = &self.activity {
+            activity.has_dropped.store(dropped > 0, Ordering::Relaxed);
+        }
     }
 }

@@ -206,7 +206,10 @@ impl Saver {
             transaction.failure.push(Operation::read(key));
         }
         let done = if first.is_final {
-            first.store.transact_with_reserve(transaction).await
+            first
+                .store
+                .transact_with_reserve(store::Reserve::States, transaction)
+                .await
         } else {
             first.store.transact(transaction).await
         };

@@ -161,6 +161,13 @@ pub enum ChildError {
     /// Another caller has undrained the node before it had handed over its children.
     #[error("{0} was undrained before it had handed over its children")]
     Undrained(NodeId),
+    /// The node is drained, but this child, and possibly others, failed or was killed before its
+    /// handover was complete. It restarts from its stored state.
+    #[error(
+        "the node is drained, but {0} did not complete its handover, and may have lost changes or \
+         messages: see the node's incidents"
+    )]
+    HandoverFailed(Key),
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);

@@ -26,6 +26,9 @@ use crate::store::Store;
 use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use crate::types::Key;
 
+/// The time that messaging has to bind its port.
+const BIND_LIMIT: Duration = Duration::from_secs(10);
+
 /// The task types and child types that a node can run.
 #[derive(Clone, Default)]
 pub(crate) struct ClusterSpec {
@@ -121,17 +124,16 @@ impl Cluster {
             |spec: ChildSpec| spec.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
         if let Some(directory) = self.0.directory.clone() {
             let body = move |context| {
-                supervisor::run_directory(context, directory.clone(), departure.clone(), stop_limit)
+                supervisor::run_directory(context, directory.clone(), departure.clone())
             };
             tree = tree.child(stops_itself(ChildSpec::worker("directory", body)));
         }
         let hub = self.0.hub.clone();
-        let flush_limit = (stop_limit / 4).min(Duration::from_secs(3));
         let links = ChildSpec::worker("messaging", move |context| {
             let _owner = &owner;
-            run_driver(context, hub.clone(), spec.tasks.clone(), flush_limit)
+            run_driver(context, hub.clone(), spec.tasks.clone())
         });
-        tree = tree.child(links.trap_exit(true).system(true).acknowledged(stop_limit));
+        tree = tree.child(links.trap_exit(true).system(true).acknowledged(BIND_LIMIT));
         tree = spec.services.into_iter().fold(tree, SupervisorSpec::child);
         if let Some(directory) = &self.0.directory
             && !spec.child_types.is_empty()
@@ -140,7 +142,7 @@ impl Cluster {
                 cluster: self.clone(),
                 directory: directory.clone(),
                 session_ttl,
-                handover_limit: stop_limit / 2,
+                stop_limit,
             });
             let host = move |context| supervisor::run_host(context, settings.clone());
             tree = tree.child(stops_itself(ChildSpec::worker("children", host)));
@@ -369,8 +371,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns [`ChildError::NoOtherNode`] if the node must keep a child. After that or a timeout,
-    /// the node stays drained.
+    /// Returns [`ChildError::NoOtherNode`] if the node must keep a child, and
+    /// [`ChildError::HandoverFailed`] if a child has lost work. After these or a timeout, the node
+    /// stays drained.
     ///
     /// # Cancel safety
     ///
@@ -420,24 +423,18 @@ impl Cluster {
             .is_some_and(Directory::is_isolated)
     }
 
-    /// Starts to count the states and messages that are lost.
-    pub(crate) fn begin_stop(&self) {
-        self.0.hub.outbox.begin_stop();
-        self.0
-            .directory
-            .as_deref()
-            .into_iter()
-            .for_each(Directory::begin_stop);
+    /// Hands over the children of this stopping node, unless that has begun before.
+    pub(crate) async fn close(&self) {
+        if let Some(directory) = &self.0.directory {
+            directory.close().await;
+        }
     }
 
-    /// Returns the numbers of states and of queued messages that were lost while this node was
-    /// stopping.
-    pub(crate) fn losses(&self) -> (usize, usize) {
-        let directory = self.0.directory.as_deref();
-        (
-            directory.map_or(0, Directory::lost_states),
-            self.0.hub.outbox.abandoned(),
-        )
+    /// Hands over the children that this node's processes have needed since.
+    pub(crate) async fn close_again(&self) {
+        if let Some(directory) = &self.0.directory {
+            directory.close_again(&self.0.hub).await;
+        }
     }
 
     /// Returns the cluster's children, sorted by type and name. This node's view may lag

@@ -77,6 +77,6 @@ pub(crate) use message::{decode, truncated};
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
 pub(crate) use supervisor::{
-    Activity, Body, Departure, Ending, StartArgs, batch_len_max, encode_state, host_key,
+    Activity, Body, Departure, Ending, STOP_GRACE, StartArgs, batch_len_max, encode_state, host_key,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild};

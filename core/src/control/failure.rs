@@ -130,6 +130,7 @@ impl From<ChildError> for Failure {
             ChildError::TimedOut(_) => FailureKind::Unknown,
             ChildError::AlreadyStarted(_)
             | ChildError::NoOtherNode(_)
+            | ChildError::HandoverFailed(_)
             | ChildError::Undrained(_) => FailureKind::Failed,
         };
         kind.of(&error)

@@ -299,6 +299,11 @@ impl<R: Runtime> Context<R> {
         self.track_failure(result)
     }
 
+    /// Makes an abnormal exit of this process fail a stop of the node that is under way.
+    pub(crate) fn require_finish(&self) {
+        self.control.require_finish();
+    }
+
     /// Emits an event.
     pub(crate) fn emit(&self, event: &Event) {
         self.node.emit(event);

@@ -66,6 +66,8 @@ struct State {
     kill: bool,
     exit: Option<ExitReason>,
     trap: bool,
+    /// Whether an abnormal exit means that it has skipped its cleanup.
+    must_finish: bool,
     signals: VecDeque<Signal>,
     unread: SortedMap<ProcessId, UnreadExit>,
     start: Option<ReplySender<Start>>,
@@ -89,6 +91,7 @@ impl Control {
                 kill: false,
                 exit: None,
                 trap,
+                must_finish: false,
                 signals: VecDeque::new(),
                 unread: SortedMap::new(),
                 start,
@@ -147,6 +150,7 @@ impl Control {
     ) -> Option<Waker> {
         let mut state = self.state.lock();
         if state.trap {
+            state.must_finish |= !linked && !reason.is_abnormal();
             let signal = Signal::Exit {
                 from,
                 reason: reason.clone(),
@@ -223,6 +227,14 @@ impl Control {
         };
         let mut state = self.state.lock();
         state.signals.retain(|signal| *signal != normal_exit);
+    }
+
+    pub(super) fn must_finish(&self) -> bool {
+        self.state.lock().must_finish
+    }
+
+    pub(super) fn require_finish(&self) {
+        self.state.lock().must_finish = true;
     }
 
     pub(super) fn set_trap(&self, trap: bool) -> bool {

@@ -13,6 +13,7 @@
 //! | `task.rs` | the future that runs a body |
 //! | `table.rs` | the parents, links and monitors of all processes |
 //! | `control.rs` | the exit request and signal queue of one process |
+//! | `stop.rs` | the state of a node's stop, and what it has lost |
 //! | `reply.rs` | a oneshot channel |
 //! | `current.rs`, `panic_location.rs` | the process being polled on this thread, and the location of its panic |
 
@@ -24,6 +25,7 @@ mod node;
 pub(crate) mod panic_location;
 pub(crate) mod reply;
 mod signal;
+mod stop;
 mod table;
 mod task;
 
@@ -42,4 +44,5 @@ pub(crate) use mailbox::{QueueStatus, Waiting};
 pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
 pub use signal::{MonitorRef, Signal};
+pub(crate) use stop::{Losses, StopExtension, StopHook};
 pub(crate) use table::{Descendant, Link};

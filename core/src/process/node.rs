@@ -16,6 +16,7 @@ use super::control::{Control, Start};
 use super::current::current;
 use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::signal::MonitorRef;
+use super::stop::Stop;
 use super::table::{Descendant, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
 use crate::collections::SortedSet;
@@ -39,8 +40,7 @@ struct Shared {
     claims: Claims,
     /// Whether a call to `stop` has completed.
     stopped: AtomicBool,
-    /// Whether a component has made progress in stopping since `stop` last looked.
-    is_stop_extended: AtomicBool,
+    stop: Stop,
     reporter: Reporter,
     extension: Mutex<Option<Weak<dyn Any + Send + Sync>>>,
 }
@@ -108,7 +108,7 @@ impl<R: Runtime> Node<R> {
             exit_hooks: RwLock::default(),
             claims: Claims::default(),
             stopped: AtomicBool::new(false),
-            is_stop_extended: AtomicBool::new(false),
+            stop: Stop::default(),
             reporter: Reporter::default(),
             extension: Mutex::default(),
         });
@@ -211,8 +211,8 @@ impl<R: Runtime> Node<R> {
     /// Stops all processes, and returns `true` if no top-level process had to be killed.
     ///
     /// New top-level processes are rejected. The existing ones are shut down one at a time,
-    /// newest first, and each is killed if it takes longer than `limit`. The timeout starts again
-    /// for as long as a handover of [cluster children](crate::cluster::ChildType) makes progress.
+    /// newest first, and each is killed if it takes longer than `limit`. A node with a
+    /// [`System`](crate::System) follows the steps of [`System::stop`](crate::System::stop).
     ///
     /// # Cancel safety
     ///
@@ -222,10 +222,8 @@ impl<R: Runtime> Node<R> {
         self.erased().stop_within(limit).await
     }
 
-    /// Makes [`stop`](Self::stop) wait for another timeout. Each caller does so a bounded number
-    /// of times.
-    pub(crate) fn extend_stop(&self) {
-        self.0.is_stop_extended.store(true, Ordering::Relaxed);
+    pub(crate) fn stopping(&self) -> &Stop {
+        &self.0.stop
     }
 
     /// Returns `true` if `process` is alive and descends from `ancestor`.
@@ -472,6 +470,9 @@ impl<R: Runtime> Node<R> {
         for exit in control.take_all_unread() {
             self.failure(exit).report(Severity::Error);
         }
+        if reason.is_abnormal() && control.must_finish() {
+            self.0.stop.count(|losses| losses.processes += 1);
+        }
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);
@@ -541,14 +542,21 @@ impl Drop for Unwatch {
 impl Node {
     fn stop_within(self, limit: Duration) -> BoxFuture<'static, bool> {
         Box::pin(async move {
+            let hook = self.0.stop.begin(limit);
             self.table().close();
             let mut orderly = true;
             let mut roots = self.table().roots();
             while let Some(root) = roots.pop() {
+                if let Some(hook) = &hook {
+                    hook.before_stop(root, limit).await;
+                }
                 let mut exited = self.watch(root, Watcher::Stop);
                 self.exit(root, &ExitReason::SHUTDOWN);
-                while timeout(self.runtime(), limit, &mut exited).await.is_err() {
-                    if !self.0.is_stop_extended.swap(false, Ordering::Relaxed) {
+                let mut wait = limit;
+                while timeout(self.runtime(), wait, &mut exited).await.is_err() {
+                    // A limit of zero must not make an extension spin.
+                    wait = limit.max(Duration::from_millis(100));
+                    if !self.0.stop.is_extended() {
                         orderly = false;
                         self.kill(root);
                         exited.await;

@@ -19,7 +19,7 @@ use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::range::KeyRange;
 use super::read::{Read, Reading};
-use super::reserve;
+use super::reserve::Reserve;
 use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
@@ -190,10 +190,11 @@ impl Store {
     /// transaction must have room for one more comparison.
     pub(crate) async fn transact_with_reserve(
         &self,
+        reserve: Reserve,
         transaction: Transaction,
     ) -> Result<Transacted, TransactError> {
         match self.transact(transaction.clone()).await {
-            Err(TransactError::Full { .. }) => self.transact(reserve::request(transaction)).await,
+            Err(TransactError::Full { .. }) => self.transact(reserve.request(transaction)).await,
             outcome => outcome,
         }
     }

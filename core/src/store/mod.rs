@@ -99,5 +99,6 @@ pub use raft::{
 pub use range::KeyRange;
 pub use read::{Consistency, Order, Read, Reading};
 pub use renewal::{LeaseEnd, LeaseState};
+pub(crate) use reserve::Reserve;
 pub use transaction::{Compare, Done, Operand, Operation, Relation, Transacted, Transaction};
 pub use watch::{Change, Changes, Watch, WatchFrom, WatchSource};

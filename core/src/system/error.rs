@@ -82,10 +82,10 @@ pub enum SystemError {
         source: Box<dyn Error + Send + Sync>,
     },
     /// The node has stopped without storing the state of some cluster children or actors, or with
-    /// messages that were still waiting for one. Incidents name the cause.
+    /// accepted messages that were not handled. Incidents name the cause.
     #[error(
         "the node has lost the state of {children} cluster children, which restart from their \
-         stored state, and {messages} messages that were waiting for a child"
+         stored state, and {messages} accepted messages"
     )]
     #[non_exhaustive]
     StateLost {
@@ -94,6 +94,13 @@ pub enum SystemError {
         /// The number of messages.
         messages: usize,
     },
+    /// The node has stopped, but an actor or another process failed or was killed before it had
+    /// finished. Incidents name it.
+    #[error(
+        "a process failed or was killed while the node stopped: see the incidents, and raise \
+         `stop_limit_ms` or the process's shutdown timeout if it needs more time"
+    )]
+    UncleanStop,
 }
 
 impl_into_exit_reason!(SystemError);

@@ -10,14 +10,14 @@ use super::builder::{APPLICATION, SystemBuilder};
 use super::components::{Components, SYSTEM};
 use super::config::SystemConfig;
 use super::error::SystemError;
-use crate::actor::{self, Actor, ActorRef, ClusterActor};
+use crate::actor::{self, Actor, ActorRef, ClusterActor, Spawned};
 use crate::cluster::{Cluster, ClusterSpec, Departure, Message};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
-use crate::process::{Address, Context, Node};
+use crate::process::{Address, Context, Losses, Node, ProcessId, StopHook};
 use crate::registry::{Registration, Registry};
-use crate::runtime::{Clock as _, Runtime};
+use crate::runtime::{BoxFuture, Clock as _, Runtime};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
 use crate::store::Store;
@@ -42,6 +42,27 @@ pub(super) struct Shared {
     application: OnceLock<SupervisorRef>,
     /// The supervisor of spawned actors, once there is one.
     actors: OnceLock<DynamicSupervisorRef>,
+    spawned: Arc<Spawned>,
+}
+
+impl StopHook for Shared {
+    fn before_stop(&self, root: ProcessId, limit: Duration) -> BoxFuture<'_, ()> {
+        let close_again = async || {
+            if let Some(cluster) = &self.cluster {
+                cluster.close_again().await;
+            }
+        };
+        Box::pin(async move {
+            if let Some(cluster) = &self.cluster {
+                cluster.close().await;
+            }
+            if root == self.components.supervisor.id() {
+                close_again().await;
+                self.spawned.stop(&self.node, limit).await;
+                close_again().await;
+            }
+        })
+    }
 }
 
 /// A running node with its configured components. Cheap to clone.
@@ -75,8 +96,10 @@ impl System {
             cluster,
             application: OnceLock::new(),
             actors: OnceLock::new(),
+            spawned: Arc::default(),
         });
         let weak: Weak<Shared> = Arc::downgrade(&shared);
+        shared.node.stopping().set_hook(weak.clone());
         shared.node.set_extension(weak);
         Self(shared)
     }
@@ -152,11 +175,7 @@ impl System {
         &self,
         new: impl Fn() -> A + Send + Sync + 'static,
     ) -> Result<ActorRef<A>, SystemError> {
-        let path = std::any::type_name::<A>()
-            .split('<')
-            .next()
-            .unwrap_or_default();
-        let (spec, address) = actor::child_spec(path.rsplit("::").next().unwrap_or(path), new);
+        let (spec, address) = self.0.spawned.child_spec(new);
         self.start_actor(spec).await?;
         Ok(address)
     }
@@ -348,37 +367,45 @@ impl System {
         }
     }
 
-    /// Stops all components in reverse start order: application, registry, coordination and
-    /// store. Those that exceed [`SystemConfig::stop_limit`] are killed, except that a
-    /// handover of cluster children continues for as long as it makes progress.
+    /// Stops the node in four steps: it hands over its cluster children and actors, and then stops
+    /// the application, the spawned actors, and the system components. A process that exceeds
+    /// [`SystemConfig::stop_limit`] is killed, except that a handover continues for as long as it
+    /// makes progress.
     ///
-    /// Returns `true` if all stopped in time, no cluster child or actor lost its state, and no message
-    /// that waited for one was dropped.
+    /// Returns `true` if nothing was lost: every state is stored, every message that an actor or a
+    /// cluster child had accepted is handled, and no process failed or was killed while it stopped.
     pub async fn stop(&self) -> bool {
+        self.try_stop().await.is_ok()
+    }
+
+    /// Like [`stop`](Self::stop), but returns what was lost.
+    pub(super) async fn try_stop(&self) -> Result<(), SystemError> {
         let runtime = self.0.node.runtime();
         let started_at = runtime.now();
         telemetry::system::stopping(runtime);
-        self.0.cluster.iter().for_each(Cluster::begin_stop);
         let is_in_time = self.0.node.stop(self.0.config.stop_limit).await;
-        let orderly = is_in_time && self.losses().is_ok();
+        let result = match self.0.node.stopping().losses() {
+            Losses {
+                states: 0,
+                messages: 0,
+                processes: 0,
+            } if is_in_time => Ok(()),
+            Losses {
+                states: 0,
+                messages: 0,
+                ..
+            } => Err(SystemError::UncleanStop),
+            Losses {
+                states, messages, ..
+            } => Err(SystemError::StateLost {
+                children: states,
+                messages,
+            }),
+        };
         #[cfg(feature = "tokio")]
         super::production::close(&self.0.node).await;
-        telemetry::system::stopped(runtime, orderly, runtime.now().since(started_at));
-        orderly
-    }
-
-    /// Returns an error if this node has lost a state or a queued message while it was stopping.
-    pub(super) fn losses(&self) -> Result<(), SystemError> {
-        match self
-            .0
-            .cluster
-            .as_ref()
-            .map(Cluster::losses)
-            .unwrap_or_default()
-        {
-            (0, 0) => Ok(()),
-            (children, messages) => Err(SystemError::StateLost { children, messages }),
-        }
+        telemetry::system::stopped(runtime, result.is_ok(), runtime.now().since(started_at));
+        result
     }
 }
 

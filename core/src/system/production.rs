@@ -48,7 +48,8 @@ impl SystemBuilder {
     ///
     /// Returns [`SystemError`] if the node fails to start,
     /// [`GaveUp`](SystemError::GaveUp) if a supervision tree exceeds its restart intensity, or
-    /// [`StateLost`](SystemError::StateLost) if a handover fails.
+    /// [`StateLost`](SystemError::StateLost) or [`UncleanStop`](SystemError::UncleanStop) if
+    /// [`System::stop`] would return `false`.
     pub async fn run(self) -> Result<(), SystemError> {
         let mut termination = pin!(termination_requested());
         let Some(system) = unless_terminated(termination.as_mut(), self.start()).await? else {
@@ -56,9 +57,9 @@ impl SystemBuilder {
         };
         let system = system?;
         let ended = unless_terminated(termination, system.ended()).await;
-        system.stop().await;
+        let stopped = system.try_stop().await;
         ended?.unwrap_or(Ok(()))?;
-        system.losses()
+        stopped
     }
 }
 

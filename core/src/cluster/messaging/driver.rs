@@ -16,7 +16,7 @@ use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
-use crate::process::{Context, ExitReason, Signal};
+use crate::process::{Context, ExitReason, Signal, StopExtension};
 use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
 use crate::runtime::{
     Clock as _, Inbox, Message, Network as _, NodeId, Observer as _, Port, SendError, Timestamp,
@@ -32,6 +32,8 @@ const PACKETS_PER_TURN: usize = 8;
 const LINGER: Duration = Duration::from_millis(500);
 /// The minimum interval between two reports of lost casts.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// The time that the casts of a stopping node have to reach the cluster children that are moving.
+const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 
 /// The reason why a link ends.
 #[derive(Debug, thiserror::Error)]
@@ -68,20 +70,18 @@ struct Driver {
     effects: Effects,
     report_at: Timestamp,
     timer: Timer,
-    flush_limit: Duration,
     /// The exit reason, and the time until which the outbox may still deliver casts.
     flushing: Option<(ExitReason, Timestamp)>,
     /// The exit reason and the end of the linger period, once the driver is stopping.
     stopping: Option<(ExitReason, Timestamp)>,
+    extension: Option<StopExtension>,
 }
 
-/// The body of the process, which must trap exits. When it stops, casts have `flush_limit` to
-/// reach the cluster children that are moving.
+/// The body of the process, which must trap exits.
 pub(crate) async fn run_driver(
     context: Context,
     hub: Arc<Hub>,
     tasks: Vec<TaskType>,
-    flush_limit: Duration,
 ) -> Result<ExitReason, ExitReason> {
     let inbox = context.track_failure(context.runtime().bind(PORT, INBOX_CAPACITY))?;
     let reports = FailureEvidence::ReportsChildren(context.id());
@@ -96,7 +96,7 @@ pub(crate) async fn run_driver(
         effects: Effects::default(),
         report_at: Timestamp::ZERO,
         timer: Timer::default(),
-        flush_limit,
+        extension: None,
         flushing: None,
         stopping: None,
     };
@@ -130,6 +130,8 @@ impl Driver {
         if let Some((reason, until)) = self.flushing.take() {
             if now < until && self.hub.outbox.holds_casts() {
                 deadline = deadline.min(until);
+                self.extension
+                    .get_or_insert_with(|| self.hub.node.stopping().extend());
                 self.flushing = Some((reason, until));
             } else {
                 self.begin_shutdown(now, reason);
@@ -175,7 +177,7 @@ impl Driver {
                 linked: false,
                 ..
             } if self.stopping.is_none() => {
-                let until = now + self.flush_limit;
+                let until = now + FLUSH_LIMIT;
                 self.flushing.get_or_insert((reason, until));
             }
             Signal::Exit { .. } | Signal::Down { .. } => {}

@@ -395,8 +395,6 @@ struct State {
     /// The parent of this node's cluster children.
     host: Option<ProcessId>,
     stopping: SortedMap<ProcessId, Urgency>,
-    /// The number of messages without a caller that were lost since the node began to stop.
-    abandoned: Option<usize>,
 }
 
 impl State {
@@ -442,9 +440,9 @@ impl State {
         }
     }
 
-    fn report_losses(&mut self, effects: &mut Effects) {
+    fn report_losses(&mut self, hub: &Hub, effects: &mut Effects) {
         for (node, error) in self.lost.drain(..) {
-            self.abandoned = self.abandoned.map(|count| count + 1);
+            hub.node.stopping().count(|losses| losses.messages += 1);
             effects.lose_cast(node, error);
         }
     }
@@ -492,7 +490,7 @@ impl Outbox {
                 }
             }
         }
-        state.report_losses(effects);
+        state.report_losses(hub, effects);
     }
 
     pub(crate) fn set_host(&self, host: ProcessId) {
@@ -514,23 +512,13 @@ impl Outbox {
         entries.any(|entry| entry.sender == Some(process) && entry.caller.is_some())
     }
 
-    /// Starts to count the queued messages that are lost.
-    pub(crate) fn begin_stop(&self) {
-        self.0.lock().abandoned.get_or_insert(0);
-    }
-
-    /// Returns the number of queued messages that were lost since the node began to stop.
-    pub(crate) fn abandoned(&self) -> usize {
-        self.0.lock().abandoned.unwrap_or(0)
-    }
-
     /// Returns `true` if no earlier message for the name is on its way.
     pub(crate) fn is_clear(&self, queue: QueueId) -> bool {
         self.0.lock().queues.get(&queue).is_none_or(Queue::is_empty)
     }
 
     /// Returns `true` if a message would be lost with no caller to return an error to.
-    pub(super) fn holds_casts(&self) -> bool {
+    pub(crate) fn holds_casts(&self) -> bool {
         let state = self.0.lock();
         let mut entries = state.queues.values().flat_map(Queue::entries);
         entries.any(|entry| entry.caller.is_none())
@@ -569,7 +557,7 @@ impl Outbox {
                 task.wake_by_ref();
             }
         }
-        state.report_losses(effects);
+        state.report_losses(hub, effects);
         state.next_timer()
     }
 

@@ -14,7 +14,7 @@ use crate::cluster::error::Rejection;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
-use crate::store::{Compare, Operation, Store, TransactError, Transaction};
+use crate::store::{Compare, Operation, Reserve, Store, TransactError, Transaction};
 use crate::sync::{Mutex, Notify};
 use crate::types::Key;
 
@@ -111,7 +111,10 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
     if transaction.success.is_empty() {
         return Ok(());
     }
-    let done = directory.store().transact_with_reserve(transaction).await?;
+    let done = directory
+        .store()
+        .transact_with_reserve(Reserve::Records, transaction)
+        .await?;
     let runtime = directory.runtime();
     if done.succeeded {
         let visible = directory.until(|view| view.revision >= Some(done.revision));

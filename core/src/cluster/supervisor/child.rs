@@ -56,7 +56,7 @@ pub(crate) struct StartArgs {
     /// The lease of the host.
     pub(crate) lease: LeaseId,
     pub(crate) was_interrupted: bool,
-    /// A count for the whole host, which a body increases when its handover has advanced.
+    /// A count for the whole host, which a body increases when it has stored its final state.
     pub(crate) progress: Arc<AtomicU64>,
     pub(crate) activity: Arc<Activity>,
     pub(super) state: Value,
@@ -72,6 +72,10 @@ pub(crate) struct Activity {
     pub(crate) is_saved: AtomicBool,
     /// Whether it only waits for a save.
     pub(crate) is_saving: AtomicBool,
+    /// The number of handlers and hooks that it has begun.
+    pub(crate) steps: AtomicU64,
+    /// Whether it has dropped messages that it had accepted.
+    pub(crate) has_dropped: AtomicBool,
     /// Whether it may decline the host's request for a handover, by cancelling it in its mailbox.
     pub(crate) may_decline: AtomicBool,
 }

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -50,11 +49,8 @@ pub(crate) struct Directory {
     pub(super) child_types: SortedMap<Label, ChildType>,
     pub(super) view: Mutex<View>,
     /// Notified when the view changes.
-    changed: Notify,
+    pub(super) changed: Notify,
     pub(super) activations: Activations,
-    is_stopping: AtomicBool,
-    /// The number of children whose state was lost while this node was stopping.
-    pub(super) lost_states: AtomicUsize,
 }
 
 impl Directory {
@@ -66,8 +62,6 @@ impl Directory {
             view: Mutex::default(),
             changed: Notify::default(),
             activations: Activations::default(),
-            is_stopping: AtomicBool::new(false),
-            lost_states: AtomicUsize::new(0),
         })
     }
 
@@ -97,8 +91,11 @@ impl Directory {
             (Some(ChildLocation::Node(node)), _) => return Ok(node),
             (Some(ChildLocation::GivenUp(reason)), _) => return Err(Rejection::GivenUp(reason)),
             (None, Some(creator)) => self.activations.request(self.store(), key, creator)?,
-            (Some(ChildLocation::Pending), _) | (None, None) => {}
+            (None, None) => return Err(Rejection::NotFound(key.clone())),
+            (Some(ChildLocation::Pending), _) => {}
         }
+        let host = self.view.lock().want(key);
+        host.into_iter().for_each(Waker::wake);
         Err(Rejection::NotFound(key.clone()))
     }
 
@@ -131,19 +128,6 @@ impl Directory {
 
     pub(crate) fn is_isolated(&self) -> bool {
         self.view.lock().hosts.is_isolated(self.runtime().node())
-    }
-
-    /// Records that this node is stopping, so that its result must include each lost state.
-    pub(crate) fn begin_stop(&self) {
-        self.is_stopping.store(true, Ordering::Relaxed);
-    }
-
-    pub(super) fn is_stopping(&self) -> bool {
-        self.is_stopping.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn lost_states(&self) -> usize {
-        self.lost_states.load(Ordering::Relaxed)
     }
 
     /// Attests whether the child must be running, as of a revision of its record.
@@ -188,7 +172,7 @@ impl Directory {
         let put = change(&mut view);
         view.is_cut_off = false;
         self.attest_view(&view, is_load);
-        let host = view.changed.as_mut().and_then(|it| it.waker.take());
+        let host = view.take_host_waker();
         drop(view);
         host.into_iter().for_each(Waker::wake);
         self.changed.notify_all();
@@ -283,12 +267,11 @@ pub(crate) async fn run_directory(
     context: Context,
     directory: Arc<Directory>,
     departure: Option<Departure>,
-    stop_limit: Duration,
 ) -> ExitReason {
     let stop = async {
         let reason = context.exit_requested().await;
         if let Some(departure) = departure {
-            suspension::keep_quorum(&directory, &departure, stop_limit / 2).await;
+            suspension::keep_quorum(&directory, &departure).await;
         }
         reason
     };

@@ -7,6 +7,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::child::ChildType;
+use super::handover::Reason;
 use super::instances::{Instance, Instances};
 use super::moves::{Moves, WAVE_LEN};
 use super::placement;
@@ -19,7 +20,7 @@ use crate::cluster::deadline::Timer;
 use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Session;
 use crate::failure::Severity;
-use crate::process::{Context, ExitReason, Signal};
+use crate::process::{Context, ExitReason, Signal, StopExtension};
 use crate::runtime::{BoxFuture, Clock as _, NodeId, Observer as _, Timestamp, panic_text};
 use crate::store::Revision;
 use crate::telemetry::ChildChange;
@@ -39,6 +40,8 @@ const REBALANCE_RETRY: Duration = Duration::from_secs(15);
 const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 /// The least time without a link after which a host reports another as unreachable.
 const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
+/// The least time for which a stopping node waits for the store to confirm a handover.
+const ABANDON_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 enum HostError {
@@ -54,9 +57,11 @@ enum HostError {
     Placement(Key, String),
 }
 
-/// The reason why a host hands over all its children and gives up its lease.
+/// The reason why a host hands over all its children.
 pub(super) enum Cause {
     Exit(ExitReason),
+    /// The node is stopping. The host keeps its lease until it must exit.
+    Closing,
     Lagging,
     Suspended,
 }
@@ -90,6 +95,9 @@ pub(super) struct Host<'a> {
     leaving: Option<Cause>,
     /// The time at which a node that is stopping abandons a handover without progress.
     abandon_at: Timestamp,
+    /// Whether the node waits for the end of a round; see `closing.rs`.
+    is_in_round: bool,
+    extension: Option<StopExtension>,
 }
 
 impl<'a> Host<'a> {
@@ -127,6 +135,8 @@ impl<'a> Host<'a> {
             has_contact_change: false,
             leaving: None,
             abandon_at: Timestamp::MAX,
+            is_in_round: false,
+            extension: None,
         };
         let mut ended = pin!(session.ended());
         let mut lag = Some(lag);
@@ -148,7 +158,6 @@ impl<'a> Host<'a> {
 
     /// Kills the remaining children. Dropping the session revokes the lease, so they must exit first.
     async fn end(mut self) -> Option<Cause> {
-        self.settings.directory.view.lock().changed = None;
         let runtime = self.context.runtime();
         let has_children = self.leaving.is_none() && self.instances.is_any_running();
         runtime.sometimes("steadfast.cluster.host_loses_its_lease", has_children);
@@ -195,7 +204,7 @@ impl<'a> Host<'a> {
         while self.timers.first().is_some_and(|(at, _)| *at <= now)
             && let Some((_, key)) = self.timers.pop_first()
         {
-            if let Some(next) = self.instances.enforce(&key, now, self.leaving.is_some()) {
+            if let Some(next) = self.instances.enforce(&key, now, self.reason(&key)) {
                 self.timers.insert((next, key.clone()));
                 self.record_progress(now);
             }
@@ -219,7 +228,9 @@ impl<'a> Host<'a> {
         if lagging_since.is_some_and(|since| now >= since + self.settings.session_ttl) {
             self.leave(Cause::Lagging);
         }
-        if self.leaving.is_some() && (now >= self.abandon_at || self.has_handed_over()) {
+        self.complete_round();
+        let must_end = !matches!(self.leaving, None | Some(Cause::Closing));
+        if now >= self.abandon_at || must_end && self.has_handed_over() {
             return Poll::Ready(());
         }
         let next_timer = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
@@ -231,6 +242,55 @@ impl<'a> Host<'a> {
             task.waker().wake_by_ref();
         }
         Poll::Pending
+    }
+
+    /// Returns the reason why a child hands over.
+    fn reason(&self, key: &Key) -> Reason {
+        let view = self.settings.directory.view.lock();
+        let record = view.children.get(key).map(|stored| &stored.record);
+        let is_requested = record
+            .is_some_and(|record| record.extension.is_recalled || record.phase == Phase::Stopping);
+        match self.leaving {
+            Some(Cause::Exit(_) | Cause::Closing | Cause::Suspended) => Reason::Stop,
+            None if !is_requested && view.hosts.drained().contains(&self.record.node) => {
+                Reason::Drain
+            }
+            Some(Cause::Lagging) | None => Reason::Other,
+        }
+    }
+
+    /// Ends the current round if the instances of earlier ones have handed over.
+    fn complete_round(&mut self) {
+        let round = self.instances.round;
+        let mut instances = self.instances.by_key.values();
+        if self.is_in_round
+            && instances.all(|instance| instance.round == round || instance.is_settled)
+        {
+            self.is_in_round = false;
+            if let Some(Cause::Closing) = self.leaving {
+                self.abandon_at = Timestamp::MAX;
+            }
+            self.settings.directory.view.lock().closing.completed = round;
+            self.settings.directory.changed.notify_all();
+        }
+    }
+
+    /// Returns `true` if this node runs the child although it is stopping.
+    fn is_wanted(&self, key: &Key) -> bool {
+        if !matches!(self.leaving, Some(Cause::Closing)) {
+            return false;
+        }
+        match self.instances.by_key.get(key) {
+            Some(instance) => instance.round == self.instances.round,
+            None => self
+                .settings
+                .directory
+                .view
+                .lock()
+                .closing
+                .wanted
+                .contains(key),
+        }
     }
 
     fn can_plan(&self) -> bool {
@@ -256,7 +316,7 @@ impl<'a> Host<'a> {
                 linked: false,
                 ..
             } if !matches!(self.leaving, Some(Cause::Exit(_))) => {
-                self.settings.directory.begin_stop();
+                self.extension = Some(self.context.node().stopping().extend());
                 self.leave(Cause::Exit(reason));
                 self.record_progress(now);
             }
@@ -264,7 +324,7 @@ impl<'a> Host<'a> {
         }
     }
 
-    /// Begins to hand over all children. Only an exit replaces an earlier cause.
+    /// Begins to hand over all children. Only the stop of the node replaces an earlier cause.
     fn leave(&mut self, cause: Cause) {
         if self.leaving.is_none() {
             if let Cause::Lagging = cause {
@@ -274,20 +334,20 @@ impl<'a> Host<'a> {
             self.record.child_types.clear();
             self.writes.send(self.record.publish(self.session.id()));
             self.moves.cancel_optional();
-            self.due.extend(self.instances.by_key.keys().cloned());
-            self.due.extend(self.backoffs.keys().cloned());
-        } else if !matches!(cause, Cause::Exit(_)) {
+        } else if matches!(cause, Cause::Lagging | Cause::Suspended)
+            || matches!(self.leaving, Some(Cause::Exit(_)))
+        {
             return;
         }
+        self.due.extend(self.instances.by_key.keys().cloned());
+        self.due.extend(self.backoffs.keys().cloned());
         self.leaving = Some(cause);
     }
 
     /// Postpones the end of the handover of a node that is stopping.
     fn record_progress(&mut self, now: Timestamp) {
-        if let Some(Cause::Exit(_)) = self.leaving {
-            let limit = self.settings.handover_limit;
-            self.abandon_at = now + limit + limit / 2;
-            self.context.node().extend_stop();
+        if self.is_in_round || matches!(self.leaving, Some(Cause::Exit(_))) {
+            self.abandon_at = now + self.settings.stop_limit.max(ABANDON_MIN);
         }
     }
 
@@ -328,6 +388,12 @@ impl<'a> Host<'a> {
         };
         let changed = view.changed.replace(next).unwrap_or_default();
         self.due.extend(changed.children);
+        if self.instances.round != view.closing.round {
+            self.instances.round = view.closing.round;
+            self.is_in_round = true;
+            self.leave(Cause::Closing);
+            self.record_progress(now);
+        }
         if !view.hosts.is_alive(self.session.id()) {
             return !self.is_visible;
         }
@@ -479,9 +545,12 @@ impl<'a> Host<'a> {
         }
         let delayed = self.delayed.remove(key).filter(|(of, _)| *of == revision);
         let Some(stored) = &stored else {
-            return self.create_singleton(child_type, key);
+            return self.create(child_type, key);
         };
         let (step, candidates) = self.decide(now, child_type, key, &stored.record);
+        if let Step::Put(_) | Step::Delete = step {
+            self.mark_loss(key);
+        }
         match step {
             Step::Wait => {}
             Step::Start => self.start(now, child_type, key, stored),
@@ -510,6 +579,19 @@ impl<'a> Host<'a> {
         }
     }
 
+    /// Lets the node that has requested a drain or a suspension know if a child has lost work.
+    fn mark_loss(&mut self, key: &Key) {
+        let instance = self.instances.by_key.get(key);
+        if instance.is_some_and(|instance| instance.has_lost_work) {
+            let view = self.settings.directory.view.lock();
+            if matches!(self.leaving, Some(Cause::Suspended))
+                || view.hosts.drained().contains(&self.record.node)
+            {
+                self.writes.mark_loss(self.record.node, key);
+            }
+        }
+    }
+
     /// Returns the next step for a child, and the nodes that should run it.
     fn decide(
         &self,
@@ -518,15 +600,20 @@ impl<'a> Host<'a> {
         key: &Key,
         record: &Record,
     ) -> (Step, Vec<NodeId>) {
+        let refused = &record.extension.refused;
+        let is_wanted = self.is_wanted(key) && !refused.contains(&self.session.id());
         let view = self.settings.directory.view.lock();
-        let candidates = view.hosts.candidates(&key.scope, &record.extension.refused);
+        let mut candidates = view.hosts.candidates(&key.scope, refused);
+        if is_wanted && candidates.is_empty() {
+            candidates.push(self.record.node);
+        }
         let instance = self.instances.by_key.get(key);
         let conditions = Conditions {
             own: self.session.id(),
             hosts: &view.hosts,
             children: view.children.len(),
             policy: &child_type.policy,
-            is_leaving: self.leaving.is_some(),
+            is_leaving: self.leaving.is_some() && !is_wanted,
             is_misplaced: !candidates.is_empty() && !candidates.contains(&self.record.node),
             is_on_demand: child_type.state_type.is_none(),
             is_started: instance.is_some(),
@@ -556,8 +643,12 @@ impl<'a> Host<'a> {
         true
     }
 
-    fn create_singleton(&mut self, child_type: &ChildType, key: &Key) {
-        if let Some(Ok(state)) = &child_type.singleton
+    /// Creates the record of a singleton, or of an actor that only this stopping node can run.
+    fn create(&mut self, child_type: &ChildType, key: &Key) {
+        if child_type.state_type.is_none() && self.is_wanted(key) {
+            let record = Record::new(Vec::new().into());
+            self.writes.write(key, Revision::NONE, Some(&record), false);
+        } else if let Some(Ok(state)) = &child_type.singleton
             && key.name == key.scope
             && self.leaving.is_none()
         {
@@ -577,6 +668,11 @@ impl<'a> Host<'a> {
         if self.backoffs.remove(key).is_some() || stored.record.extension.retries > 0 {
             let reporter = self.context.node().reporter();
             reporter.count_cluster_child(ChildChange::Restarted);
+        }
+        if self.instances.round > 0 {
+            let closing = &mut self.settings.directory.view.lock().closing;
+            closing.wanted.remove(key);
+            closing.has_restarted = true;
         }
         let parent = (self.context, &self.session);
         self.instances.start(parent, child_type, (key, stored), now);

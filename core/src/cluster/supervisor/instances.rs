@@ -4,8 +4,10 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use super::child::{Activity, ChildType, Ending, StartArgs};
+use super::handover::{Handover, Progress, Reason, Stage};
 use super::plan::Termination;
 use super::tenure::HostSettings;
 use super::view::StoredRecord;
@@ -22,9 +24,6 @@ use crate::store::{Revision, Value};
 use crate::telemetry::ChildChange;
 use crate::types::{FencingToken, Key};
 
-/// The number of times that a child's wait for a receiver postpones its deadline.
-const WAITS_MAX: u8 = 10;
-
 #[derive(Debug, thiserror::Error)]
 enum InstanceError {
     #[error("the cluster child {0} failed: {1}")]
@@ -35,31 +34,6 @@ enum InstanceError {
     Unhandled(Key, usize),
     #[error("this node leaves the cluster child {0} to one that can decode its state: {1}")]
     Undecodable(Key, Label),
-}
-
-/// The stages of a request to stop. Without progress, they take one, three and one fifths of the
-/// handover limit.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    /// The mailbox stays open until the instance is idle, so that the processes that it waits for
-    /// can still reach it.
-    Open,
-    Draining,
-    /// Its calls fail instead of waiting for receivers, which may never run again.
-    Aborting,
-    Killed,
-}
-
-/// A request that an instance returns its state.
-struct Stop {
-    /// Whether the request is withdrawn if the instance does not become idle.
-    is_optional: bool,
-    stage: Stage,
-    /// The end of the stage.
-    until: Timestamp,
-    waits: u8,
-    /// The length of its mailbox, and the host's progress, at the last check.
-    progress: (usize, u64),
 }
 
 /// One start of a child. It is kept after its exit until the view reflects that.
@@ -73,7 +47,11 @@ pub(super) struct Instance {
     pub(super) is_settled: bool,
     /// Its record as a write found it, which may be newer than the view.
     pub(super) found: Option<Box<StoredRecord>>,
-    stop: Option<Box<Stop>>,
+    /// The round of a stopping node in which it started; see `closing.rs`.
+    pub(super) round: u32,
+    /// Whether it has exited without its final state, its cleanup or some of its messages.
+    pub(super) has_lost_work: bool,
+    stop: Option<Box<Handover>>,
     endpoint: Option<Arc<Endpoint>>,
     returned: ReplyReceiver<Ending>,
     activity: Arc<Activity>,
@@ -111,6 +89,8 @@ pub(super) struct Instances<'a> {
     pub(super) stopping: usize,
     /// Whether one was too busy for an optional move.
     pub(super) has_declined: bool,
+    /// The current round, if the node is stopping, and otherwise zero.
+    pub(super) round: u32,
     /// See [`StartArgs::progress`].
     progress: Arc<AtomicU64>,
 }
@@ -123,6 +103,7 @@ impl<'a> Instances<'a> {
             running: SortedMap::new(),
             stopping: 0,
             has_declined: false,
+            round: 0,
             progress: Arc::default(),
         }
     }
@@ -179,6 +160,8 @@ impl<'a> Instances<'a> {
             termination: None,
             is_settled: false,
             found: None,
+            round: self.round,
+            has_lost_work: false,
             stop: None,
             endpoint,
             returned,
@@ -216,6 +199,10 @@ impl<'a> Instances<'a> {
         let endpoint = instance.endpoint.as_ref()?;
         if let Some(stop) = &mut instance.stop {
             stop.is_optional &= is_optional;
+            instance
+                .activity
+                .may_decline
+                .fetch_and(is_optional, Ordering::Relaxed);
             return None;
         }
         let may_decline = &instance.activity.may_decline;
@@ -230,29 +217,24 @@ impl<'a> Instances<'a> {
                 .node
                 .exit(endpoint.process, &ExitReason::SHUTDOWN);
         }
-        let until = now + self.settings.handover_limit / 5;
-        instance.stop = Some(Box::new(Stop {
-            is_optional,
-            stage: Stage::Open,
-            until,
-            waits: 0,
-            progress: (0, 0),
-        }));
+        let stop = instance
+            .stop
+            .insert(Box::new(Handover::new(now, is_optional)));
         self.stopping += 1;
-        Some(until)
+        Some(stop.check_at)
     }
 
-    /// Advances the request that an instance stops, if its stage has ended. Returns the end of the
-    /// next stage. If the host is not leaving, the instance can wait for a child that also moves.
+    /// Advances the request that an instance stops, if that is due. Returns the time of the next
+    /// call.
     pub(super) fn enforce(
         &mut self,
         key: &Key,
         now: Timestamp,
-        is_leaving: bool,
+        reason: Reason,
     ) -> Option<Timestamp> {
         let instance = self.by_key.get_mut(key)?;
         let endpoint = instance.endpoint.as_ref()?;
-        let stop = instance.stop.as_mut().filter(|stop| now >= stop.until)?;
+        let stop = instance.stop.as_mut().filter(|stop| now >= stop.check_at)?;
         let inlet = &endpoint.inlet;
         let hub = self.settings.hub();
         if stop.stage == Stage::Open && stop.is_optional {
@@ -268,38 +250,36 @@ impl<'a> Instances<'a> {
             }
         }
         inlet.hand_over();
-        let progress = (inlet.status().len, self.progress.load(Ordering::Relaxed));
-        let has_progressed = std::mem::replace(&mut stop.progress, progress) != progress;
-        // Unless the node must stop, a save may take as long as its database is down.
-        let may_wait = instance.activity.is_saving.load(Ordering::Relaxed)
-            && !self.settings.directory.is_stopping();
-        let (stage, fifths) = match stop.stage {
-            Stage::Open => (Stage::Draining, 3),
-            Stage::Draining | Stage::Aborting if has_progressed || may_wait => (Stage::Draining, 4),
-            Stage::Draining
-                if !is_leaving
-                    && stop.waits < WAITS_MAX
-                    && hub.outbox.is_awaited_by(endpoint.process) =>
-            {
-                stop.waits += 1;
-                (Stage::Draining, 4)
-            }
-            Stage::Draining => (Stage::Aborting, 1),
-            Stage::Aborting | Stage::Killed => {
-                stop.stage = Stage::Killed;
+        let is_saving = instance.activity.is_saving.load(Ordering::Relaxed);
+        let progress = Progress {
+            queued: inlet.status().len,
+            steps: instance.activity.steps.load(Ordering::Relaxed),
+            saves: is_saving.then(|| self.progress.load(Ordering::Relaxed)),
+        };
+        // Unless the node must stop, only its own timeout ends a save.
+        let limit = if is_saving && reason != Reason::Stop {
+            Duration::MAX
+        } else {
+            reason.limit(self.settings.stop_limit)
+        };
+        stop.advance(now, progress, limit, || {
+            hub.outbox.is_awaited_by(endpoint.process)
+        });
+        hub.runtime().sometimes(
+            "steadfast.cluster.busy_child_is_closed",
+            progress.queued > 0,
+        );
+        match stop.stage {
+            Stage::Open | Stage::Closed => {}
+            Stage::Aborting => hub
+                .outbox
+                .set_urgency(endpoint.process, Some(Urgency::Fail)),
+            Stage::Killed(_) => {
                 hub.node.kill(endpoint.process);
                 return None;
             }
-        };
-        hub.runtime()
-            .sometimes("steadfast.cluster.busy_child_is_closed", progress.0 > 0);
-        if stage == Stage::Aborting {
-            hub.outbox
-                .set_urgency(endpoint.process, Some(Urgency::Fail));
         }
-        stop.stage = stage;
-        stop.until = now + self.settings.handover_limit / 5 * fifths;
-        Some(stop.until)
+        Some(stop.check_at)
     }
 
     pub(super) fn kill(&self, key: &Key) {
@@ -319,10 +299,11 @@ impl<'a> Instances<'a> {
     }
 
     fn count_losses(&self, count: usize) {
-        if self.settings.directory.is_stopping() {
-            let lost_states = &self.settings.directory.lost_states;
-            lost_states.fetch_add(count, Ordering::Relaxed);
-        }
+        self.settings
+            .hub()
+            .node
+            .stopping()
+            .count(|losses| losses.states += count);
     }
 
     /// Records the exit of a process, reports it if it is a failure, and returns its child.
@@ -346,6 +327,9 @@ impl<'a> Instances<'a> {
         let mailbox = endpoint.inlet.status();
         let unhandled = mailbox.dropped + mailbox.len;
         if unhandled > 0 {
+            hub.node
+                .stopping()
+                .count(|losses| losses.messages += unhandled);
             self.report(
                 InstanceError::Unhandled(key.clone(), unhandled),
                 Severity::Warning,
@@ -358,7 +342,16 @@ impl<'a> Instances<'a> {
             return None;
         };
         self.stopping -= usize::from(instance.stop.is_some());
-        instance.termination = Some(self.termination(&key, &mut instance, mailbox, reason));
+        let termination = self.termination(&key, &mut instance, mailbox, reason);
+        let is_interrupted = matches!(
+            termination,
+            Termination::Failed(_) | Termination::Stopped(None)
+        );
+        self.count_losses(usize::from(is_interrupted && instance.has_state()));
+        instance.has_lost_work = unhandled > 0
+            || instance.activity.has_dropped.load(Ordering::Relaxed)
+            || is_interrupted && instance.has_run() && !instance.is_passive;
+        instance.termination = Some(termination);
         if now < instance.stable_at {
             instance.stable_at = Timestamp::MAX;
         }
@@ -372,17 +365,20 @@ impl<'a> Instances<'a> {
         key: &Key,
         instance: &mut Instance,
         mailbox: QueueStatus,
-        reason: ExitReason,
+        mut reason: ExitReason,
     ) -> Termination {
         let stop = instance.stop.take();
-        let is_overdue = stop
-            .as_ref()
-            .is_some_and(|stop| stop.stage == Stage::Killed);
+        let mut is_overdue = false;
+        if let Some(Stage::Killed(limit)) = stop.as_ref().map(|stop| stop.stage)
+            && reason == ExitReason::Killed
+        {
+            is_overdue = true;
+            reason = format!("it was killed after {limit:?} without progress").into();
+        }
         let is_stopped = stop.is_some() && (mailbox.is_handed_over || instance.is_passive);
         let is_passive = instance.is_passive;
         let has_state = instance.has_state();
         let lost = |problem| {
-            self.count_losses(usize::from(has_state));
             self.report(
                 InstanceError::Handover(key.clone(), problem),
                 Severity::Error,
@@ -408,9 +404,7 @@ impl<'a> Instances<'a> {
             }
             // An actor whose state is stored has nothing to hand over.
             None if is_stopped && !has_state && !is_passive => self.failed(key, reason),
-            None if is_overdue && reason == ExitReason::Killed => {
-                lost("it made no progress for half of `stop_limit`".into())
-            }
+            None if is_overdue => lost(reason.to_string().into()),
             None if is_stopped => {
                 lost(reason.to_string().into());
                 Termination::Failed(truncated(&reason.to_string()))
@@ -435,7 +429,10 @@ impl<'a> Instances<'a> {
 
 impl Drop for Instances<'_> {
     fn drop(&mut self) {
+        let directory = &self.settings.directory;
         self.count_losses(self.by_key.values().filter(|it| it.is_unsaved()).count());
+        directory.view.lock().changed = None;
+        directory.changed.notify_all();
         for (key, _) in self.running.values() {
             self.settings
                 .hub()

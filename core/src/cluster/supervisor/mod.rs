@@ -13,6 +13,7 @@
 //! | `view.rs`, `directory.rs` | a node's view of the store, and the process that updates it |
 //! | `requests.rs` | starting, stopping and moving a child, and draining a node |
 //! | `activation.rs` | the creation of children that a message starts |
+//! | `handover.rs`, `closing.rs` | the timeline of one handover, and the handovers of a stopping node |
 //! | `suspension.rs` | the handover of all children before the store loses its quorum |
 //! | `plan.rs`, `placement.rs` | the pure decisions about one child, and about its node |
 //! | `tenure.rs` | the process of a host, and its successive leases |
@@ -25,7 +26,9 @@
 
 mod activation;
 mod child;
+mod closing;
 mod directory;
+mod handover;
 mod host;
 mod instances;
 mod moves;
@@ -41,6 +44,7 @@ mod writes;
 pub(crate) use child::{Activity, Body, Ending, StartArgs};
 pub use child::{Child, ChildType};
 pub(super) use directory::{Directory, run_directory};
+pub(crate) use handover::STOP_GRACE;
 pub(crate) use record::{encode_state, host_key};
 pub(super) use requests::{Requests, initial_state};
 pub(crate) use suspension::Departure;

@@ -23,6 +23,9 @@ const CHILDREN: &str = "steadfast-cluster/children/";
 pub(super) const HOSTS: &str = "steadfast-cluster/hosts/";
 /// The prefix of the ID of a drained node. The value is empty.
 const DRAINED: &str = "steadfast-cluster/drained/";
+/// The prefix of the ID of a node that has lost a state or a message while it was drained or
+/// suspended. The value is the key of the child's record.
+pub(super) const LOST: &str = "steadfast-cluster/lost/";
 /// A leased key with an empty value, during which no node is a host.
 pub(super) const SUSPENDED: &str = "steadfast-cluster/suspended";
 /// The maximum encoded length of a child's state.
@@ -197,6 +200,10 @@ pub(super) fn parse_host_key(key: &[u8]) -> Option<LeaseId> {
 
 pub(super) fn drained_key(node: NodeId) -> store::Key {
     format!("{DRAINED}{}", node.0).into()
+}
+
+pub(super) fn lost_key(node: NodeId) -> store::Key {
+    format!("{LOST}{}", node.0).into()
 }
 
 pub(super) fn parse_drained_key(key: &[u8]) -> Option<NodeId> {

@@ -11,7 +11,9 @@ use super::view::{ChildLocation, ClusterChild, StoredRecord, View};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
 use crate::runtime::{Clock as _, NodeId};
-use crate::store::{Compare, KeyRange, Operation, Read, Revision, Store, Transaction, Value};
+use crate::store::{
+    Compare, KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, Transaction, Value,
+};
 use crate::types::Key;
 
 /// Validates a new child and encodes its state.
@@ -94,7 +96,7 @@ impl<'a> Requests<'a> {
         let replace = Transaction::when([Compare::mod_revision(&key, stored.modified)]);
         let done = self
             .store
-            .transact_with_reserve(replace.then([operation]))
+            .transact_with_reserve(Reserve::Records, replace.then([operation]))
             .await?;
         Ok(done.succeeded.then_some(done.revision))
     }
@@ -206,14 +208,53 @@ impl<'a> Requests<'a> {
     }
 
     pub(crate) async fn drain(self, node: NodeId) -> Result<(), ChildError> {
-        let mark = Transaction::of([Operation::put(record::drained_key(node), "")]);
-        let marked = self.store.transact_with_reserve(mark).await?;
+        let drained = record::drained_key(node);
+        let lost = record::lost_key(node);
+        let put = Operation::put(&drained, "");
+        let mark = Transaction::when([Compare::missing(&drained)])
+            .then([put.clone(), Operation::delete(&lost)])
+            .otherwise([put]);
+        // The request for the reserve is a comparison that holds, so it changes no branch.
+        let marked = self
+            .store
+            .transact_with_reserve(Reserve::Records, mark)
+            .await?;
         self.catch_up(marked.revision).await;
+        let mut remaining = Vec::new();
+        let mut crashed = None;
         // Each check visits all children, which is too slow for every change of the view.
-        while !self.is_vacated(node)? {
+        loop {
+            let is_vacated = self.is_vacated(node)?;
+            crashed = crashed.or(self.find_crashed(node, &mut remaining));
+            if is_vacated {
+                break;
+            }
             self.directory.runtime().sleep(RETRY_DELAY).await;
         }
-        Ok(())
+        let mark = self.store.get(&lost).await?;
+        let marked = mark.and_then(|mark| record::parse_child_key(&mark.value));
+        let Some(child) = marked.or(crashed) else {
+            return Ok(());
+        };
+        // If this fails, the next drain reports the loss again.
+        drop(self.store.delete(KeyRange::key(lost)).await);
+        Err(ChildError::HandoverFailed(child))
+    }
+
+    /// Returns one of `children` whose host has gone without handing it over, and replaces them
+    /// with those that the node still has.
+    fn find_crashed(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {
+        let view = self.directory.view.lock();
+        let here = view.children.iter().filter_map(|(key, stored)| {
+            let owner = stored.record.owner?;
+            (view.hosts.record(owner)?.node == node).then(|| (key.clone(), owner))
+        });
+        let before = std::mem::replace(children, here.collect());
+        before.into_iter().find_map(|(key, owner)| {
+            let record = &view.children.get(&key)?.record;
+            let is_interrupted = record.owner == Some(owner) || record.extension.was_interrupted;
+            (is_interrupted && !view.hosts.is_alive(owner)).then_some(key)
+        })
     }
 
     fn is_vacated(&self, node: NodeId) -> Result<bool, ChildError> {

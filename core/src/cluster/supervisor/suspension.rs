@@ -9,17 +9,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::directory::Directory;
-use super::record::SUSPENDED;
+use super::record::{LOST, SUSPENDED};
 use crate::failure::Severity;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeout};
-use crate::store::{Operation, Transaction};
+use crate::store::{Consistency, KeyRange, Operation, Read, Reserve, Transaction};
 
 /// The time for which the hosts stay suspended if the quorum remains after all.
 const TTL: Duration = Duration::from_secs(3);
 /// The time within which the voters that stay must respond.
 const PROBE_LIMIT: Duration = Duration::from_secs(2);
-/// The number of timeouts after which a voter stops even if the hosts make progress.
-const EXTENSIONS_MAX: u32 = 120;
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(750);
+/// The time after which a voter stops even if other hosts still hold their leases.
+const WAIT_MAX: Duration = Duration::from_secs(600);
+/// The time for which the store may be unavailable meanwhile.
+const OUTAGE_MAX: Duration = Duration::from_secs(5);
 
 /// Announces that this node's member of the store is about to stop, and returns `true` if the
 /// store then has no quorum. A voter that does not respond within the timeout counts as stopped.
@@ -31,16 +34,19 @@ enum SuspensionError {
     Store(#[source] Box<dyn Error + Send + Sync>),
     #[error("the store loses its quorum, and other nodes have not handed over within {0:?}")]
     TimedOut(Duration),
+    #[error("{0} other nodes lost states or messages when they handed over; see their incidents")]
+    Lost(usize),
 }
 
-/// Returns once this node can stop, or the other hosts have made no progress for `limit`.
-pub(super) async fn keep_quorum(directory: &Directory, departure: &Departure, limit: Duration) {
+/// Returns once this node can stop.
+pub(super) async fn keep_quorum(directory: &Directory, departure: &Departure) {
+    let _extension = directory.coordinator.node().stopping().extend();
     let runtime = directory.runtime();
-    let is_last = has_other_hosts(directory) && departure(PROBE_LIMIT.min(limit / 2)).await;
+    let is_last = has_other_hosts(directory) && departure(PROBE_LIMIT).await;
     runtime.sometimes("steadfast.cluster.stop_ends_the_quorum", is_last);
     if is_last
         && has_other_hosts(directory)
-        && let Err(error) = suspend(directory, limit).await
+        && let Err(error) = suspend(directory).await
     {
         let failure = directory.coordinator.node().failure(error);
         failure.report(Severity::Warning);
@@ -52,39 +58,45 @@ fn has_other_hosts(directory: &Directory) -> bool {
     directory.view.lock().hosts.nodes().any(|node| node != own)
 }
 
-async fn suspend(directory: &Directory, limit: Duration) -> Result<(), SuspensionError> {
+/// Waits for as long as another host has its lease. Each bounds its own handover.
+async fn suspend(directory: &Directory) -> Result<(), SuspensionError> {
     let runtime = directory.runtime();
     let node = directory.coordinator.node();
-    let store = directory.store().within(limit.min(TTL));
-    node.extend_stop();
+    let store = directory.store().within(TTL);
     let lease = store.grant(TTL).await;
     let lease = lease
         .map_err(|error| SuspensionError::Store(error.into()))?
         .lease;
     let put = Transaction::of([Operation::put_leased(SUSPENDED, "", lease)]);
-    let put = store.transact_with_reserve(put).await;
-    put.map_err(|error| SuspensionError::Store(error.into()))?;
-    let last = runtime.now() + limit.saturating_mul(EXTENSIONS_MAX);
-    let mut deadline = runtime.now() + limit;
-    let mut seen = None;
-    while has_other_hosts(directory) {
-        let revision = directory.view.lock().revision;
-        if std::mem::replace(&mut seen, revision) != revision {
-            node.extend_stop();
-            deadline = last.min(runtime.now() + limit);
+    let put = store.transact_with_reserve(Reserve::Records, put).await;
+    let put = put.map_err(|error| SuspensionError::Store(error.into()))?;
+    let started_at = runtime.now();
+    let mut renewed_at = started_at;
+    let own = runtime.node();
+    let gone = || directory.until(|view| view.hosts.nodes().all(|node| node == own));
+    while timeout(runtime, RENEWAL_INTERVAL, gone()).await.is_err() {
+        match store.keep_alive(lease).await {
+            Ok(_) => renewed_at = runtime.now(),
+            Err(_) if runtime.now() < renewed_at + OUTAGE_MAX => {}
+            Err(error) => return Err(SuspensionError::Store(error.into())),
         }
-        if runtime.now() >= deadline {
-            return Err(SuspensionError::TimedOut(limit));
+        if runtime.now() >= started_at + WAIT_MAX {
+            return Err(SuspensionError::TimedOut(WAIT_MAX));
         }
-        let own = runtime.node();
-        let gone = directory.until(|view| view.hosts.nodes().all(|node| node == own));
-        timeout(runtime, limit.min(TTL) / 4, gone)
-            .await
-            .unwrap_or(());
-        if has_other_hosts(directory) {
-            // After a failure, the next round renews it in time.
-            drop(store.keep_alive(lease).await);
-        }
+    }
+    // Other voters may have stopped by now, and the view shows that this replica is current.
+    let marks = Read::new(KeyRange::prefix(LOST)).consistency(Consistency::Local);
+    let marks = store.read(marks).await;
+    let marks = marks
+        .map_err(|error| SuspensionError::Store(error.into()))?
+        .entries;
+    let lost = marks
+        .iter()
+        .filter(|mark| mark.mod_revision > put.revision)
+        .count();
+    if lost > 0 {
+        node.stopping().count(|losses| losses.states += lost);
+        return Err(SuspensionError::Lost(lost));
     }
     Ok(())
 }

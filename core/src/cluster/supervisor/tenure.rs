@@ -17,7 +17,7 @@ use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::runtime::audit::{ClusterEvidence, FailureEvidence};
 use crate::runtime::{Clock as _, Identity as _};
-use crate::store::{Consistency, KeyRange, LeaseId, Read, Transaction};
+use crate::store::{Consistency, KeyRange, LeaseId, Read, Reserve, Transaction};
 use crate::sync::{Either, either, first};
 
 /// The number of its earlier leases that a host publishes.
@@ -27,8 +27,7 @@ pub(crate) struct HostSettings {
     pub(crate) cluster: Cluster,
     pub(crate) directory: Arc<Directory>,
     pub(crate) session_ttl: Duration,
-    /// The time after which a child that makes no progress in its handover is killed.
-    pub(crate) handover_limit: Duration,
+    pub(crate) stop_limit: Duration,
 }
 
 impl HostSettings {
@@ -72,7 +71,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
         lagged = match Host::run(&context, &settings, session, record.clone(), lag).await {
             Some(Cause::Exit(reason)) => return reason,
             Some(Cause::Lagging) => Some(lease),
-            Some(Cause::Suspended) | None => None,
+            Some(Cause::Suspended | Cause::Closing) | None => None,
         };
         let survived = &mut record.extension.survived;
         survived.insert(0, lease);
@@ -97,8 +96,15 @@ async fn join(settings: &HostSettings, host: &HostRecord, lagged: Option<LeaseId
             let mut options = SessionOptions::ttl(settings.session_ttl);
             options.uses_reserve = true;
             let session = directory.coordinator.session(options).await?;
+            let mut host = host.clone();
+            if directory.view.lock().closing.round > 0 {
+                host.child_types.clear();
+            }
             let put = Transaction::of([host.publish(session.id())]);
-            directory.store().transact_with_reserve(put).await?;
+            directory
+                .store()
+                .transact_with_reserve(Reserve::Records, put)
+                .await?;
             Ok(session)
         };
         match attempt.await {

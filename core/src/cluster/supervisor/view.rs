@@ -2,6 +2,7 @@
 
 use std::task::Waker;
 
+use super::closing::Closing;
 use super::placement::Hosts;
 use super::record::{self, HostRecord, Phase, Record};
 use crate::collections::{SortedMap, SortedSet};
@@ -80,9 +81,27 @@ pub(super) struct View {
     pub(super) revision: Option<Revision>,
     /// `None` while this node is not a host.
     pub(super) changed: Option<PendingChanges>,
+    pub(super) closing: Closing,
 }
 
 impl View {
+    pub(super) fn take_host_waker(&mut self) -> Option<Waker> {
+        self.changed.as_mut()?.waker.take()
+    }
+
+    /// Asks the host of a stopping node to start a child, if no other node can. Returns its waker.
+    pub(super) fn want(&mut self, key: &Key) -> Option<Waker> {
+        let changed = self.changed.as_mut().filter(|_| self.closing.round > 0)?;
+        let stored = self.children.get(key);
+        let refused = stored.map_or(&[][..], |stored| &stored.record.extension.refused);
+        if !self.hosts.candidates(&key.scope, refused).is_empty() {
+            return None;
+        }
+        self.closing.wanted.insert(key.clone());
+        changed.children.insert(key.clone());
+        changed.waker.take()
+    }
+
     pub(super) fn location(&self, record: &Record) -> ChildLocation {
         let host = record.owner.and_then(|owner| self.hosts.record(owner));
         match (&record.phase, host) {

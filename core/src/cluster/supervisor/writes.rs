@@ -10,8 +10,10 @@ use crate::cluster::jobs::Jobs;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
-use crate::runtime::Timestamp;
-use crate::store::{Compare, LeaseId, Operation, Revision, Store, TransactError, Transaction};
+use crate::runtime::{NodeId, Timestamp};
+use crate::store::{
+    Compare, LeaseId, Operation, Reserve, Revision, Store, TransactError, Transaction,
+};
 use crate::types::Key;
 
 const IN_FLIGHT_MAX: usize = 8;
@@ -62,6 +64,9 @@ struct Batch {
     compares: Vec<Compare>,
     operations: Vec<Operation>,
     len: usize,
+    /// Whether it stores the state of an instance that has exited.
+    has_states: bool,
+    loss: Option<Operation>,
 }
 
 pub(super) struct Writes {
@@ -152,6 +157,7 @@ impl Writes {
         batch
             .compares
             .push(Compare::mod_revision(&stored, revision));
+        batch.has_states |= settles && record.is_some_and(|record| !record.state.is_empty());
         batch.len += record.map_or(0, |record| record.state.len());
         batch.operations.push(match record {
             Some(record) => Operation::put(stored, record.encode()),
@@ -160,6 +166,12 @@ impl Writes {
         if batch.keys.len() >= batch_len_max(&self.store) || batch.len >= BATCH_LEN {
             self.flush();
         }
+    }
+
+    /// Records, atomically with the next write, that a child of this node has lost work.
+    pub(super) fn mark_loss(&mut self, node: NodeId, key: &Key) {
+        let child = record::child_key(key).as_bytes().to_vec();
+        self.batch.loss = Some(Operation::put(record::lost_key(node), child));
     }
 
     /// Adds an operation that needs no retry if it fails.
@@ -175,13 +187,19 @@ impl Writes {
         let (store, mut batch) = (self.store.clone(), std::mem::take(&mut self.batch));
         let host = Compare::exists(record::host_key(self.lease));
         batch.compares.push(host);
+        batch.operations.extend(batch.loss.take());
+        let reserve = if batch.has_states {
+            Reserve::States
+        } else {
+            Reserve::Records
+        };
         let seen = self.seen;
         let transact = async move {
             let keys = batch.keys.iter().map(|write| record::child_key(&write.key));
             let transaction = Transaction::when(batch.compares)
                 .then(batch.operations)
                 .otherwise(keys.map(Operation::read));
-            let outcome = match store.transact_with_reserve(transaction).await {
+            let outcome = match store.transact_with_reserve(reserve, transaction).await {
                 Ok(done) if done.succeeded => Outcome::Written(done.revision),
                 Ok(done) => {
                     let entries = done.readings().map(|reading| reading.entries.first());

@@ -12,7 +12,9 @@ use crate::event::{CoordinationEvent, SessionEvent};
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::{Evidence, WorkEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, timeout};
-use crate::store::{KeepAlive, LeaseError, Operation, TransactError, Transaction, Unknown, Value};
+use crate::store::{
+    KeepAlive, LeaseError, Operation, Reserve, TransactError, Transaction, Unknown, Value,
+};
 use crate::sync::{Either, Mutex, either, first};
 use crate::types::SessionEnd;
 
@@ -87,7 +89,7 @@ async fn open(
         attempts += 1;
         let store = &coordinator.client.store;
         let outcome = if options.uses_reserve {
-            Box::pin(store.transact_with_reserve(put.clone())).await
+            Box::pin(store.transact_with_reserve(Reserve::Records, put.clone())).await
         } else {
             store.transact(put.clone()).await
         };

@@ -103,6 +103,11 @@ impl<M> Address<M> {
         self.0.limit_bytes(max, Box::new(size_of));
     }
 
+    /// Closes the mailbox, unless it holds a message.
+    pub(crate) fn close_if_empty(&self) {
+        self.0.close_if_empty();
+    }
+
     pub(crate) fn status(&self) -> QueueStatus {
         self.0.status()
     }

@@ -451,6 +451,16 @@ impl<M> Queue<M> {
         self.change(State::close);
     }
 
+    pub(super) fn close_if_empty(&self) {
+        self.change(|state| {
+            if state.messages.is_empty() {
+                state.close()
+            } else {
+                Vec::new()
+            }
+        });
+    }
+
     pub(super) fn hand_over(&self) {
         self.change(State::hand_over);
     }

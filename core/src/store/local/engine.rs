@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::store::LocalOptions;
 use crate::runtime::{AnyRuntime, Clock, Observer as _, Timestamp};
+use crate::store::Reserve;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Applied, Command, Machine, Refusal, Response};
 use crate::store::readiness::Readiness;
-use crate::store::reserve;
 use crate::store::watchers::Watchers;
 use crate::store::{
     Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, Pending, Read,
@@ -137,8 +137,8 @@ impl LocalEngine {
             let state = &mut *state;
             let deadline = state.clock.next_deadline();
             let quota = state.machine.limits().bytes_max;
-            if reserve::is_requested(&command) {
-                state.machine.set_quota(reserve::raise(quota));
+            if let Some(reserve) = Reserve::requested_by(&command) {
+                state.machine.set_quota(reserve.raise(quota));
             }
             let Applied {
                 answer: response,

@@ -150,6 +150,10 @@ impl Client {
         if rng.chance(0.5) {
             script.push(rng.one_of(&[Stop, Stop, Fail, Panic, FailChild]));
         }
+        if script.contains(&FailChild) {
+            // A message to itself would race with the exit of the child.
+            script.retain(|step| *step != SendSelf);
+        }
         self.call(script).await
     }
 

@@ -241,7 +241,7 @@ impl Model {
             if let Step::Push(byte) = step {
                 self.state.push(*byte);
             } else if let Step::Checkpoint | Step::Delete = step {
-                save = Some(*step);
+                save = save.filter(|save| *save == Step::Delete).or(Some(*step));
             } else if let Step::Fail | Step::Panic = step {
                 return None;
             }

@@ -21,7 +21,7 @@ use crate::store::raft::adapter::{Batch, Step, WithRuntime};
 use crate::store::raft::codec::encoded_len;
 use crate::store::raft::state::SharedState;
 use crate::store::raft::transport::RpcError;
-use crate::store::{TransactError, reserve};
+use crate::store::{Reserve, TransactError};
 use crate::sync::Mutex;
 
 /// The maximum number of queued proposals.
@@ -286,11 +286,11 @@ async fn write(replica: Arc<Replica>, NextEntry { steps, senders }: NextEntry) -
     is_running
 }
 
-/// Raises the quota around each step that requests the [`reserve`]. Returns the batch, and the
+/// Raises the quota around each step that requests a [`Reserve`]. Returns the batch, and the
 /// positions of the added steps in ascending order.
 fn grant_reserve(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
-    let requests_reserve = |step: &Step| step.command().is_some_and(reserve::is_requested);
-    if !steps.iter().any(requests_reserve) || !replica.shared.lock().machine.is_upgraded() {
+    let requested = |step: &Step| step.command().and_then(Reserve::requested_by);
+    if steps.iter().find_map(requested).is_none() || !replica.shared.lock().machine.is_upgraded() {
         return (Batch(steps), Vec::new());
     }
     // If this undoes a change of the quota that is in flight, the leader repeats that change.
@@ -298,9 +298,9 @@ fn grant_reserve(replica: &Replica, steps: Vec<Step>) -> (Batch, Vec<usize>) {
     let mut batch = Vec::new();
     let mut added = Vec::new();
     for step in steps {
-        if requests_reserve(&step) {
+        if let Some(reserve) = requested(&step) {
             added.extend([batch.len(), batch.len() + 2]);
-            let raise = Step::Control(Control::Quota(reserve::raise(quota)));
+            let raise = Step::Control(Control::Quota(reserve.raise(quota)));
             batch.extend([raise, step, Step::Control(Control::Quota(quota))]);
         } else {
             batch.push(step);

@@ -1,0 +1,104 @@
+//! The actors from `System::spawn`, and the order in which they stop.
+//!
+//! An actor usually receives the addresses of the actors that it uses, so these exist before it.
+//! Types therefore stop in the reverse order of their first actors. The actors of one type stop
+//! together, because there may be very many.
+
+use std::any::{TypeId, type_name};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::address::ActorRef;
+use super::definition::Actor;
+use super::local::{Shared, Stoppable};
+use crate::cluster::STOP_GRACE;
+use crate::collections::SortedMap;
+use crate::process::Node;
+use crate::runtime::timeout;
+use crate::supervision::ChildSpec;
+use crate::sync::{Mutex, Notify};
+
+/// The position of an actor's type, and the actor's number.
+type Position = (usize, u64);
+
+#[derive(Default)]
+struct State {
+    types: Vec<TypeId>,
+    actors: SortedMap<Position, Weak<dyn Stoppable>>,
+    last_number: u64,
+}
+
+/// The spawned actors of a node.
+#[derive(Default)]
+pub(crate) struct Spawned {
+    state: Mutex<State>,
+    removed: Notify,
+}
+
+/// A guard that removes an actor when its supervisor drops its spec.
+pub(super) struct Registration(Arc<Spawned>, Position);
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.0.state.lock().actors.remove(&self.1);
+        self.0.removed.notify_all();
+    }
+}
+
+impl Spawned {
+    pub(crate) fn child_spec<A: Actor>(
+        self: &Arc<Self>,
+        new: impl Fn() -> A + Send + Sync + 'static,
+    ) -> (ChildSpec, ActorRef<A>) {
+        let path = type_name::<A>().split('<').next().unwrap_or_default();
+        let shared = Shared::new(new);
+        let actor = Arc::downgrade(&shared);
+        let registration = self.register(TypeId::of::<A>(), actor);
+        let name = path.rsplit("::").next().unwrap_or(path);
+        shared.into_spec(name.into(), Some(registration))
+    }
+
+    fn register(self: &Arc<Self>, actor_type: TypeId, actor: Weak<dyn Stoppable>) -> Registration {
+        let mut state = self.state.lock();
+        let known = state.types.iter().position(|known| *known == actor_type);
+        state.last_number += 1;
+        let position = (known.unwrap_or(state.types.len()), state.last_number);
+        if known.is_none() {
+            state.types.push(actor_type);
+        }
+        state.actors.insert(position, actor);
+        Registration(self.clone(), position)
+    }
+
+    /// Stops the actors, and kills those that take longer than `limit`. Any that are spawned
+    /// meanwhile may be left to their supervisor.
+    pub(crate) async fn stop(&self, node: &Node, limit: Duration) {
+        let types = self.state.lock().types.len();
+        for index in (0..types).rev() {
+            let range = (index, 0)..=(index, self.state.lock().last_number);
+            let actors = || {
+                let state = self.state.lock();
+                let actors = state.actors.range(range.clone());
+                Vec::from_iter(actors.filter_map(|(_, actor)| actor.upgrade()))
+            };
+            let is_empty = || {
+                self.state
+                    .lock()
+                    .actors
+                    .range(range.clone())
+                    .next()
+                    .is_none()
+            };
+            actors().into_iter().for_each(|actor| actor.close());
+            let stopped = self.removed.until(is_empty);
+            if timeout(node.runtime(), limit.saturating_add(STOP_GRACE), stopped)
+                .await
+                .is_err()
+            {
+                actors()
+                    .into_iter()
+                    .for_each(|actor| actor.kill(node, limit));
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The handover of a stopping node's children, while its other processes still run.
+//!
+//! Children depend on workers, local actors and each other, and these depend on children, so no
+//! fixed order suits all of them. A *round* hands over the instances that run at its beginning. If a
+//! process of this node then sends to a child that no other node can run, the host starts it again,
+//! until the next round.
+
+use std::task::Waker;
+use std::time::Duration;
+
+use super::directory::Directory;
+use super::view::View;
+use crate::cluster::messaging::Hub;
+use crate::collections::SortedSet;
+use crate::runtime::Clock as _;
+use crate::types::Key;
+
+/// The number of consecutive rounds after which children that keep each other busy are left to the
+/// exit of the host.
+const ROUNDS_MAX: usize = 8;
+/// The time within which waiting senders reach a child that has started.
+const DELIVERY_TIME: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct Closing {
+    /// The current round, or zero before the first.
+    pub(super) round: u32,
+    /// The last round that the host has completed.
+    pub(super) completed: u32,
+    /// The children that senders on this node wait for, and that no other node can run.
+    pub(super) wanted: SortedSet<Key>,
+    /// Whether the host has started one of them in the current round.
+    pub(super) has_restarted: bool,
+}
+
+impl Directory {
+    /// Runs the first round, unless it has begun before.
+    pub(crate) async fn close(&self) {
+        if self.view.lock().closing.round == 0 {
+            self.run_round().await;
+        }
+    }
+
+    /// Runs rounds until no child is started again.
+    pub(crate) async fn close_again(&self, hub: &Hub) {
+        for _ in 0..ROUNDS_MAX {
+            let has_restarted = self.view.lock().closing.has_restarted;
+            if !has_restarted && !hub.outbox.holds_casts() {
+                return;
+            }
+            self.runtime().sleep(DELIVERY_TIME).await;
+            self.run_round().await;
+        }
+    }
+
+    /// Returns when the round is complete, or the host has given up its lease.
+    async fn run_round(&self) {
+        let host = {
+            let mut view = self.view.lock();
+            view.closing.round += 1;
+            view.closing.has_restarted = false;
+            view.take_host_waker()
+        };
+        host.into_iter().for_each(Waker::wake);
+        let is_over =
+            |view: &View| view.changed.is_none() || view.closing.completed == view.closing.round;
+        self.until(is_over).await;
+    }
+}
