@@ -77,8 +77,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler
       # Each version reads the rustdoc output of only a few Rust releases.
       - run: cargo install --locked cargo-semver-checks@0.51.0
-      # The last release does not contain `steadfast-ctl`.
-      - run: cargo semver-checks --workspace --exclude steadfast-ctl --baseline-rev 6771922a
+      - run: cargo semver-checks --workspace --baseline-rev b4793d89
 
   # Runs every scenario with seeds that differ each night.
   sweep:
