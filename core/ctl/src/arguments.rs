@@ -49,7 +49,8 @@ pub(crate) struct Options {
     /// Do not ask for confirmation.
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
-    /// Timeout of the operation, such as 30s. [default: 10s, and 10m for `drain`]
+    /// Timeout of the operation, such as 30s. [default: 10s; 1m to restart or move a child; 10m for
+    /// `drain` and `actor`]
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout)]
     pub(crate) timeout: Option<Duration>,
 }
@@ -79,6 +80,9 @@ pub(crate) enum Command {
     /// List, find, restart and move cluster children and active actors.
     #[command(subcommand)]
     Child(ChildCommand),
+    /// Check and convert the stored states of actors.
+    #[command(subcommand)]
+    Actor(ActorCommand),
     /// Move all children and actors off a node, and keep it empty.
     Drain(NodeArgument),
     /// Let a drained node run children again.
@@ -130,6 +134,21 @@ pub(crate) enum MemberCommand {
     Remove(NodeArgument),
     /// Make another voter the leader of the Raft store. Run it on the leader.
     Transfer(NodeArgument),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ActorCommand {
+    /// Count the states that are outdated, or that this node cannot read.
+    Check(ActorTypeArgument),
+    /// Store all outdated states as this node would, also those of inactive actors.
+    Convert(ActorTypeArgument),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ActorTypeArgument {
+    /// The type of actors. [default: all that the node runs]
+    #[arg(value_name = "TYPE")]
+    pub(crate) name: Option<String>,
 }
 
 #[derive(Debug, Args)]

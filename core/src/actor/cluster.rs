@@ -18,7 +18,8 @@ use super::definition::ClusterActor;
 use super::instance::{self, Shared};
 use super::local::BACKOFF;
 use super::saver::Saver;
-use crate::cluster::{ChildType, ClusterSpec, decode, encode_state};
+use super::{format, survey};
+use crate::cluster::{ChildType, ClusterSpec};
 use crate::label::Label;
 use crate::store::Revision;
 use crate::types::FencingToken;
@@ -69,7 +70,7 @@ impl<A: ClusterActor> ActorType<A> {
     }
 
     /// Keeps the states in a database of your own, instead of the system's store. All nodes must use
-    /// the same one.
+    /// the same one. Once they do, each existing state moves to it when its actor next starts.
     pub fn checkpoints(mut self, database: impl CheckpointStore) -> Self {
         self.database = Some(Arc::new(database));
         self
@@ -96,14 +97,17 @@ impl<A: ClusterActor> ActorType<A> {
     pub(crate) fn into_adder(self) -> AddActorType {
         Arc::new(move |spec| {
             let (saver, service) = Saver::new(A::NAME, self.database.clone());
+            let mut children = self.children.clone();
+            children.survey = Some(survey::new::<A>(saver.clone()));
+            children.has_database = self.database.is_some();
             let shared = Arc::new(Shared {
                 saver,
                 idle_limit: self.idle_limit,
                 prepare: self.prepare.clone(),
+                has_reported_legacy: false.into(),
             });
             let start = move |context, args| instance::start(&shared, context, args);
-            spec.child_types
-                .push(self.children.clone().with_start(start));
+            spec.child_types.push(children.with_start(start));
             spec.services.push(service);
         })
     }
@@ -124,8 +128,11 @@ impl<A> fmt::Debug for ActorType<A> {
     }
 }
 
+type Replayed<A> = (Vec<u8>, A);
+
 /// Runs a handler outside any process, as the sequential model of a simulated test. Takes and
-/// returns an encoded state, which is `None` for a new actor. Returns `None` if the handler fails.
+/// returns an encoded state, which is `None` for a new actor, and returns the actor with it.
+/// Returns `None` if the handler fails.
 ///
 /// # Panics
 ///
@@ -134,8 +141,11 @@ pub fn replay<A: ClusterActor>(
     key: Label,
     state: Option<&[u8]>,
     message: A::Message,
-) -> Option<(Option<Vec<u8>>, A::Reply)> {
-    let mut actor = state.map_or_else(|| Ok(A::default()), decode).ok()?;
+) -> Option<(Option<Replayed<A>>, A::Reply)> {
+    let mut actor = match state {
+        Some(state) => format::decode(state).ok()?.0,
+        None => A::default(),
+    };
     let identity = Identity {
         key,
         token: FencingToken(Revision::NONE),
@@ -146,6 +156,6 @@ pub fn replay<A: ClusterActor>(
     let Poll::Ready(reply) = pin!(actor.handle(message, &mut context)).poll(&mut task) else {
         panic!("an actor that waits cannot be its own model: use `Clients` instead");
     };
-    let state = encode_state(&actor).ok()?.to_vec();
+    let state = (format::encode(&actor).ok()?.to_vec(), actor);
     Some(((context.save != Save::Delete).then_some(state), reply.ok()?))
 }

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::address::Envelope;
 use super::context::ActorContext;
+use super::format::StoredState;
 use crate::process::Address;
 
 /// The result of a handler or hook. `?` accepts any error, including [`anyhow::Error`].
@@ -61,8 +62,9 @@ pub trait Actor: Sized + Send + 'static {
 /// is passivated when it is idle. The state is stored then, whenever the actor moves, and at each
 /// [checkpoint](ActorContext::checkpoint).
 ///
-/// States, messages and replies are encoded like a [`Message`](crate::cluster::Message). A state
-/// has at most 128 KiB.
+/// Messages and replies are encoded like a [`Message`](crate::cluster::Message). A state has at most
+/// 128 KiB, and is stored with the names of its fields and variants, so these can be reordered, and
+/// a field with a default can be added. A node refuses a state with a field that it does not know.
 pub trait ClusterActor:
     Actor<Message: Serialize + DeserializeOwned, Reply: Serialize + DeserializeOwned>
     + Serialize
@@ -74,6 +76,19 @@ pub trait ClusterActor:
 
     /// The version of its messages and replies. Nodes reject any other.
     const VERSION: u32 = 1;
+
+    /// The version of its state. Raise it to remove a field, or to change one's type or meaning.
+    const STATE_VERSION: u32 = 1;
+
+    /// Converts a state that was stored with another [`STATE_VERSION`](Self::STATE_VERSION), which
+    /// after a rollback is a higher one. It may run several times for one state.
+    ///
+    /// # Errors
+    ///
+    /// After an error, this node leaves the state unchanged, and the actor to another node.
+    fn migrate_state(_stored: StoredState<'_>) -> ActorResult<Self> {
+        Err("the type does not implement `migrate_state`".into())
+    }
 }
 
 /// The size of an actor's mailbox.

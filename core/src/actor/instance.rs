@@ -3,22 +3,24 @@
 //! The actor's record as a cluster child exists only while it is active, and holds no state. The
 //! instance stores its state before it exits, so the next one can only start after that.
 
-use std::any::type_name;
+use std::error::Error;
+use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
 use super::address::{ActorRef, Envelope};
-use super::checkpoint::{StoredState, Urgency};
 use super::cluster::Prepare;
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::{ActorResult, ClusterActor};
-use super::runner::Runner;
+use super::format::{self, Draft, Layout};
+use super::runner::{Request, Runner};
 use super::saver::Saver;
-use crate::cluster::{Activity, Body, Ending, StartArgs, Timer, decode, encode_state};
+use super::slot::{Slot, SlotError, Urgency};
+use crate::cluster::{Activity, Body, Ending, Shape, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
@@ -30,28 +32,37 @@ use crate::store::Value;
 const HOLD_MAX: Duration = Duration::from_millis(100);
 /// The least time for which an actor waits for its first message, which may still be on its way.
 const FIRST_WAIT_MIN: Duration = Duration::from_secs(2);
+/// The time that a database has to show that it is available, before an optional move.
+const PROBE_LIMIT: Duration = Duration::from_secs(1);
 /// The shortest interval between two checks for idleness.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// The parts that the actors of one type share on one node.
 pub(super) struct Shared<A> {
-    pub(super) saver: Saver,
+    pub(super) saver: Arc<Saver>,
+    pub(super) has_reported_legacy: AtomicBool,
     pub(super) idle_limit: Duration,
     pub(super) prepare: Option<Prepare<A>>,
-}
-
-impl<A: ClusterActor> Shared<A> {
-    fn prepared(&self, mut actor: A) -> A {
-        if let Some(prepare) = &self.prepare {
-            prepare(&mut actor);
-        }
-        actor
-    }
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("the actor {0} stays active, because its state cannot be stored: {1}")]
 struct NotPassivated(Label, String);
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "actors of the type {0:?} have states without field names, which a changed type can misread: \
+     run `steadfastctl actor convert` before you change it"
+)]
+struct LegacyStates(&'static str);
+
+/// The next thing that an instance must do.
+enum Input<A: ClusterActor> {
+    Request(Request<A>),
+    CheckIdleness,
+    PrepareMove,
+    Finish,
+}
 
 /// Creates the mailbox and the body of an instance.
 pub(super) fn start<A: ClusterActor>(
@@ -85,7 +96,15 @@ struct Instance<A: ClusterActor> {
     actor: A,
     runner: Runner<A>,
     own: Address<Envelope<A>>,
-    stored: StoredState,
+    slot: Slot,
+    /// The fingerprint of a state that need not be stored, if one is known.
+    saved: Option<u128>,
+    /// The fingerprint of a state in a newer layout, which is not stored before the first message,
+    /// so that an earlier release can still load the actor.
+    converted: Option<u128>,
+    /// The layout of the stored state, if there is one.
+    layout: Option<Layout>,
+    is_ready_to_move: bool,
     /// See [`StartArgs::progress`].
     progress: Arc<AtomicU64>,
     activity: Arc<Activity>,
@@ -100,20 +119,34 @@ impl<A: ClusterActor> Instance<A> {
         own: Address<Envelope<A>>,
         mailbox: Mailbox<Envelope<A>>,
     ) -> Result<Result<Box<Self>, Label>, ExitReason> {
-        let mut stored = StoredState::load(&shared.saver, context.runtime(), &args).await?;
-        let (actor, resumed) = match stored.state().map(|state| state.and_then(decode)) {
-            None => (A::default(), Resumed::New),
-            Some(Ok(actor)) if args.was_interrupted => (actor, Resumed::Checkpoint),
-            Some(Ok(actor)) => (actor, Resumed::Handover),
-            Some(Err(problem)) => {
-                return Ok(Err(
-                    format!("it is not a {}: {problem}", type_name::<A>()).into()
-                ));
-            }
+        let mut slot = Slot::new(
+            shared.saver.clone(),
+            args.directory,
+            args.name.clone(),
+            args.token,
+            args.fence,
+        );
+        let value = match slot.load().await {
+            Ok(value) => value,
+            Err(error @ SlotError::External) => return Ok(Err(error.to_string().into())),
+            Err(error) => return Err(ExitReason::error(&error)),
         };
-        let actor = shared.prepared(actor);
-        if resumed == Resumed::New {
-            stored.assume(&encode(&actor)?);
+        let (actor, layout, resumed) = match value.as_deref().map(format::decode) {
+            None => (A::default(), None, Resumed::New),
+            Some(Ok((actor, layout))) if args.was_interrupted => {
+                (actor, Some(layout), Resumed::Checkpoint)
+            }
+            Some(Ok((actor, layout))) => (actor, Some(layout), Resumed::Handover),
+            Some(Err(problem)) => return Ok(Err(problem)),
+        };
+        if layout == Some(Layout::Legacy)
+            && !slot.deployment().has_old_host
+            && !shared.has_reported_legacy.swap(true, Ordering::Relaxed)
+        {
+            context
+                .node()
+                .failure(LegacyStates(A::NAME))
+                .report(Severity::Warning);
         }
         let address = ActorRef::in_cluster(&args.cluster, args.name.clone());
         let identity = Identity {
@@ -127,13 +160,24 @@ impl<A: ClusterActor> Instance<A> {
             actor,
             runner: Runner::new(context, mailbox, Some(args.activity.clone())),
             own,
-            stored,
+            slot,
+            saved: None,
+            converted: None,
+            layout,
+            is_ready_to_move: false,
             progress: args.progress,
             activity: args.activity,
         })))
     }
 
     async fn start(&mut self) -> ActorResult {
+        let loaded = Shape::with_names(&self.actor).map_err(boxed)?;
+        if self.layout.is_some() {
+            self.saved = self.fingerprint();
+            self.prepare();
+        } else {
+            self.prepare_default();
+        }
         let runtime = self.runner.context.runtime().clone();
         {
             let mut hook = pin!(self.actor.start(&mut self.runner.context));
@@ -145,18 +189,26 @@ impl<A: ClusterActor> Instance<A> {
             }
         }
         self.activity.is_starting.store(false, Ordering::Relaxed);
-        let is_saved = encode(&self.actor).is_ok_and(|state| self.stored.matches(&state));
-        self.activity.is_saved.store(is_saved, Ordering::Relaxed);
+        let started = self.fingerprint();
+        if started != self.saved && self.layout.is_some() {
+            let has_new_names =
+                Shape::with_names(&self.actor).is_ok_and(|shape| shape.has_other_names(&loaded));
+            self.converted =
+                started.filter(|_| has_new_names || self.layout == Some(Layout::Other));
+        }
+        self.activity
+            .is_saved
+            .store(self.is_stored(started), Ordering::Relaxed);
         self.save_as_requested().await?;
         self.runner.mailbox.hold(false);
         Ok(())
     }
 
     async fn run(&mut self) -> Result<(), ExitReason> {
-        Box::pin(self.start()).await?;
-        self.runner.context.require_finish();
         // Such an instance may outlive the processes that its handler depends on.
         let is_late = self.runner.context.node().stopping().limit().is_some();
+        Box::pin(self.start()).await?;
+        self.runner.context.require_finish();
         let runtime = self.runner.context.runtime().clone();
         let interval = (self.shared.idle_limit / 2).max(CHECK_INTERVAL_MIN);
         let mut timer = Timer::default();
@@ -165,88 +217,142 @@ impl<A: ClusterActor> Instance<A> {
         let mut idle_checks = 0;
         let mut awaited_until = runtime.now() + FIRST_WAIT_MIN;
         loop {
-            let next = poll_fn(|task| {
-                self.decline_lossy_move();
+            let input = poll_fn(|task| {
+                let may_move = self.activity.may_decline.load(Ordering::Relaxed);
+                self.is_ready_to_move &= may_move;
+                if may_move && !self.is_ready_to_move && self.runner.mailbox.is_empty() {
+                    return Poll::Ready(Ok(Input::PrepareMove));
+                }
                 match self.runner.poll_next(task) {
-                    Poll::Pending => timer.poll(&runtime, check_at, task).map(|()| None),
-                    Poll::Ready(next) => Poll::Ready(Some(next)),
+                    Poll::Pending => timer
+                        .poll(&runtime, check_at, task)
+                        .map(|()| Ok(Input::CheckIdleness)),
+                    Poll::Ready(next) => Poll::Ready(
+                        next.map(|request| request.map_or(Input::Finish, Input::Request)),
+                    ),
                 }
             });
-            let Some(next) = next.await else {
-                idle_checks = 3.min(idle_checks + 1);
-                let is_awaited = runtime.now() < awaited_until || self.runner.context.has_timers();
-                if idle_checks == 3 && !is_awaited {
+            match input.await? {
+                Input::Request(request) => {
                     idle_checks = 0;
-                    Box::pin(self.passivate()).await;
+                    awaited_until = Timestamp::ZERO;
+                    self.handle(request).await?;
+                    if is_late {
+                        // The final save reports an error that lasts.
+                        drop(Box::pin(self.save_if_changed(Urgency::Optional)).await);
+                    }
                 }
-                check_at = runtime.now() + interval;
-                continue;
-            };
-            let Some(request) = next? else { break };
-            idle_checks = 0;
-            awaited_until = Timestamp::ZERO;
-            self.activity.is_saved.store(false, Ordering::Relaxed);
-            self.activity.steps.fetch_add(1, Ordering::Relaxed);
-            let mut result = self
-                .actor
-                .handle(request.message, &mut self.runner.context)
-                .await;
-            if result.is_ok()
-                && let Err(error) = self.save_as_requested().await
-            {
-                result = Err(error);
-            }
-            request.reply.respond(result)?;
-            if is_late {
-                // The final save reports an error that lasts.
-                drop(Box::pin(self.save_if_changed(Urgency::Optional)).await);
+                Input::CheckIdleness => {
+                    idle_checks = 3.min(idle_checks + 1);
+                    let is_awaited =
+                        runtime.now() < awaited_until || self.runner.context.has_timers();
+                    if idle_checks == 3 && !is_awaited {
+                        idle_checks = 0;
+                        Box::pin(self.passivate()).await;
+                    }
+                    check_at = runtime.now() + interval;
+                }
+                Input::PrepareMove => Box::pin(self.prepare_move()).await,
+                Input::Finish => return Box::pin(self.finish()).await,
             }
         }
-        Box::pin(self.finish()).await
     }
 
-    /// Cancels an optional handover if the state cannot be stored.
-    fn decline_lossy_move(&self) {
-        if self.activity.may_decline.load(Ordering::Relaxed)
-            && self.runner.mailbox.is_empty()
-            && encode(&self.actor).is_err()
+    async fn handle(&mut self, request: Request<A>) -> Result<(), ExitReason> {
+        self.converted = None;
+        self.activity.is_saved.store(false, Ordering::Relaxed);
+        self.activity.steps.fetch_add(1, Ordering::Relaxed);
+        let mut result = self
+            .actor
+            .handle(request.message, &mut self.runner.context)
+            .await;
+        if result.is_ok()
+            && let Err(error) = self.save_as_requested().await
         {
+            result = Err(error);
+        }
+        // One save has shown that the store works, and another could delay the move for ever.
+        self.is_ready_to_move = self.is_ready_to_move && format::encode(&self.actor).is_ok();
+        request.reply.respond(result)
+    }
+
+    fn prepare(&mut self) {
+        if let Some(prepare) = &self.shared.prepare {
+            prepare(&mut self.actor);
+        }
+    }
+
+    /// Prepares a default state, which is equivalent to a missing one.
+    fn prepare_default(&mut self) {
+        self.prepare();
+        self.saved = self.fingerprint();
+    }
+
+    fn fingerprint(&self) -> Option<u128> {
+        Draft::of(&self.actor).ok()?.fingerprint()
+    }
+
+    fn is_stored(&self, fingerprint: Option<u128>) -> bool {
+        fingerprint.is_some() && [self.saved, self.converted].contains(&fingerprint)
+    }
+
+    /// Stores the state before an optional handover, and declines that if it would lose the state
+    /// or leave the actor unavailable.
+    async fn prepare_move(&mut self) {
+        let is_saved = self.save_if_changed(Urgency::Optional).await.is_ok();
+        let is_available = timeout(
+            self.runner.context.runtime(),
+            PROBE_LIMIT,
+            self.slot.is_available(),
+        );
+        self.is_ready_to_move = is_saved && is_available.await.unwrap_or(false);
+        if !self.is_ready_to_move && self.activity.may_decline.swap(false, Ordering::Relaxed) {
             self.own.hand_over_when_idle(false);
         }
     }
 
     /// Stores or deletes the state. Meanwhile, the host does not mistake the actor for a hung one.
-    async fn save(&mut self, state: Option<Value>, urgency: Urgency) -> ActorResult {
-        let runtime = self.runner.context.runtime();
+    async fn save(&mut self, draft: Option<Draft>, urgency: Urgency) -> ActorResult {
+        let fingerprint = draft.as_ref().and_then(Draft::fingerprint);
+        let prefers_legacy = matches!(self.layout, None | Some(Layout::Legacy))
+            && self.slot.deployment().has_old_host;
+        let value = draft.map(|draft| draft.encode(&self.actor, prefers_legacy));
+        let value = value.transpose().map_err(boxed)?;
+        if !prefers_legacy {
+            self.layout = Some(Layout::Current);
+        }
+        // An attempt that fails may still take effect.
+        self.saved = None;
+        self.converted = None;
         self.activity.is_saving.store(true, Ordering::Relaxed);
-        let saved = self
-            .stored
-            .save(&self.shared.saver, runtime, state, urgency)
-            .await;
+        let result = self.slot.save(value, urgency).await;
         self.activity.is_saving.store(false, Ordering::Relaxed);
-        saved
+        result?;
+        self.saved = fingerprint;
+        self.activity.is_saved.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     async fn save_as_requested(&mut self) -> ActorResult {
-        let state = match std::mem::replace(&mut self.runner.context.save, Save::Nothing) {
-            Save::Nothing => return Ok(()),
-            Save::Checkpoint => Some(encode(&self.actor)?),
-            Save::Delete => None,
-        };
-        let is_deleted = state.is_none();
-        Box::pin(self.save(state, Urgency::Checkpoint)).await?;
-        self.activity.is_saved.store(true, Ordering::Relaxed);
-        if is_deleted {
-            self.actor = self.shared.prepared(A::default());
-            self.stored.assume(&encode(&self.actor)?);
+        match std::mem::replace(&mut self.runner.context.save, Save::Nothing) {
+            Save::Nothing => {}
+            Save::Checkpoint => {
+                let draft = Draft::of(&self.actor).map_err(boxed)?;
+                Box::pin(self.save(Some(draft), Urgency::Checkpoint)).await?;
+            }
+            Save::Delete => {
+                Box::pin(self.save(None, Urgency::Checkpoint)).await?;
+                self.actor = A::default();
+                self.prepare_default();
+            }
         }
         Ok(())
     }
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
-        let state = encode(&self.actor)?;
-        if !self.stored.matches(&state) {
-            self.save(Some(state), urgency).await?;
+        let draft = Draft::of(&self.actor).map_err(boxed)?;
+        if !self.is_stored(draft.fingerprint()) {
+            return self.save(Some(draft), urgency).await;
         }
         self.activity.is_saved.store(true, Ordering::Relaxed);
         Ok(())
@@ -273,7 +379,7 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn finish(&mut self) -> Result<(), ExitReason> {
         // The hook may fail or hang. It may also shrink a state that is too large to store.
-        if encode(&self.actor).is_ok() {
+        if self.activity.is_saved.load(Ordering::Relaxed) || format::encode(&self.actor).is_ok() {
             self.save_for_handover().await?;
         }
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
@@ -295,6 +401,6 @@ impl<A: ClusterActor> Instance<A> {
     }
 }
 
-fn encode<A: ClusterActor>(actor: &A) -> ActorResult<Value> {
-    encode_state(actor).map_err(|problem| problem.to_string().into())
+fn boxed(problem: impl Display) -> Box<dyn Error + Send + Sync> {
+    problem.to_string().into()
 }

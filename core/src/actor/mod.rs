@@ -31,6 +31,7 @@
 //! | start a supervised actor on this node | [`System::spawn`](crate::System::spawn), or [`child_spec`] for your own supervisor |
 //! | address actors by key across a cluster | [`ClusterActor`], [`SystemBuilder::actors`](crate::SystemBuilder::actors), [`System::actor`](crate::System::actor) |
 //! | keep a change through a crash | [`ActorContext::checkpoint`] |
+//! | change the type of a state | [`ClusterActor::migrate_state`], [`Cluster::convert_states`](crate::cluster::Cluster::convert_states) |
 //! | keep states in your own database | [`CheckpointStore`] |
 //!
 //! # Source layout
@@ -41,18 +42,23 @@
 //! | `runner.rs` | the inputs of an instance, on one node or in a cluster |
 //! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
 //! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
-//! | `checkpoint.rs`, `saver.rs` | the stored state of one instance, and the batching of saves |
+//! | `format/` | the encoding of a state |
+//! | `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
+//! | `survey.rs` | the check and conversion of all states of a type |
 
 mod address;
 mod checkpoint;
 mod cluster;
 mod context;
 mod definition;
+mod format;
 mod instance;
 mod local;
 mod runner;
 mod saver;
+mod slot;
 mod spawned;
+mod survey;
 
 pub use address::{ActorError, ActorRef};
 pub use checkpoint::{Checkpoint, CheckpointStore};
@@ -62,6 +68,7 @@ pub(crate) use cluster::AddActorType;
 pub use cluster::replay;
 pub use context::{ActorContext, Resumed, TimerId, TooManyTimers};
 pub use definition::{Actor, ActorResult, ClusterActor, MailboxLimit};
+pub use format::StoredState;
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
 pub(crate) use spawned::Spawned;

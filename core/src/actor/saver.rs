@@ -1,69 +1,77 @@
 //! The process that writes the states of one type of actors in batches.
 //!
-//! A write to the system's store is fenced twice. It requires the key of the instance's host, which
-//! exists until another node may start the actor, and it requires the revision that the instance
-//! knows, so that an attempt that arrives late cannot replace a later state.
+//! A write to the system's store is fenced twice. It requires the record under which its instance
+//! runs, which changes before the next one starts, and it requires the revision of the state that
+//! the instance knows, so that an attempt that arrives late cannot replace a later state.
 
-use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::future::pending;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
-use super::checkpoint::{Checkpoint, Database};
-use crate::cluster::{batch_len_max, host_key, truncated};
-use crate::collections::SortedMap;
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+
+use super::checkpoint::{Checkpoint, Database, guarded};
+use crate::cluster::{Fence, batch_len_max};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Address, Context, DurableMailbox, ExitReason, FullPolicy};
-use crate::runtime::{Clock as _, Timestamp, panic_text, timeout};
+use crate::runtime::{AnyRuntime, BoxFuture, timeout};
 use crate::store::{
-    self, Compare, LeaseId, Operation, Revision, Store, TransactError, Transaction, Unknown, Value,
+    self, Compare, Entry, Operation, Reserve, Revision, Store, TransactError, Transaction, Unknown,
+    Value,
 };
 use crate::supervision::ChildSpec;
-use crate::types::{ErrorCause, FencingToken};
+use crate::sync::{Semaphore, first, join};
+use crate::types::ErrorCause;
 
 const QUEUED_MAX: usize = 4_096;
+const BATCH_LEN_MAX: usize = 126;
 /// The size of a batch's values at which no more are added.
 const BATCH_BYTES: usize = 256 << 10;
-/// The time after which a write that has failed is assumed never to arrive.
-const LATE_MAX: Duration = Duration::from_secs(3_600);
-const DATABASE_LIMIT: Duration = Duration::from_secs(10);
+/// The time after which the next batch no longer waits for one in the database.
+const SLOW: Duration = Duration::from_secs(1);
+/// The number of concurrent loads from the database, and of saves outside a batch.
+const CALLS_MAX: usize = 128;
 
-/// One attempt to store a state.
-pub(super) struct Save {
+/// One attempt to write a key of the system's store.
+pub(super) struct Put {
     pub(super) store: Store,
-    pub(super) key: Label,
-    pub(super) token: FencingToken,
-    pub(super) lease: LeaseId,
-    pub(super) sequence: u64,
+    pub(super) key: store::Key,
+    pub(super) fence: Fence,
     pub(super) replaces: Revision,
-    /// `None` deletes the state.
+    /// `None` deletes the key.
     pub(super) value: Option<Value>,
-    /// Whether it may use the store's reserve.
-    pub(super) is_final: bool,
+    pub(super) reserve: Option<Reserve>,
+}
+
+pub(super) enum Save {
+    Store(Put),
+    Database(Checkpoint),
 }
 
 #[derive(Clone)]
 pub(super) enum Outcome {
     /// Contains the key's new revision.
     Saved(Revision),
-    /// A comparison of the batch failed. Contains the key's current revision.
-    Conflict(Revision),
-    Full(Label),
+    /// A comparison of the batch failed. Contains the key's revision and the actor's record.
+    Conflict(Revision, Option<Entry>),
+    /// The store is full, or the write exceeds one of its limits.
+    Rejected(Label),
     /// It may still take effect.
     Failed(Label),
+    /// Like `Failed`, but another member of the batch may be the cause.
+    BatchFailed,
 }
-
-/// The keys whose creation has failed and may still take effect, with the time of the attempt.
-type IndeterminateKeys = SortedMap<Label, Timestamp>;
 
 type Request = (Save, ReplySender<Outcome>);
 
-#[derive(Clone)]
 pub(super) struct Saver {
-    actor_type: &'static str,
+    pub(super) actor_type: Label,
     pub(super) database: Option<Arc<dyn Database>>,
+    pub(super) loads: Semaphore,
+    single_saves: Semaphore,
     requests: Address<Request>,
 }
 
@@ -72,13 +80,15 @@ impl Saver {
     pub(super) fn new(
         actor_type: &'static str,
         database: Option<Arc<dyn Database>>,
-    ) -> (Self, ChildSpec) {
+    ) -> (Arc<Self>, ChildSpec) {
         let mailbox = Arc::new(DurableMailbox::new(QUEUED_MAX, FullPolicy::Wait));
-        let saver = Self {
-            actor_type,
+        let saver = Arc::new(Self {
+            actor_type: actor_type.into(),
             database,
+            loads: Semaphore::new(CALLS_MAX),
+            single_saves: Semaphore::new(CALLS_MAX),
             requests: mailbox.address(),
-        };
+        });
         let own = saver.clone();
         let body = move |context| own.clone().run(context, mailbox.clone());
         (
@@ -101,169 +111,168 @@ impl Saver {
             .unwrap_or_else(|| Outcome::Failed("the node is stopping".into()))
     }
 
+    /// Makes one attempt outside any batch, so that one row cannot fail others.
+    pub(super) async fn save_alone(
+        &self,
+        runtime: &AnyRuntime,
+        checkpoint: Checkpoint,
+    ) -> Result<(), Label> {
+        let save = async {
+            let _permit = self.single_saves.acquire().await;
+            self.database()?.save(&[checkpoint]).await
+        };
+        guarded(runtime, Box::pin(save)).await
+    }
+
+    fn database(&self) -> Result<&dyn Database, &'static str> {
+        self.database
+            .as_deref()
+            .ok_or("the type has no `CheckpointStore`")
+    }
+
     async fn run(
-        self,
+        self: Arc<Self>,
         context: Context,
         mailbox: Arc<DurableMailbox<Request>>,
     ) -> Result<(), ExitReason> {
+        let runtime = context.runtime();
         let mut requests = mailbox.lend(&context)?;
-        let mut indeterminate = IndeterminateKeys::new();
-        while let Some(first) = requests.receive().await {
-            let len_max = batch_len_max(&first.0.store);
-            let len_max = context.runtime().threshold("actor.saves", len_max);
-            let mut batch = Vec::new();
+        let mut slow = FuturesUnordered::new();
+        while let Some(request) = first(requests.receive(), drive(&mut slow)).await {
+            let len_max = runtime.threshold("actor.saves", BATCH_LEN_MAX);
+            let queued = std::iter::from_fn(|| requests.try_receive());
+            let mut puts = Vec::new();
+            let mut rows = Vec::new();
             let mut bytes = 0;
-            let mut next = Some(first);
-            while let Some(request) = next.take() {
-                bytes += request.0.value.as_ref().map_or(0, |value| value.len());
-                batch.push(request);
-                if batch.len() < len_max && bytes < BATCH_BYTES {
-                    next = requests.try_receive();
+            for (save, instance) in std::iter::once(request).chain(queued).take(len_max) {
+                match save {
+                    // The instance has been killed.
+                    _ if !instance.is_awaited() => {}
+                    Save::Store(put) => {
+                        bytes += put.value.as_ref().map_or(0, |value| value.len());
+                        puts.push((put, instance));
+                    }
+                    Save::Database(row) => {
+                        bytes += row.state.as_ref().map_or(0, Vec::len);
+                        rows.push((row, instance));
+                    }
+                }
+                if bytes >= BATCH_BYTES {
+                    break;
                 }
             }
-            // This leaves only instances of the current lease, and one request for each key.
-            batch.retain(|(_, instance)| instance.is_awaited());
-            let (last, others) = batch.into_iter().partition(|(save, _)| save.is_final);
-            for batch in [last, others] {
-                self.write(&context, batch, &mut indeterminate).await;
-            }
+            let to_database = async {
+                if rows.is_empty() {
+                    return None;
+                }
+                let mut write: BoxFuture<'_, ()> = Box::pin(self.write_to_database(runtime, rows));
+                let is_slow = timeout(runtime, SLOW, &mut write).await.is_err();
+                is_slow.then_some(write)
+            };
+            let writes = join(write_to_store(puts), to_database);
+            let ((), unfinished) = first(writes, drive(&mut slow)).await;
+            slow.extend(unfinished);
         }
         Ok(())
     }
 
-    async fn write(
+    async fn write_to_database(
         &self,
-        context: &Context,
-        batch: Vec<Request>,
-        indeterminate: &mut IndeterminateKeys,
+        runtime: &AnyRuntime,
+        batch: Vec<(Checkpoint, ReplySender<Outcome>)>,
     ) {
-        if batch.is_empty() {
-            return;
-        }
-        let (mut saves, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let outcomes = match &self.database {
-            Some(database) => {
-                vec![write_to_database(context, &**database, &saves).await; saves.len()]
-            }
-            None => {
-                self.write_to_store(context, &mut saves, indeterminate)
-                    .await
-            }
+        let (rows, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+        let save = Box::pin(async { self.database()?.save(&rows).await });
+        let outcome = match guarded(runtime, save).await {
+            Ok(()) => Outcome::Saved(Revision::NONE),
+            Err(problem) if rows.len() == 1 => Outcome::Failed(problem),
+            Err(_) => Outcome::BatchFailed,
         };
-        for (instance, outcome) in instances.into_iter().zip(outcomes) {
-            // The instance may have been killed.
-            drop(instance.send(outcome));
-        }
-    }
-
-    async fn write_to_store(
-        &self,
-        context: &Context,
-        saves: &mut [Save],
-        indeterminate: &mut IndeterminateKeys,
-    ) -> Vec<Outcome> {
-        for save in saves.iter_mut() {
-            if indeterminate.contains_key(&save.key) {
-                // If the key were deleted, a late creation of it would succeed.
-                save.value.get_or_insert_with(|| Vec::new().into());
-            }
-        }
-        let mut outcomes = self.transact(saves).await;
-        if let [Outcome::Full(_), _, ..] = outcomes[..] {
-            // Those that need no space must succeed.
-            outcomes.clear();
-            for save in saves.chunks(1) {
-                outcomes.append(&mut self.transact(save).await);
-            }
-        }
-        let now = context.runtime().now();
-        if let Some(Outcome::Failed(_)) = outcomes.first() {
-            indeterminate.retain(|_, failed_at| now.since(*failed_at) < LATE_MAX);
-        }
-        for (save, outcome) in saves.iter().zip(&outcomes) {
-            if save.replaces == Revision::NONE && matches!(outcome, Outcome::Failed(_)) {
-                indeterminate.insert(save.key.clone(), now);
-            }
-        }
-        outcomes
-    }
-
-    /// Writes the states in one transaction.
-    async fn transact(&self, saves: &[Save]) -> Vec<Outcome> {
-        let Some(first) = saves.first() else {
-            return Vec::new();
-        };
-        let mut transaction = Transaction::when([Compare::exists(host_key(first.lease))]);
-        for save in saves {
-            let key = self.store_key(&save.key);
-            transaction
-                .compares
-                .push(Compare::mod_revision(&key, save.replaces));
-            transaction.success.push(match &save.value {
-                Some(value) => Operation::put(&key, value),
-                None => Operation::delete(&key),
-            });
-            transaction.failure.push(Operation::read(key));
-        }
-        let done = if first.is_final {
-            first
-                .store
-                .transact_with_reserve(store::Reserve::States, transaction)
-                .await
-        } else {
-            first.store.transact(transaction).await
-        };
-        match done {
-            Ok(done) if done.succeeded => {
-                let revision = |save: &Save| {
-                    save.value
-                        .as_ref()
-                        .map_or(Revision::NONE, |_| done.revision)
-                };
-                saves.iter().map(revision).map(Outcome::Saved).collect()
-            }
-            Ok(done) => {
-                let entries = done.readings().map(|reading| reading.entries.first());
-                let revisions =
-                    entries.map(|entry| entry.map_or(Revision::NONE, |entry| entry.mod_revision));
-                revisions.map(Outcome::Conflict).collect()
-            }
-            Err(error) => {
-                let problem = ErrorCause::new(&error).to_string().into();
-                let is_full = matches!(
-                    error,
-                    TransactError::Full { .. } | TransactError::Unknown(Unknown::Full { .. })
-                );
-                let outcome = if is_full {
-                    Outcome::Full(problem)
-                } else {
-                    Outcome::Failed(problem)
-                };
-                vec![outcome; saves.len()]
-            }
+        for instance in instances {
+            drop(instance.send(outcome.clone()));
         }
     }
 }
 
-async fn write_to_database(context: &Context, database: &dyn Database, saves: &[Save]) -> Outcome {
-    let checkpoints = saves.iter().map(|save| Checkpoint {
-        key: save.key.clone(),
-        token: save.token,
-        sequence: save.sequence,
-        state: save.value.as_deref().map(<[u8]>::to_vec),
-    });
-    let checkpoints = Vec::from_iter(checkpoints);
-    let mut write = database.save(&checkpoints);
-    // A panic must fail the saves, and not use up the restarts of a system component.
-    let write = poll_fn(|task| {
-        let polled = catch_unwind(AssertUnwindSafe(|| write.as_mut().poll(task)));
-        polled.unwrap_or_else(|panic| {
-            Poll::Ready(Err(format!("panic: {}", panic_text(&*panic)).into()))
-        })
-    });
-    match timeout(context.runtime(), DATABASE_LIMIT, write).await {
-        Ok(Ok(())) => Outcome::Saved(Revision::NONE),
-        Ok(Err(error)) => Outcome::Failed(truncated(&ErrorCause::new(&*error).to_string())),
-        Err(elapsed) => Outcome::Failed(elapsed.to_string().into()),
+/// Polls the writes, and never returns.
+async fn drive<T>(writes: &mut FuturesUnordered<BoxFuture<'_, ()>>) -> T {
+    while writes.next().await.is_some() {}
+    pending().await
+}
+
+async fn write_to_store(batch: Vec<(Put, ReplySender<Outcome>)>) {
+    let (puts, instances): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+    let Some(first) = puts.first() else { return };
+    // Each write has two comparisons.
+    let len_max = (batch_len_max(&first.store) / 2).max(1);
+    let outcomes = join_all(puts.chunks(len_max).map(transact_or_split)).await;
+    for (instance, outcome) in instances.into_iter().zip(outcomes.into_iter().flatten()) {
+        drop(instance.send(outcome));
+    }
+}
+
+async fn transact_or_split(puts: &[Put]) -> Vec<Outcome> {
+    let mut outcomes = transact(puts).await;
+    if let [Outcome::Rejected(_), _, ..] = outcomes[..] {
+        outcomes.clear();
+        for put in puts.chunks(1) {
+            outcomes.append(&mut transact(put).await);
+        }
+    }
+    outcomes
+}
+
+/// Writes at least one key in one transaction.
+async fn transact(puts: &[Put]) -> Vec<Outcome> {
+    let mut transaction = Transaction::default();
+    for put in puts {
+        let unchanged = Compare::mod_revision(&put.key, put.replaces);
+        transaction
+            .compares
+            .extend([unchanged, put.fence.compare()]);
+        transaction.success.push(match &put.value {
+            Some(value) => Operation::put(&put.key, value),
+            None => Operation::delete(&put.key),
+        });
+        transaction
+            .failure
+            .extend([&put.key, &put.fence.key].map(Operation::read));
+    }
+    let store = &puts[0].store;
+    let reserve = puts.iter().map(|put| put.reserve).min().flatten();
+    let done = match reserve {
+        Some(reserve) => store.transact_with_reserve(reserve, transaction).await,
+        None => store.transact(transaction).await,
+    };
+    match done {
+        Ok(done) if done.succeeded => {
+            let revision = |put: &Put| put.value.as_ref().map_or(Revision::NONE, |_| done.revision);
+            puts.iter().map(revision).map(Outcome::Saved).collect()
+        }
+        Ok(done) => {
+            let mut entries = done.readings().map(|reading| reading.entries.first());
+            let conflict = || {
+                let revision = entries
+                    .next()?
+                    .map_or(Revision::NONE, |entry| entry.mod_revision);
+                Some(Outcome::Conflict(revision, entries.next()?.cloned()))
+            };
+            std::iter::from_fn(conflict).collect()
+        }
+        Err(error) => {
+            let problem = ErrorCause::new(&error).to_string().into();
+            let is_rejected = matches!(
+                error,
+                TransactError::Full { .. }
+                    | TransactError::Unknown(Unknown::Full { .. })
+                    | TransactError::Invalid(_)
+            );
+            let outcome = if is_rejected {
+                Outcome::Rejected(problem)
+            } else {
+                Outcome::Failed(problem)
+            };
+            vec![outcome; puts.len()]
+        }
     }
 }

@@ -168,6 +168,9 @@ pub enum ChildError {
          messages: see the node's incidents"
     )]
     HandoverFailed(Key),
+    /// The states of a type of actors cannot be listed or converted.
+    #[error("cannot visit the actors' states: {0}")]
+    States(Label),
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);

@@ -14,7 +14,7 @@ use super::message::{self, Message};
 use super::messaging::{Counts, Endpoint, Hub, Lane, Request, Task, TaskType, run_driver};
 use super::monitor::Monitor;
 use super::supervisor::{
-    self, ChildType, ClusterChild, Departure, Directory, HostSettings, Requests,
+    self, ChildType, ClusterChild, Departure, Directory, HostSettings, Requests, StateReport,
 };
 use crate::collections::SortedSet;
 use crate::coordination::Coordinator;
@@ -22,7 +22,6 @@ use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
 use crate::registry::{Registration, Registry, RegistryError};
 use crate::runtime::NodeId;
-use crate::store::Store;
 use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use crate::types::Key;
 
@@ -184,10 +183,6 @@ impl Cluster {
     /// Returns the address of a child that a message starts.
     pub(crate) fn on_demand<M: Message>(&self, key: Key) -> ClusterAddress<M> {
         ClusterAddress::new(self.clone(), key, true)
-    }
-
-    pub(crate) fn store(&self) -> Option<&Store> {
-        self.0.directory.as_deref().map(Directory::store)
     }
 
     /// Returns the address of a [singleton](crate::SystemBuilder::singleton), which is the
@@ -394,6 +389,72 @@ impl Cluster {
     /// If the future is dropped, the node may or may not stay drained.
     pub async fn undrain(&self, node: NodeId, limit: Duration) -> Result<(), ChildError> {
         self.request(limit, |requests| requests.undrain(node)).await
+    }
+
+    /// Reads every stored state of a type of [actors](crate::actor::ClusterActor) that this node
+    /// runs, and counts those that are outdated or unreadable. It activates no actor.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ChildError::States`] if this node does not run the type, or its database cannot
+    /// [list](crate::actor::CheckpointStore::list) the states.
+    pub async fn check_states(
+        &self,
+        actor_type: impl Into<Label>,
+        limit: Duration,
+    ) -> Result<StateReport, ChildError> {
+        self.survey(&actor_type.into(), false, limit).await
+    }
+
+    /// Like [`check_states`](Self::check_states), but first stores each outdated state as this node
+    /// would. This is safe while the actors run. Earlier releases may be unable to read the result,
+    /// so call it once a deployment is final.
+    ///
+    /// # Errors
+    ///
+    /// Also returns [`ChildError::States`] while another node has Steadfast 0.1.3 or earlier, or
+    /// lacks this node's database.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, each state is either converted or unchanged.
+    pub async fn convert_states(
+        &self,
+        actor_type: impl Into<Label>,
+        limit: Duration,
+    ) -> Result<StateReport, ChildError> {
+        self.survey(&actor_type.into(), true, limit).await
+    }
+
+    pub(crate) async fn survey(
+        &self,
+        actor_type: &Label,
+        converts: bool,
+        limit: Duration,
+    ) -> Result<StateReport, ChildError> {
+        let directory = self.0.directory.as_ref().ok_or(ChildError::NoStore)?;
+        let child_type = directory.child_types.get(actor_type);
+        let Some(survey) = child_type.and_then(|child_type| child_type.survey.as_ref()) else {
+            let known = self.actor_types();
+            let problem =
+                format!("this node runs the actor types {known:?}, and not {actor_type:?}");
+            return Err(ChildError::States(problem.into()));
+        };
+        self.request(limit, |requests| async move {
+            requests.load_view().await;
+            survey(self.clone(), directory.clone(), converts).await
+        })
+        .await
+    }
+
+    pub(crate) fn actor_types(&self) -> Vec<Label> {
+        let types = self
+            .0
+            .directory
+            .iter()
+            .flat_map(|directory| directory.child_types.values());
+        let actors = types.filter(|child_type| child_type.survey.is_some());
+        actors.map(ChildType::name).cloned().collect()
     }
 
     /// Returns the drained nodes in ascending order. This node's view may lag behind the store.

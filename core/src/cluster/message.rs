@@ -1,5 +1,6 @@
 //! Message types and the encoding of users' values.
 
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::Serialize;
@@ -42,9 +43,9 @@ pub(crate) fn truncated(text: &str) -> Label {
 }
 
 /// Runs a user's serde implementation, and converts its errors and panics to text.
-fn catch_errors<T>(code: impl FnOnce() -> Result<T, postcard::Error>) -> Result<T, Label> {
+pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -> Result<T, Label> {
     match catch_unwind(AssertUnwindSafe(code)) {
-        Ok(result) => result.map_err(|error| error.to_string().into()),
+        Ok(result) => result.map_err(|error| truncated(&error.to_string())),
         Err(panic) => Err(truncated(&format!("panic: {}", panic_text(&*panic)))),
     }
 }

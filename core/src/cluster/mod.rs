@@ -52,7 +52,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `handle.rs`, `address.rs`, `monitor.rs`, `error.rs` | the public API |
-//! | `message.rs` | message types and the encoding of users' values |
+//! | `message.rs`, `shape.rs` | message types, and the encoding and structure of users' values |
 //! | `deadline.rs`, `jobs.rs` | lazy timers, and a set of futures that one task polls |
 //! | `messaging/` | links, flow control and delivery between nodes |
 //! | `supervisor/` | the cluster supervisor |
@@ -65,6 +65,7 @@ mod jobs;
 mod message;
 mod messaging;
 mod monitor;
+mod shape;
 mod supervisor;
 
 pub use address::ClusterAddress;
@@ -73,10 +74,12 @@ pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError}
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub use message::Message;
-pub(crate) use message::{decode, truncated};
+pub(crate) use message::{catch_errors, decode, truncated};
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
+pub(crate) use shape::Shape;
 pub(crate) use supervisor::{
-    Activity, Body, Departure, Ending, STOP_GRACE, StartArgs, batch_len_max, encode_state, host_key,
+    Activity, Body, Departure, Deployment, Directory, Ending, Fence, STATE_LEN_MAX, STOP_GRACE,
+    StartArgs, Survey, batch_len_max, encode_loadable, encode_state,
 };
-pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild};
+pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};

@@ -7,7 +7,7 @@ use super::failure::{Failure, FailureKind};
 use super::handler::{Handler, root};
 use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
-use crate::cluster::{ChildError, ChildLocation};
+use crate::cluster::{ChildError, ChildLocation, StateReport};
 use crate::coordination::Overview;
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -112,6 +112,9 @@ impl Handler<'_> {
             Change::RestartChild {
                 child_type, name, ..
             } => self.restart_effects(child_type, name).await?,
+            Change::ConvertStates(_) => vec![
+                "This rewrites all outdated states, which earlier releases may then be unable to read.".to_owned(),
+            ],
             Change::TransferLeadership(_) | Change::Drain(_) | Change::Undrain(_) => Vec::new(),
         };
         Ok(Response::Plan { effects, change })
@@ -136,6 +139,9 @@ impl Handler<'_> {
             } => {
                 let holders = self.holders(&name, is_election, &tokens).await?;
                 self.end_sessions(&holders).await?
+            }
+            Change::ConvertStates(actor_type) => {
+                conversion_outcome(&self.states(actor_type, true).await?)?
             }
             Change::RemoveMember(node) => self.remove_member(node).await?,
             Change::TransferLeadership(node) => self.transfer_leadership(node).await?,
@@ -439,6 +445,30 @@ impl Handler<'_> {
     async fn transfer_leadership(&self, _: NodeId) -> Result<Outcome, Failure> {
         Err(self.without_raft(ETCD_TRANSFER))
     }
+}
+
+/// Succeeds only if no state is left to convert.
+fn conversion_outcome(reports: &[(Label, StateReport)]) -> Result<Outcome, Failure> {
+    let mut total = 0;
+    for (name, report) in reports {
+        let left = report.outdated + report.unreadable;
+        if left > 0 {
+            let cause = match report.problems.first() {
+                Some((key, problem)) => format!("{key:?}: {problem}"),
+                None => "they changed meanwhile, so run the command again".to_owned(),
+            };
+            let message = format!(
+                "could not convert {} of {name:?}; {cause}",
+                count(left, "state")
+            );
+            return Err(FailureKind::Failed.because(message));
+        }
+        total += report.current + report.positional;
+    }
+    Ok(Outcome::new(format!(
+        "checked {}, and none is outdated",
+        count(total, "state")
+    )))
 }
 
 fn unknown_node(node: NodeId) -> Failure {

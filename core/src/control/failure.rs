@@ -131,6 +131,7 @@ impl From<ChildError> for Failure {
             ChildError::AlreadyStarted(_)
             | ChildError::NoOtherNode(_)
             | ChildError::HandoverFailed(_)
+            | ChildError::States(_)
             | ChildError::Undrained(_) => FailureKind::Failed,
         };
         kind.of(&error)

@@ -5,10 +5,11 @@ use std::time::Duration;
 use super::failure::{Failure, FailureKind};
 use super::protocol::{Child, NodeReport, Response};
 use super::server::Connection;
-use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild};
+use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild, StateReport};
 use crate::collections::CompactSort;
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;
+use crate::runtime::Clock as _;
 use crate::status::{Queues, Sources};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
@@ -230,6 +231,31 @@ impl<'a> Handler<'a> {
     ) -> Result<Response, Failure> {
         let children = vec![describe(self.find_child(child_type, name).await?)];
         Ok(Response::Children { children, total: 1 })
+    }
+
+    /// Checks or converts the states of one type of actors, or of all.
+    pub(super) async fn states(
+        &self,
+        actor_type: Option<Label>,
+        converts: bool,
+    ) -> Result<Vec<(Label, StateReport)>, Failure> {
+        let cluster = self.cluster()?;
+        let types = actor_type.map_or_else(|| cluster.actor_types(), |name| vec![name]);
+        if types.is_empty() {
+            return Err(self.missing("actor types: use a node that runs actors", false));
+        }
+        let runtime = self.sources.node.runtime();
+        let deadline = runtime.now() + self.timeout;
+        let mut reports = Vec::new();
+        for name in types {
+            let report = cluster
+                .survey(&name, converts, deadline.since(runtime.now()))
+                .await;
+            let named = |failure: Failure| failure.kind.because(format!("{name}: {failure}"));
+            let report = report.map_err(Failure::from).map_err(named)?;
+            reports.push((name, report));
+        }
+        Ok(reports)
     }
 
     #[cfg(feature = "raft")]

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::failure::Failure;
+use crate::cluster::StateReport;
 use crate::label::Label;
 use crate::status::{ElectionStatus, LockStatus, Status};
 use crate::store::{Consistency, Key, KeyRange, Reading, Revision, Value};
@@ -69,6 +70,8 @@ pub enum Command {
     },
     /// Returns `Children` with the child that has this type and name.
     Child(Label, Label),
+    /// Returns `States` for this type of actors, or for all that the node runs.
+    States(Option<Label>),
     /// Returns `BackupStarted`, the file as `Data`, and `Done`.
     Backup,
     /// Checks a change without applying it, and returns `Plan`.
@@ -122,6 +125,8 @@ pub enum Change {
     Drain(NodeId),
     /// Undoes a drain.
     Undrain(NodeId),
+    /// Converts the states of this type of actors, or of all that the node runs.
+    ConvertStates(Option<Label>),
 }
 
 /// Describes the change for the log, without the value of a key.
@@ -153,6 +158,8 @@ impl fmt::Display for Change {
             },
             Self::Drain(node) => write!(f, "drain {node}"),
             Self::Undrain(node) => write!(f, "undrain {node}"),
+            Self::ConvertStates(Some(name)) => write!(f, "convert the states of {name:?}"),
+            Self::ConvertStates(None) => f.write_str("convert the states of all actors"),
         }
     }
 }
@@ -197,6 +204,8 @@ pub enum Response {
         /// The number of matching children.
         total: usize,
     },
+    /// The stored states of each type of actors.
+    States(Vec<(Label, StateReport)>),
     /// A backup was taken. Contains its approximate length in bytes.
     BackupStarted(u64),
     /// The next part of a backup.

@@ -152,6 +152,10 @@ impl Server {
                 limit,
             } => handler.children(child_type.as_ref(), node, &text, limit),
             Command::Child(child_type, name) => handler.child(&child_type, &name).await,
+            Command::States(actor_type) => handler
+                .states(actor_type, false)
+                .await
+                .map(Response::States),
             Command::Backup => {
                 let permit = self.backups.try_acquire();
                 let _permit = permit.map_err(|_full| at_limit(BACKUPS_MAX, "backups"))?;

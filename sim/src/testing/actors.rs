@@ -154,12 +154,10 @@ impl<A: ClusterActor<Reply: fmt::Debug>> Model for ActorModel<A> {
         if answer.is_some_and(|answer| *answer != format!("{reply:?}")) {
             return None;
         }
-        let text = match next.as_deref().map(postcard::from_bytes::<A>) {
-            None => return Some(self.initial()),
-            Some(Ok(actor)) => json(&actor),
-            Some(Err(error)) => format!("<{error}>"),
-        };
-        Some(Shown(next, text))
+        Some(match next {
+            Some((state, actor)) => Shown(Some(state), json(&actor)),
+            None => self.initial(),
+        })
     }
 
     fn observes_only(&self, _call: &Self::Call, _answer: Option<&String>) -> bool {

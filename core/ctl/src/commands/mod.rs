@@ -1,5 +1,6 @@
 //! Runs the commands.
 
+mod actors;
 mod backup;
 mod children;
 mod keys;
@@ -14,11 +15,14 @@ use clap::CommandFactory as _;
 use serde_json::json;
 use steadfast::control::{self, Change, Failure, Response};
 
-use crate::arguments::{Arguments, Command, MemberCommand, Options};
+use crate::arguments::{Arguments, ChildCommand, Command, MemberCommand, Options};
 use crate::client::{Client, unexpected};
 use crate::output::{self, Output};
 
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
+/// The default timeout of a command that waits for one handover.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The default timeout of a command that visits many children.
+const BULK_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The state of a command that uses a running node.
 struct Remote<'a> {
@@ -39,6 +43,12 @@ pub(crate) fn run(
             is_confirmed: options.yes,
         })
     };
+    let within = |default| {
+        remote().map(|mut remote| {
+            remote.client.timeout = options.timeout.unwrap_or(default);
+            remote
+        })
+    };
     match command {
         Command::Status => return status::status(&remote()?),
         Command::Member(MemberCommand::List) => status::members(&remote()?),
@@ -51,12 +61,12 @@ pub(crate) fn run(
         Command::Key(command) => keys::run(&remote()?, command),
         Command::Lock(command) => queues::run(&remote()?, command, false),
         Command::Election(command) => queues::run(&remote()?, command, true),
-        Command::Child(command) => children::run(&remote()?, command),
-        Command::Drain(target) => {
-            let mut remote = remote()?;
-            remote.client.timeout = options.timeout.unwrap_or(DRAIN_TIMEOUT);
-            remote.apply(Change::Drain(target.node))
+        Command::Child(command @ (ChildCommand::Restart(_) | ChildCommand::Move { .. })) => {
+            children::run(&within(HANDOVER_TIMEOUT)?, command)
         }
+        Command::Child(command) => children::run(&remote()?, command),
+        Command::Actor(command) => actors::run(&within(BULK_TIMEOUT)?, command),
+        Command::Drain(target) => within(BULK_TIMEOUT)?.apply(Change::Drain(target.node)),
         Command::Undrain(target) => remote()?.apply(Change::Undrain(target.node)),
         Command::Tree => status::tree(&remote()?),
         Command::Incidents => status::incidents(&remote()?),

@@ -1,6 +1,6 @@
 //! Child types, and the handle that a child's body receives.
 
-use std::any::{TypeId, type_name};
+use std::any::{Any, TypeId, type_name};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -9,15 +9,16 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::directory::Directory;
 use super::plan::Policy;
-use super::record::encode_state;
+use super::states::{Fence, Survey, encode_loadable};
 use crate::cluster::handle::Cluster;
 use crate::cluster::message::{self, Message};
 use crate::cluster::messaging::Inlet;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
 use crate::runtime::{BoxFuture, NodeId};
-use crate::store::{LeaseId, Value};
+use crate::store::Value;
 use crate::types::{FencingToken, Key};
 
 /// One instance of a cluster child, with messages of type `M` and a state of type `S`.
@@ -53,8 +54,8 @@ pub(crate) struct StartArgs {
     pub(crate) cluster: Cluster,
     pub(crate) name: Label,
     pub(crate) token: FencingToken,
-    /// The lease of the host.
-    pub(crate) lease: LeaseId,
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) fence: Fence,
     pub(crate) was_interrupted: bool,
     /// A count for the whole host, which a body increases when it has stored its final state.
     pub(crate) progress: Arc<AtomicU64>,
@@ -91,6 +92,8 @@ pub(crate) enum Ending {
 /// A running body.
 pub(crate) type Body = BoxFuture<'static, Result<Ending, ExitReason>>;
 type Start = dyn Fn(Context, StartArgs) -> (Box<dyn Inlet>, Body) + Send + Sync;
+/// Encodes an initial state, or returns `None` if it has another type.
+type Encode = fn(&dyn Any) -> Option<Result<Value, Label>>;
 type Placement = dyn Fn(&str, &[NodeId]) -> NodeId + Send + Sync;
 
 /// The body and settings shared by a family of cluster children.
@@ -103,7 +106,10 @@ pub struct ChildType {
     name: Label,
     pub(super) start: Arc<Start>,
     /// `None` if a message starts the children, which have no state in their records.
-    pub(super) state_type: Option<(TypeId, &'static str)>,
+    pub(super) state_type: Option<(Encode, &'static str)>,
+    /// Set for a type of actors, like `has_database`.
+    pub(crate) survey: Option<Survey>,
+    pub(crate) has_database: bool,
     /// Whether the children have neither messages nor state, and so nothing to hand over.
     pub(super) is_passive: bool,
     pub(super) mailbox: (usize, FullPolicy),
@@ -153,12 +159,15 @@ impl ChildType {
             let body = body.clone();
             let run = async move {
                 let state = body(context, child).await.map_err(Into::into)?;
-                Ok(Ending::Returned(encode_state(&state)))
+                Ok(Ending::Returned(encode_loadable(&state)))
             };
             (address, Box::pin(run))
         };
         Self {
-            state_type: Some((TypeId::of::<S>(), type_name::<S>())),
+            state_type: Some((
+                |state| state.downcast_ref::<S>().map(encode_loadable),
+                type_name::<S>(),
+            )),
             is_passive: TypeId::of::<(M, S)>() == TypeId::of::<((), ())>(),
             ..Self::on_demand(name.into()).with_start(start)
         }
@@ -178,7 +187,7 @@ impl ChildType {
         E: Into<ExitReason>,
     {
         Self {
-            singleton: Some(encode_state(&S::default())),
+            singleton: Some(encode_loadable(&S::default())),
             rebalance_rate: 0,
             ..Self::new(name, body)
         }
@@ -190,6 +199,8 @@ impl ChildType {
             name,
             start: Arc::new(|_, _| unreachable!("each type is given a body")),
             state_type: None,
+            survey: None,
+            has_database: false,
             is_passive: false,
             mailbox: (1_024, FullPolicy::Wait),
             policy: Policy::DEFAULT,
@@ -286,7 +297,7 @@ impl ChildType {
         } else if self.policy.period.is_zero() {
             Some("has a restart period of zero")
         } else if let Some(Err(_)) = self.singleton {
-            Some("has a default state that is too large or cannot be encoded")
+            Some("has a default state that is too large or cannot be encoded and decoded")
         } else {
             None
         }

@@ -35,14 +35,14 @@ pub(super) struct Closing {
 
 impl Directory {
     /// Runs the first round, unless it has begun before.
-    pub(crate) async fn close(&self) {
+    pub(in crate::cluster) async fn close(&self) {
         if self.view.lock().closing.round == 0 {
             self.run_round().await;
         }
     }
 
     /// Runs rounds until no child is started again.
-    pub(crate) async fn close_again(&self, hub: &Hub) {
+    pub(in crate::cluster) async fn close_again(&self, hub: &Hub) {
         for _ in 0..ROUNDS_MAX {
             let has_restarted = self.view.lock().closing.has_restarted;
             if !has_restarted && !hub.outbox.holds_casts() {

@@ -16,17 +16,19 @@ use crate::collections::SortedMap;
 use crate::coordination::Coordinator;
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Context, ExitReason};
+use crate::process::{Context, ExitReason, Node};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _};
 use crate::store::{Change, KeyRange, Read, ReadError, Revision, Store, Unavailable, WatchError};
-use crate::sync::{Mutex, Notify, first, join};
+use crate::sync::{Mutex, Notify, Semaphore, first, join};
 use crate::types::{Key, Member};
 
 /// The number of records per read.
 const PAGE: usize = 512;
 /// The number of children up to which each state of the view is attested.
 const ATTESTED_MAX: usize = 64;
+/// The number of states that are read at a time, far below a store's limit on requests in flight.
+const LOADS_MAX: usize = 128;
 /// The delay before a failed request to the store is repeated.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -46,11 +48,13 @@ enum DirectoryError {
 pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
     /// The types that this node can run.
-    pub(super) child_types: SortedMap<Label, ChildType>,
+    pub(in crate::cluster) child_types: SortedMap<Label, ChildType>,
     pub(super) view: Mutex<View>,
     /// Notified when the view changes.
     pub(super) changed: Notify,
     pub(super) activations: Activations,
+    /// Bounds the reads of actors' states.
+    pub(crate) loads: Semaphore,
 }
 
 impl Directory {
@@ -62,6 +66,7 @@ impl Directory {
             view: Mutex::default(),
             changed: Notify::default(),
             activations: Activations::default(),
+            loads: Semaphore::new(LOADS_MAX),
         })
     }
 
@@ -69,7 +74,11 @@ impl Directory {
         self.coordinator.store()
     }
 
-    pub(super) fn runtime(&self) -> &AnyRuntime {
+    pub(crate) fn node(&self) -> &Node {
+        self.coordinator.node()
+    }
+
+    pub(crate) fn runtime(&self) -> &AnyRuntime {
         self.coordinator.node().runtime()
     }
 

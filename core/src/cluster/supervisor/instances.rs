@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::child::{Activity, ChildType, Ending, StartArgs};
 use super::handover::{Handover, Progress, Reason, Stage};
 use super::plan::Termination;
+use super::states::Fence;
 use super::tenure::HostSettings;
 use super::view::StoredRecord;
 use crate::cluster::message::truncated;
@@ -125,7 +126,8 @@ impl<'a> Instances<'a> {
             cluster: self.settings.cluster.clone(),
             name: key.name.clone(),
             token: FencingToken(stored.modified),
-            lease: session.id(),
+            directory: self.settings.directory.clone(),
+            fence: Fence::of_instance(key, stored),
             was_interrupted: stored.record.extension.was_interrupted,
             progress: self.progress.clone(),
             state: stored.record.state.clone(),

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `child.rs` | child types, and the handle that a child's body receives |
 //! | `record.rs` | the stored format |
+//! | `states.rs` | the encoding of a child's state, and the support for children that store their own |
 //! | `view.rs`, `directory.rs` | a node's view of the store, and the process that updates it |
 //! | `requests.rs` | starting, stopping and moving a child, and draining a node |
 //! | `activation.rs` | the creation of children that a message starts |
@@ -36,6 +37,7 @@ mod placement;
 mod plan;
 mod record;
 mod requests;
+mod states;
 mod suspension;
 mod tenure;
 mod view;
@@ -43,10 +45,11 @@ mod writes;
 
 pub(crate) use child::{Activity, Body, Ending, StartArgs};
 pub use child::{Child, ChildType};
-pub(super) use directory::{Directory, run_directory};
+pub(crate) use directory::{Directory, run_directory};
 pub(crate) use handover::STOP_GRACE;
-pub(crate) use record::{encode_state, host_key};
 pub(super) use requests::{Requests, initial_state};
+pub use states::StateReport;
+pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey, encode_loadable, encode_state};
 pub(crate) use suspension::Departure;
 pub(super) use tenure::{HostSettings, run_host};
 pub use view::{ChildLocation, ClusterChild};

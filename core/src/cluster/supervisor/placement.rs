@@ -111,8 +111,12 @@ impl Hosts {
 
     /// Returns `true` if the node that had this lease is known to have outlived it.
     pub(super) fn has_survived(&self, lease: LeaseId) -> bool {
-        let mut records = self.records.values().filter_map(|(_, host)| host.as_ref());
-        records.any(|host| host.extension.survived.contains(&lease))
+        self.records()
+            .any(|host| host.extension.survived.contains(&lease))
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &HostRecord> {
+        self.records.values().filter_map(|(_, host)| host.as_ref())
     }
 
     /// Returns the nodes that should run a child, in ascending order.
@@ -169,6 +173,7 @@ pub(super) mod tests {
                 child_types: vec!["a".into()],
                 extension: HostExtension {
                     survived: Vec::new(),
+                    without_database: None,
                     unreachable: unreachable.iter().copied().map(NodeId).collect(),
                 },
             };

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::message;
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{self, LeaseId, Operation, Value};
@@ -28,8 +27,8 @@ const DRAINED: &str = "steadfast-cluster/drained/";
 pub(super) const LOST: &str = "steadfast-cluster/lost/";
 /// A leased key with an empty value, during which no node is a host.
 pub(super) const SUSPENDED: &str = "steadfast-cluster/suspended";
-/// The maximum encoded length of a child's state.
-const STATE_LEN_MAX: usize = 128 << 10;
+/// The prefix of an actor type that has states in a `CheckpointStore`. The value is empty.
+pub(super) const EXTERNAL: &str = "steadfast-cluster/external/";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
@@ -136,11 +135,16 @@ pub(super) struct HostExtension {
     pub(super) survived: Vec<LeaseId>,
     /// The other hosts to which it cannot establish a link.
     pub(super) unreachable: BTreeSet<NodeId>,
+    /// The actor types for which it has no `CheckpointStore`. `None` for a host that reads only
+    /// version 1 of actors' states.
+    pub(super) without_database: Option<Vec<Label>>,
 }
 
 impl HostRecord {
     pub(super) fn read(value: &[u8]) -> Option<Self> {
-        decode(value).map(|(record, extension)| Self {
+        // Release 0.1.3 omits the last field of the extension.
+        let decoded = decode(value).or_else(|| decode(&[value, &[0]].concat()));
+        decoded.map(|(record, extension)| Self {
             extension,
             ..record
         })
@@ -168,17 +172,6 @@ fn decode<T: DeserializeOwned, E: DeserializeOwned + Default>(value: &[u8]) -> O
     }
 }
 
-pub(crate) fn encode_state(state: &impl Serialize) -> Result<Value, Label> {
-    match message::encode(state, 0) {
-        Ok(bytes) if bytes.len() <= STATE_LEN_MAX => Ok(bytes.into()),
-        Ok(bytes) => {
-            let len = bytes.len();
-            Err(format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into())
-        }
-        Err(error) => Err(format!("cannot store the state: {error}").into()),
-    }
-}
-
 pub(super) fn child_key(key: &Key) -> store::Key {
     format!("{CHILDREN}{}/{}", key.scope, key.name).into()
 }
@@ -189,7 +182,7 @@ pub(super) fn parse_child_key(key: &[u8]) -> Option<Key> {
     Some(Key::new(child_type, name))
 }
 
-pub(crate) fn host_key(lease: LeaseId) -> store::Key {
+pub(super) fn host_key(lease: LeaseId) -> store::Key {
     format!("{HOSTS}{:016x}", lease.0).into()
 }
 
@@ -265,5 +258,8 @@ mod tests {
         let host = HostRecord::read(&[1, 3, 0, 1, 7, 1, 2]).unwrap();
         assert_eq!(host.extension.survived, [LeaseId(7)]);
         assert_eq!(host.extension.unreachable, [NodeId(2)].into());
+        assert_eq!(host.extension.without_database, None);
+        let host = HostRecord::read(&[1, 3, 0, 0, 0, 1, 1, 1, b'a']).unwrap();
+        assert_eq!(host.extension.without_database, Some(vec!["a".into()]));
     }
 }

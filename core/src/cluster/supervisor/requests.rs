@@ -1,12 +1,13 @@
 //! Starting, stopping and moving a child, and draining a node, through any node.
 
-use std::any::{TypeId, type_name};
+use std::any::type_name;
 use std::time::Duration;
 
 use serde::Serialize;
 
 use super::directory::{Directory, RETRY_DELAY};
 use super::record::{self, HostRecord, Phase, Record};
+use super::states::encode_state;
 use super::view::{ChildLocation, ClusterChild, StoredRecord, View};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
@@ -35,13 +36,16 @@ pub(crate) fn initial_state<S: Serialize + 'static>(
         Some(None) => invalid(format!(
             "{name:?} is an actor type: a message starts an actor"
         )),
-        Some(Some((id, expected))) if id != TypeId::of::<S>() => {
-            let actual = type_name::<S>();
-            invalid(format!(
-                "the state of {name:?} has the type {expected}, not {actual}"
-            ))
-        }
-        Some(Some(_)) | None => record::encode_state(state).map_err(ChildError::Invalid),
+        Some(Some((encode, expected))) => match encode(state) {
+            Some(encoded) => encoded.map_err(ChildError::Invalid),
+            None => {
+                let actual = type_name::<S>();
+                invalid(format!(
+                    "the state of {name:?} has the type {expected}, not {actual}"
+                ))
+            }
+        },
+        None => encode_state(state).map_err(ChildError::Invalid),
     }
 }
 
@@ -63,6 +67,10 @@ impl<'a> Requests<'a> {
         directory
             .until(|view| view.revision >= Some(revision))
             .await;
+    }
+
+    pub(crate) async fn load_view(&self) {
+        self.catch_up(Revision::NONE).await;
     }
 
     async fn read(&self, key: &Key) -> Result<Option<StoredRecord>, ChildError> {

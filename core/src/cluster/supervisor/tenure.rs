@@ -47,10 +47,17 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
     context.runtime().attest_failure(reports);
     settings.hub().outbox.set_host(context.id());
     let child_types = directory.child_types.values().map(ChildType::name);
+    let without_database = directory
+        .child_types
+        .values()
+        .filter(|child_type| child_type.survey.is_some() && !child_type.has_database);
     let mut record = HostRecord {
         node: context.runtime().node(),
         child_types: child_types.cloned().collect(),
-        extension: HostExtension::default(),
+        extension: HostExtension {
+            without_database: Some(without_database.map(ChildType::name).cloned().collect()),
+            ..HostExtension::default()
+        },
     };
     for child_type in &record.child_types {
         settings.hub().attest(|_| ClusterEvidence::Hosts {

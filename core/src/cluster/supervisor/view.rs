@@ -73,6 +73,8 @@ pub(super) struct PendingChanges {
 pub(super) struct View {
     pub(super) children: SortedMap<Key, StoredRecord>,
     pub(super) hosts: Hosts,
+    /// The actor types that have states in a `CheckpointStore`.
+    pub(super) external: SortedSet<Label>,
     /// Whether all hosts must hand over their children; see `suspension.rs`.
     pub(super) is_suspended: bool,
     /// Whether the watch has failed for a lasting reason since the last change.
@@ -152,6 +154,9 @@ impl View {
         } else {
             if key == record::SUSPENDED.as_bytes() {
                 self.is_suspended = entry.is_some();
+            } else if let Some(name) = key.strip_prefix(record::EXTERNAL.as_bytes()) {
+                self.external
+                    .insert(String::from_utf8_lossy(name).into_owned().into());
             }
             false
         }

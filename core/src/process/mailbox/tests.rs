@@ -125,3 +125,14 @@ fn byte_limit_keeps_a_small_message_behind_a_waiting_one_until_that_is_cancelled
     assert_eq!(drain(&mut mailbox), [1, 3, 4, 2, 5]);
     assert_eq!(poll(medium), Poll::Ready(Ok(())));
 }
+
+#[test]
+fn conditional_close_leaves_a_mailbox_with_a_message_open() {
+    let (address, mut mailbox) = super::mailbox(1, FullPolicy::Reject);
+    address.try_send(1).unwrap();
+    address.close_if_empty();
+    assert!(!address.is_closed());
+    assert_eq!(mailbox.try_receive(), Some(1));
+    address.close_if_empty();
+    assert!(address.is_closed());
+}

@@ -1,0 +1,280 @@
+//! The stored format of an actor's state. Performs no I/O.
+//!
+//! | version | bytes |
+//! |---|---|
+//! | 1 | `1`, postcard |
+//! | 2 | `2`, a [`Header`] in postcard, and the body that the header names |
+//!
+//! The usual body is MessagePack with the names of fields and variants. Types use their
+//! human-readable forms, because serde assumes those inside flattened fields and tagged enums. Two
+//! other bodies exist so that every state of version 1 can be stored: a compressed one, and postcard
+//! with the digest of the state's [`Shape`], which a changed type does not match.
+
+mod fields;
+#[cfg(test)]
+mod tests;
+
+use std::any::type_name;
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+use super::definition::{ActorResult, ClusterActor};
+use crate::cluster::{self, STATE_LEN_MAX, Shape, catch_errors, encode_loadable, encode_state};
+use crate::label::Label;
+use crate::process::remote_reply;
+use crate::store::Value;
+use crate::types::ErrorCause;
+
+/// The maximum length of a body, which is just below that of a value in the store.
+const BODY_LEN_MAX: usize = 255 << 10;
+/// The maximum length of a body before it is compressed.
+const INFLATED_LEN_MAX: usize = 32 << 20;
+const COMPRESSION_LEVEL: u8 = 3;
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Header {
+    state_version: u32,
+    body: Body,
+}
+
+// The order of the variants is part of the format.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Body {
+    Named,
+    /// `Named`, compressed with DEFLATE.
+    Compressed,
+    /// Contains the digest, except in version 1.
+    Positional(Option<u64>),
+}
+
+/// The way in which a state is stored, compared with how this node would store it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Layout {
+    Current,
+    /// It is current, but has no names.
+    Positional,
+    /// It is in version 1 of the format.
+    Legacy,
+    /// It has other fields, or another state version.
+    Other,
+}
+
+/// A stored state of another [version](ClusterActor::STATE_VERSION), for
+/// [`ClusterActor::migrate_state`].
+#[derive(Clone, Copy)]
+pub struct StoredState<'a> {
+    header: Header,
+    body: &'a [u8],
+}
+
+impl<'a> StoredState<'a> {
+    /// Returns the [`STATE_VERSION`](ClusterActor::STATE_VERSION) of the release that stored it.
+    #[must_use]
+    pub const fn version(&self) -> u32 {
+        self.header.state_version
+    }
+
+    /// Decodes the state as the type that it had in that release.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it is not a `T`, or has a field that `T` lacks.
+    pub fn decode<T: Serialize + DeserializeOwned>(&self) -> ActorResult<T> {
+        let (state, _) = self.read().map_err(|problem| problem.to_string())?;
+        Ok(state)
+    }
+
+    fn parse(value: &'a [u8]) -> Option<Self> {
+        let (header, body) = match value {
+            [1, body @ ..] => (
+                Header {
+                    state_version: 1,
+                    body: Body::Positional(None),
+                },
+                body,
+            ),
+            [2, rest @ ..] => postcard::take_from_bytes(rest).ok()?,
+            _ => return None,
+        };
+        Some(Self { header, body })
+    }
+
+    fn read<T: Serialize + DeserializeOwned>(&self) -> Result<(T, Layout), Label> {
+        let named = match self.header.body {
+            Body::Named => Cow::Borrowed(self.body),
+            Body::Compressed => Cow::Owned(catch_errors(|| {
+                miniz_oxide::inflate::decompress_to_vec_with_limit(self.body, INFLATED_LEN_MAX)
+            })?),
+            Body::Positional(None) => return Ok((cluster::decode(self.body)?, Layout::Legacy)),
+            Body::Positional(Some(digest)) => {
+                let is_same =
+                    |state: &T| Shape::of(state).is_ok_and(|shape| shape.digest == digest);
+                let state = cluster::decode(self.body).ok().filter(is_same);
+                let problem =
+                    "it is stored by position, so a change of its type needs `migrate_state`";
+                return Ok((state.ok_or(problem)?, Layout::Positional));
+            }
+        };
+        let state = from_named(&named)?;
+        let layout = check_fields(&named, &state)?;
+        Ok((state, layout))
+    }
+}
+
+impl fmt::Debug for StoredState<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoredState")
+            .field("version", &self.version())
+            .finish_non_exhaustive()
+    }
+}
+
+fn to_named(state: &impl Serialize) -> Result<Vec<u8>, Label> {
+    let mut bytes = Vec::with_capacity(128);
+    let mut serializer = rmp_serde::Serializer::new(&mut bytes)
+        .with_struct_map()
+        .with_human_readable();
+    let (result, replies) =
+        remote_reply::encoding(|| catch_errors(|| state.serialize(&mut serializer)));
+    if replies > 0 {
+        return Err("it contains a `Reply`".into());
+    }
+    result.map(|()| bytes)
+}
+
+fn from_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
+    let deserializer = || rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
+    // Tracking the path to a field is slow, so it is only done to explain an error.
+    catch_errors(|| T::deserialize(&mut deserializer()))
+        .or_else(|_| catch_errors(|| serde_path_to_error::deserialize(&mut deserializer())))
+}
+
+/// Fails if decoding `stored` as `state` has dropped a field.
+fn check_fields<T: Serialize + DeserializeOwned>(
+    stored: &[u8],
+    state: &T,
+) -> Result<Layout, Label> {
+    let digest = |state: &T| Shape::of(state).map(|shape| shape.digest);
+    let decodes_alike =
+        |bytes: &[u8]| from_named(bytes).is_ok_and(|other| digest(&other) == digest(state));
+    fields::compare(stored, &to_named(state)?, &decodes_alike)
+}
+
+/// Decodes or migrates a stored value.
+pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label> {
+    let stored = StoredState::parse(value).ok_or("it has an unknown format; upgrade this node")?;
+    let version = stored.version();
+    if version == A::STATE_VERSION {
+        let wrong_type = |problem| format!("it is not a {}: {problem}", type_name::<A>()).into();
+        return stored.read().map_err(wrong_type);
+    }
+    match catch_errors(|| A::migrate_state(stored).map_err(|error| ErrorCause::new(&*error))) {
+        Ok(actor) => Ok((actor, Layout::Other)),
+        Err(problem) => {
+            let own = A::STATE_VERSION;
+            Err(
+                format!("cannot migrate it from state version {version} to {own}: {problem}")
+                    .into(),
+            )
+        }
+    }
+}
+
+/// A state's contents at one moment, from which its stored value is derived.
+pub(super) struct Draft {
+    shape: Shape,
+    named: Result<Vec<u8>, Label>,
+}
+
+impl Draft {
+    pub(super) fn of(actor: &impl ClusterActor) -> Result<Self, Label> {
+        let shape =
+            Shape::of(actor).map_err(|problem| format!("cannot store the state: {problem}"))?;
+        Ok(Self {
+            shape,
+            named: to_named(actor),
+        })
+    }
+
+    /// Returns a hash that changes with the state, if there is one.
+    pub(super) fn fingerprint(&self) -> Option<u128> {
+        let named = self.named.as_ref().ok()?;
+        Some(xxh3_128_with_seed(named, self.shape.digest))
+    }
+
+    /// Returns a value that [`decode`] accepts. `actor` must be unchanged.
+    pub(super) fn encode<A: ClusterActor>(
+        self,
+        actor: &A,
+        prefers_legacy: bool,
+    ) -> Result<Value, Label> {
+        if prefers_legacy
+            && A::STATE_VERSION == 1
+            && let Ok(body) = encode_loadable(actor)
+        {
+            return Ok([&[1], &*body].concat().into());
+        }
+        // The limit applies to the shorter encoding, so that names do not count.
+        if let Ok(named) = &self.named
+            && named.len() > STATE_LEN_MAX
+            && encode_state(actor).is_err()
+        {
+            let len = postcard::to_stdvec(actor).map_or(named.len(), |bytes| bytes.len());
+            return Err(
+                format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into(),
+            );
+        }
+        let encoded = self
+            .named_body::<A>()
+            .or_else(|problem| positional_body(actor).ok_or(problem));
+        let (body, bytes) = encoded.map_err(|problem| {
+            format!("the state is not stored, because it could not be loaded: {problem}")
+        })?;
+        let header = Header {
+            state_version: A::STATE_VERSION,
+            body,
+        };
+        let mut value = catch_errors(|| postcard::to_extend(&header, vec![2]))?;
+        value.extend(bytes);
+        Ok(value.into())
+    }
+
+    fn named_body<A: ClusterActor>(self) -> Result<(Body, Vec<u8>), Label> {
+        let named = self.named?;
+        let copy: A = from_named(&named)?;
+        let shape = Shape::of(&copy)?;
+        if shape.nested_nulls < self.shape.nested_nulls {
+            return Err(
+                "an `Option` that contains a null, as `Some(None)` does, would be `None`".into(),
+            );
+        }
+        if shape.digest != self.shape.digest {
+            check_fields(&named, &copy)?;
+        }
+        if named.len() <= BODY_LEN_MAX {
+            return Ok((Body::Named, named));
+        }
+        let compressed = miniz_oxide::deflate::compress_to_vec(&named, COMPRESSION_LEVEL);
+        if named.len() > INFLATED_LEN_MAX || compressed.len() > BODY_LEN_MAX {
+            return Err(
+                format!("it has {} bytes with the names of its fields", named.len()).into(),
+            );
+        }
+        Ok((Body::Compressed, compressed))
+    }
+}
+
+fn positional_body<A: ClusterActor>(actor: &A) -> Option<(Body, Vec<u8>)> {
+    let bytes = encode_loadable(actor).ok()?;
+    let digest = Shape::of(&cluster::decode::<A>(&bytes).ok()?).ok()?.digest;
+    Some((Body::Positional(Some(digest)), bytes.to_vec()))
+}
+
+/// Encodes a state in the current format.
+pub(super) fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
+    Draft::of(actor)?.encode(actor, false)
+}

@@ -1,0 +1,301 @@
+//! The place where one instance of a cluster actor keeps its state.
+//!
+//! In the system's store, the key is `steadfast-actors/TYPE/KEY`, and an empty value marks a deleted
+//! state.
+//!
+//! A type with a database stays in the store while a host lacks that database. After that, a load
+//! moves the state in four steps, any of which the next load can resume: it marks the type as
+//! external, puts [`MOVING`] before the value, copies the value, and deletes the key. A node without
+//! the database refuses a marked value and, once the type is external, a missing one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::checkpoint::{Checkpoint, Database, LIMIT, guarded};
+use super::saver::{Outcome, Put, Save, Saver};
+use crate::cluster::{Deployment, Directory, Fence};
+use crate::failure::Severity;
+use crate::label::Label;
+use crate::runtime::{Clock as _, Observer as _};
+use crate::store::{Operation, ReadError, Reserve, Revision, TransactError, Transaction, Value};
+use crate::types::FencingToken;
+
+/// A first byte that is no version of the state format.
+pub(super) const MOVING: u8 = 0;
+/// The time for which the last save of an instance is retried.
+const FINAL_LIMIT: Duration = Duration::from_secs(3_600);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+
+/// The importance of a save.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// The actor can do without it, and handles no message meanwhile.
+    Optional,
+    Checkpoint,
+    /// The instance has stopped, so its state is lost without it.
+    Final,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SlotError {
+    #[error("cannot load the actor's state")]
+    Read(#[from] ReadError),
+    #[error("cannot load the actor's state: {0}")]
+    Load(Label),
+    #[error("cannot move the actor's state to its `CheckpointStore`")]
+    Move(#[from] TransactError),
+    #[error("cannot store the actor's state: {0}")]
+    Save(Label),
+    #[error("cannot store the actor's state, because a later instance has started")]
+    Fenced,
+    #[error("it is in a `CheckpointStore`, which this node lacks: add `ActorType::checkpoints`")]
+    External,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "an actor has a state both in its `CheckpointStore` and in the system's store; it uses the \
+     first, and the other is now under the key {0:?}"
+)]
+struct Superseded(String);
+
+pub(super) struct Slot {
+    saver: Arc<Saver>,
+    directory: Arc<Directory>,
+    key: Label,
+    token: FencingToken,
+    fence: Fence,
+    is_in_database: bool,
+    sequence: u64,
+    /// The revision of the key in the system's store.
+    revision: Revision,
+    /// Whether an attempt to create the key has failed, and may still take effect.
+    may_be_created: bool,
+}
+
+impl Slot {
+    pub(super) const fn new(
+        saver: Arc<Saver>,
+        directory: Arc<Directory>,
+        key: Label,
+        token: FencingToken,
+        fence: Fence,
+    ) -> Self {
+        Self {
+            saver,
+            directory,
+            key,
+            token,
+            fence,
+            is_in_database: false,
+            sequence: 0,
+            revision: Revision::NONE,
+            may_be_created: false,
+        }
+    }
+
+    pub(super) fn deployment(&self) -> Deployment {
+        Deployment::of(&self.directory, &self.saver.actor_type)
+    }
+
+    /// Returns the stored state, if there is one.
+    pub(super) async fn load(&mut self) -> Result<Option<Value>, SlotError> {
+        let row = match &self.saver.database {
+            Some(database) => Some(self.read_row(&**database).await?),
+            None => None,
+        };
+        let value = self.read_key().await?;
+        let deployment = self.deployment();
+        let is_external = value
+            .as_ref()
+            .map_or(deployment.is_external, |value| value[0] == MOVING);
+        match row {
+            None if is_external => Err(SlotError::External),
+            None => Ok(value),
+            Some(None) if !is_external && deployment.has_host_without_database => Ok(value),
+            Some(row) => Box::pin(self.move_to_database(row, value, &deployment)).await,
+        }
+    }
+
+    /// Returns `true` unless the next instance is known to be unable to load the state.
+    pub(super) async fn is_available(&self) -> bool {
+        match &self.saver.database {
+            Some(database) => self.read_row(&**database).await.is_ok(),
+            None => true,
+        }
+    }
+
+    async fn read_row(&self, database: &dyn Database) -> Result<Option<Value>, SlotError> {
+        let _permit = self.saver.loads.acquire().await;
+        let row = guarded(
+            self.directory.runtime(),
+            database.load(&self.key, self.token),
+        )
+        .await;
+        Ok(row.map_err(SlotError::Load)?.map(Value::from))
+    }
+
+    async fn read_key(&mut self) -> Result<Option<Value>, ReadError> {
+        let runtime = self.directory.runtime();
+        let _permit = self.directory.loads.acquire().await;
+        let deadline = runtime.now() + LIMIT;
+        let entry = loop {
+            match self
+                .directory
+                .store()
+                .get(self.saver.store_key(&self.key))
+                .await
+            {
+                Err(ReadError::Unavailable(_)) if runtime.now() < deadline => {
+                    runtime.sleep(RETRY_DELAY_MAX).await
+                }
+                result => break result?,
+            }
+        };
+        self.revision = entry
+            .as_ref()
+            .map_or(Revision::NONE, |entry| entry.mod_revision);
+        Ok(entry
+            .map(|entry| entry.value)
+            .filter(|value| !value.is_empty()))
+    }
+
+    async fn move_to_database(
+        &mut self,
+        mut row: Option<Value>,
+        value: Option<Value>,
+        deployment: &Deployment,
+    ) -> Result<Option<Value>, SlotError> {
+        if !deployment.is_external {
+            let _permit = self.directory.loads.acquire().await;
+            Deployment::mark_external(&self.directory, &self.saver.actor_type).await?;
+        }
+        match (&row, value.as_deref()) {
+            (_, None | Some([MOVING])) | (Some(_), Some([MOVING, ..])) => {}
+            (Some(_), Some(state)) => self.set_aside(state).await?,
+            (None, Some([MOVING, state @ ..] | state)) => {
+                self.save(
+                    Some([&[MOVING], state].concat().into()),
+                    Urgency::Checkpoint,
+                )
+                .await?;
+                row = Some(state.to_vec().into());
+                self.is_in_database = true;
+                self.save(row.clone(), Urgency::Checkpoint).await?;
+                self.is_in_database = false;
+            }
+        }
+        // Release 0.1.3 does not know that the type is external, but refuses an unknown format.
+        let remainder = deployment.has_old_host.then(|| Value::from(vec![MOVING]));
+        if value != remainder {
+            self.save(remainder, Urgency::Checkpoint).await?;
+        }
+        self.is_in_database = true;
+        Ok(row)
+    }
+
+    /// Keeps a state that release 0.1.3 has left behind when the type got its database.
+    async fn set_aside(&self, state: &[u8]) -> Result<(), TransactError> {
+        let _permit = self.directory.loads.acquire().await;
+        let key = format!(
+            "steadfast-superseded/{}/{}",
+            self.saver.actor_type, self.key
+        );
+        let put = Transaction::of([Operation::put(key.as_str(), state.to_vec())]);
+        self.directory
+            .store()
+            .transact_with_reserve(Reserve::Records, put)
+            .await?;
+        self.directory
+            .node()
+            .failure(Superseded(key))
+            .report(Severity::Warning);
+        Ok(())
+    }
+
+    /// Stores or deletes the state, and retries for as long as its urgency warrants.
+    pub(super) async fn save(
+        &mut self,
+        value: Option<Value>,
+        urgency: Urgency,
+    ) -> Result<(), SlotError> {
+        let runtime = self.directory.runtime();
+        self.sequence += 1;
+        let deadline = runtime.now()
+            + match urgency {
+                Urgency::Optional => RETRY_DELAY_MAX,
+                Urgency::Checkpoint => LIMIT,
+                Urgency::Final => FINAL_LIMIT,
+            };
+        let mut delay = Duration::from_millis(1);
+        let mut is_retry = false;
+        loop {
+            let outcome = self.attempt(value.as_ref(), urgency, is_retry).await;
+            let was_retry = std::mem::replace(&mut is_retry, true);
+            let is_conflict = matches!(outcome, Outcome::Conflict(..));
+            runtime.sometimes("steadfast.actor.save_conflicts", is_conflict);
+            let problem = match outcome {
+                Outcome::Saved(_) if self.is_in_database => return Ok(()),
+                Outcome::Saved(revision) => {
+                    self.revision = revision;
+                    return Ok(());
+                }
+                Outcome::Conflict(revision, record) => {
+                    // While an instance's fence holds, only its own attempts and a conversion write
+                    // the key. An inactive actor may have run in between.
+                    let is_known = self.fence.is_of_instance() || revision == self.revision;
+                    if !is_known || !self.fence.refresh(record.as_ref()) {
+                        return Err(SlotError::Fenced);
+                    }
+                    self.revision = revision;
+                    if !was_retry {
+                        continue;
+                    }
+                    "the keys of its batch keep changing".into()
+                }
+                Outcome::BatchFailed => continue,
+                Outcome::Rejected(problem) if urgency != Urgency::Final => {
+                    return Err(SlotError::Save(problem));
+                }
+                Outcome::Rejected(problem) => problem,
+                Outcome::Failed(problem) => {
+                    self.may_be_created |= self.revision == Revision::NONE;
+                    problem
+                }
+            };
+            if runtime.now() >= deadline {
+                return Err(SlotError::Save(problem));
+            }
+            runtime.sleep(delay).await;
+            delay = (delay * 2).min(RETRY_DELAY_MAX);
+        }
+    }
+
+    async fn attempt(&self, value: Option<&Value>, urgency: Urgency, is_retry: bool) -> Outcome {
+        if self.is_in_database {
+            let state = value.map(|value| value.to_vec());
+            let row = Checkpoint::new(&self.key, self.token, self.sequence, state);
+            if !is_retry {
+                return self.saver.save(Save::Database(row)).await;
+            }
+            let saved = Box::pin(self.saver.save_alone(self.directory.runtime(), row)).await;
+            return saved.map_or_else(Outcome::Failed, |()| Outcome::Saved(Revision::NONE));
+        }
+        let reserve = if value.is_none_or(|value| value.starts_with(&[MOVING])) {
+            Some(Reserve::Records)
+        } else {
+            (urgency == Urgency::Final).then_some(Reserve::States)
+        };
+        // If the key were deleted, a late creation of it would succeed.
+        let tombstone = || self.may_be_created.then(|| Vec::new().into());
+        let put = Put {
+            store: self.directory.store().clone(),
+            key: self.saver.store_key(&self.key),
+            fence: self.fence.clone(),
+            replaces: self.revision,
+            value: value.cloned().or_else(tombstone),
+            reserve,
+        };
+        self.saver.save(Save::Store(put)).await
+    }
+}

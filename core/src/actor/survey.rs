@@ -1,0 +1,266 @@
+//! Checks and converts all stored states of one type, without activating its actors.
+//!
+//! A conversion replaces a state with an equivalent one, on the condition that it is unchanged, so it
+//! needs no coordination with a running instance.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::checkpoint::{Checkpoint, Database, guarded};
+use super::definition::{ActorResult, ClusterActor};
+use super::format::{self, Layout};
+use super::saver::Saver;
+use super::slot::{MOVING, Slot};
+use crate::cluster::{ChildError, Cluster, Deployment, Directory, Fence, StateReport, Survey};
+use crate::collections::SortedMap;
+use crate::label::Label;
+use crate::runtime::Clock as _;
+use crate::store::{Compare, Entry, KeyRange, Operation, Read, Transaction, Value};
+use crate::sync::yield_now;
+use crate::types::{ErrorCause, FencingToken, Key};
+
+const PAGE_LEN: usize = 64;
+const PROBLEMS_MAX: usize = 20;
+/// The number of failed conversions whose cause is kept. An instance makes up for most of them.
+const FAILURES_MAX: usize = 1_024;
+/// The time that an active actor has to restart, and then to move its state to the database.
+const RESTART_LIMIT: Duration = Duration::from_secs(60);
+const MOVE_LIMIT: Duration = Duration::from_secs(10);
+const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(super) fn new<A: ClusterActor>(saver: Arc<Saver>) -> Survey {
+    Arc::new(move |cluster, directory, converts| {
+        let surveyor = Surveyor {
+            cluster,
+            directory,
+            saver: saver.clone(),
+            inspect: |value| format::decode::<A>(value).map(|(_, layout)| layout),
+            convert: |value| format::encode(&format::decode::<A>(value)?.0),
+        };
+        Box::pin(surveyor.run(converts))
+    })
+}
+
+/// A state in the system's store, with its actor's key, or in the database.
+enum Item {
+    Entry(Label, Entry),
+    Row(Checkpoint),
+}
+
+impl Item {
+    const fn key(&self) -> &Label {
+        match self {
+            Self::Entry(key, _) | Self::Row(Checkpoint { key, .. }) => key,
+        }
+    }
+
+    /// Returns the state, unless it is deleted or has moved.
+    fn state(&self) -> Option<&[u8]> {
+        match self {
+            Self::Entry(_, entry) => {
+                let state = entry.value.strip_prefix(&[MOVING]).unwrap_or(&entry.value);
+                (!state.is_empty()).then_some(state)
+            }
+            Self::Row(row) => row.state.as_deref(),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Cursor {
+    is_in_database: bool,
+    after: String,
+}
+
+struct Surveyor {
+    cluster: Cluster,
+    directory: Arc<Directory>,
+    saver: Arc<Saver>,
+    inspect: fn(&[u8]) -> Result<Layout, Label>,
+    convert: fn(&[u8]) -> Result<Value, Label>,
+}
+
+impl Surveyor {
+    async fn run(self, converts: bool) -> Result<StateReport, ChildError> {
+        let deployment = Deployment::of(&self.directory, &self.saver.actor_type);
+        let database = self.saver.database.as_deref();
+        let refuse = |problem: &str| Err(ChildError::States(problem.into()));
+        if deployment.is_external && database.is_none() {
+            return refuse("they are in a `CheckpointStore`, which this node lacks");
+        } else if converts && deployment.has_old_host {
+            return refuse("a node still has Steadfast 0.1.3 or earlier: upgrade it first");
+        } else if converts && database.is_some() && deployment.has_host_without_database {
+            return refuse("a node still lacks the `CheckpointStore`: restart it with one first");
+        }
+        let mut failures = SortedMap::new();
+        let mut cursor = Cursor::default();
+        while converts && let Some(page) = self.next_page(&mut cursor).await? {
+            let results = join_all(page.iter().map(|item| self.update(item))).await;
+            let failed = page
+                .iter()
+                .zip(results)
+                .filter_map(|(item, result)| Some((item.key().clone(), result.err()?)));
+            failures.extend(failed.take(FAILURES_MAX - failures.len()));
+        }
+        let mut report = StateReport::default();
+        let mut cursor = Cursor::default();
+        while let Some(page) = self.next_page(&mut cursor).await? {
+            for item in page {
+                self.count(&item, failures.remove(item.key()), &mut report);
+                // The store may run on the same thread.
+                yield_now().await;
+            }
+        }
+        Ok(report)
+    }
+
+    /// Reads the system's store and then the database. States only move in that direction, so none
+    /// is missed.
+    async fn next_page(&self, cursor: &mut Cursor) -> Result<Option<Vec<Item>>, ChildError> {
+        let database = self.saver.database.as_deref();
+        let mut page = self
+            .page(database.filter(|_| cursor.is_in_database), &cursor.after)
+            .await?;
+        if page.is_empty() && database.is_some() && !cursor.is_in_database {
+            cursor.is_in_database = true;
+            page = self.page(database, "").await?;
+        } else if page.iter().any(|item| **item.key() == *cursor.after) {
+            let problem = "`CheckpointStore::list` must return only the keys that follow `after`";
+            return Err(ChildError::States(problem.into()));
+        }
+        let Some(last) = page.last() else {
+            return Ok(None);
+        };
+        cursor.after = last.key().to_string();
+        Ok(Some(page))
+    }
+
+    async fn page(
+        &self,
+        database: Option<&dyn Database>,
+        after: &str,
+    ) -> Result<Vec<Item>, ChildError> {
+        if let Some(database) = database {
+            let rows = guarded(self.directory.runtime(), database.list(after, PAGE_LEN)).await;
+            return Ok(rows
+                .map_err(ChildError::States)?
+                .into_iter()
+                .map(Item::Row)
+                .collect());
+        }
+        let prefix = self.saver.store_key("");
+        // No key of an actor contains the byte 0xff.
+        let range = KeyRange::between(
+            [&self.saver.store_key(after), &[0][..]].concat(),
+            [&prefix, &[0xff][..]].concat(),
+        );
+        let reading = self
+            .directory
+            .store()
+            .read(Read::new(range).limit(PAGE_LEN))
+            .await?;
+        let item = |entry: Entry| {
+            let key = String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned();
+            Item::Entry(key.into(), entry)
+        };
+        Ok(reading.entries.into_iter().map(item).collect())
+    }
+
+    fn must_move(&self, item: &Item) -> bool {
+        matches!(item, Item::Entry(..)) && self.saver.database.is_some()
+    }
+
+    fn count(&self, item: &Item, failure: Option<Label>, report: &mut StateReport) {
+        let (count, problem) = match item.state().map(self.inspect) {
+            None => return,
+            Some(Err(problem)) => (&mut report.unreadable, Some(problem)),
+            Some(Ok(_)) if self.must_move(item) => (&mut report.outdated, failure),
+            Some(Ok(Layout::Legacy | Layout::Other)) => (&mut report.outdated, failure),
+            Some(Ok(Layout::Positional)) => (&mut report.positional, None),
+            Some(Ok(Layout::Current)) => (&mut report.current, None),
+        };
+        *count += 1;
+        if report.problems.len() < PROBLEMS_MAX {
+            report
+                .problems
+                .extend(problem.map(|problem| (item.key().clone(), problem)));
+        }
+    }
+
+    /// Converts or moves a state, if it is outdated and has not changed meanwhile.
+    async fn update(&self, item: &Item) -> Result<(), Label> {
+        let fence = Fence::of_inactive(&Key::new(&self.saver.actor_type, item.key()));
+        let converted = match item.state() {
+            Some(_) if self.must_move(item) => {
+                let moved = Box::pin(self.move_to_database(item.key(), fence)).await;
+                return moved.map_err(|error| ErrorCause::new(&*error).to_string().into());
+            }
+            Some(state) => match (self.inspect)(state)? {
+                Layout::Current | Layout::Positional => return Ok(()),
+                Layout::Legacy | Layout::Other => Some((self.convert)(state)?),
+            },
+            None => None,
+        };
+        let (entry, mut transaction) = match (item, converted) {
+            (Item::Row(_), None) => return Ok(()),
+            (Item::Row(row), Some(value)) => {
+                // The row accepts its own numbers only until an instance loads or saves it.
+                let row = Checkpoint::new(&row.key, row.token, row.sequence, Some(value.to_vec()));
+                return self.saver.save_alone(self.directory.runtime(), row).await;
+            }
+            (Item::Entry(_, entry), _)
+                if entry.value.starts_with(&[MOVING]) && !self.must_move(item) =>
+            {
+                return Ok(());
+            }
+            (Item::Entry(_, entry), Some(value)) => {
+                (entry, Transaction::of([Operation::put(&entry.key, value)]))
+            }
+            // Only an active actor needs the mark of a deleted or moved state.
+            (Item::Entry(_, entry), None) => (
+                entry,
+                Transaction::when([fence.compare()]).then([Operation::delete(&entry.key)]),
+            ),
+        };
+        transaction
+            .compares
+            .push(Compare::mod_revision(&entry.key, entry.mod_revision));
+        let done = self.directory.store().transact(transaction).await;
+        done.map(drop)
+            .map_err(|error| ErrorCause::new(&error).to_string().into())
+    }
+
+    async fn move_to_database(&self, key: &Label, fence: Fence) -> ActorResult {
+        let store = self.directory.store();
+        let record = store.read(Read::new(KeyRange::key(&fence.key))).await?;
+        if record.entries.is_empty() {
+            // This lies between the tokens of all earlier and all later instances.
+            let token = FencingToken(record.revision);
+            let mut slot = Slot::new(
+                self.saver.clone(),
+                self.directory.clone(),
+                key.clone(),
+                token,
+                fence,
+            );
+            slot.load().await?;
+            return Ok(());
+        }
+        self.cluster
+            .restart_child(&self.saver.actor_type, key, RESTART_LIMIT)
+            .await?;
+        let runtime = self.directory.runtime();
+        let deadline = runtime.now() + MOVE_LIMIT;
+        while store.get(self.saver.store_key(key)).await?.is_some() {
+            if runtime.now() >= deadline {
+                return Err(
+                    format!("its new instance has not moved it within {MOVE_LIMIT:?}").into(),
+                );
+            }
+            runtime.sleep(MOVE_CHECK_INTERVAL).await;
+        }
+        Ok(())
+    }
+}

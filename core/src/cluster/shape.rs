@@ -1,0 +1,260 @@
+//! The structure of a value as serde sees it, without its data.
+//!
+//! Comparing the shapes of a state and of its decoded copy shows whether an encoding has kept it.
+//! The order of elements is ignored, because that of a hash map differs between copies.
+
+use serde::de::value::Error;
+use serde::ser::{self, Serialize, Serializer};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::message::catch_errors;
+use crate::collections::SortedSet;
+use crate::label::Label;
+
+#[derive(Default)]
+pub(crate) struct Shape {
+    /// A hash of the names, positions and types of all parts. It is part of a stored format.
+    pub(crate) digest: u64,
+    /// The number of values such as `Some(None)`, which most formats cannot tell from `None`.
+    pub(crate) nested_nulls: usize,
+    /// A field that `skip_serializing_if` has omitted.
+    pub(crate) skipped: Option<&'static str>,
+    /// The names of the fields and variants, if they were requested.
+    names: Option<SortedSet<&'static str>>,
+}
+
+impl Shape {
+    pub(crate) fn of(value: &impl Serialize) -> Result<Self, Label> {
+        Self::default().walk(value)
+    }
+
+    /// Like [`of`](Self::of), but slower, for [`has_other_names`](Self::has_other_names).
+    pub(crate) fn with_names(value: &impl Serialize) -> Result<Self, Label> {
+        Self {
+            names: Some(SortedSet::new()),
+            ..Self::default()
+        }
+        .walk(value)
+    }
+
+    /// Returns `true` if it has a field or variant that `other` lacks.
+    pub(crate) fn has_other_names(&self, other: &Self) -> bool {
+        let is_known = |name| {
+            other
+                .names
+                .as_ref()
+                .is_some_and(|names| names.contains(name))
+        };
+        !self.names.iter().flatten().all(is_known)
+    }
+
+    fn walk(mut self, value: &impl Serialize) -> Result<Self, Label> {
+        catch_errors(|| {
+            value.serialize(Walker {
+                shape: &mut self,
+                path: 0,
+            })
+        })?;
+        Ok(self)
+    }
+}
+
+struct Walker<'a> {
+    shape: &'a mut Shape,
+    /// A hash of the way to the current part.
+    path: u64,
+}
+
+/// Whether a part is encoded as null.
+type Walked = Result<bool, Error>;
+
+impl Walker<'_> {
+    #[inline]
+    fn step(&mut self, label: &str) {
+        self.path = xxh3_64_with_seed(label.as_bytes(), self.path);
+        self.shape.digest = self.shape.digest.wrapping_add(self.path);
+    }
+
+    fn name(&mut self, name: &'static str) {
+        self.step(name);
+        if let Some(names) = &mut self.shape.names {
+            names.insert(name);
+        }
+    }
+
+    fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
+        value.serialize(Walker {
+            shape: self.shape,
+            path: self.path,
+        })
+    }
+}
+
+macro_rules! scalars {
+    ($($method:ident($type:ty)),*) => {$(
+        #[inline]
+        fn $method(mut self, _: $type) -> Walked {
+            self.step(stringify!($method));
+            Ok(false)
+        }
+    )*};
+}
+
+impl Serializer for Walker<'_> {
+    type Ok = bool;
+    type Error = Error;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    scalars! {
+        serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
+        serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64),
+        serialize_i128(i128), serialize_u128(u128), serialize_f32(f32), serialize_f64(f64),
+        serialize_bool(bool), serialize_char(char), serialize_str(&str), serialize_bytes(&[u8]),
+        serialize_unit_struct(&'static str)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    fn serialize_none(self) -> Walked {
+        Ok(true)
+    }
+
+    fn serialize_unit(self) -> Walked {
+        Ok(true)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Walked {
+        self.step("some");
+        let is_null = self.part(value)?;
+        self.shape.nested_nulls += usize::from(is_null);
+        Ok(is_null)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Walked {
+        value.serialize(self)
+    }
+
+    fn serialize_unit_variant(mut self, _: &str, _: u32, variant: &'static str) -> Walked {
+        self.name(variant);
+        Ok(false)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        mut self,
+        _: &str,
+        _: u32,
+        variant: &'static str,
+        value: &T,
+    ) -> Walked {
+        self.name(variant);
+        self.part(value).map(|_| false)
+    }
+
+    fn serialize_seq(mut self, _: Option<usize>) -> Result<Self, Error> {
+        self.step("sequence");
+        Ok(self)
+    }
+
+    fn serialize_map(mut self, _: Option<usize>) -> Result<Self, Error> {
+        self.step("map");
+        Ok(self)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Self, Error> {
+        Ok(self)
+    }
+
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self, Error> {
+        Ok(self)
+    }
+
+    fn serialize_struct(mut self, _: &str, _: usize) -> Result<Self, Error> {
+        self.step("struct");
+        Ok(self)
+    }
+
+    fn serialize_tuple_variant(
+        mut self,
+        _: &str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Result<Self, Error> {
+        self.name(variant);
+        Ok(self)
+    }
+
+    fn serialize_struct_variant(
+        mut self,
+        _: &str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Result<Self, Error> {
+        self.name(variant);
+        Ok(self)
+    }
+}
+
+/// Implements the traits for unnamed parts, of which each may first take a step.
+macro_rules! elements {
+    ($($trait:ident { $($method:ident $($step:literal)?),* })*) => {$(
+        impl ser::$trait for Walker<'_> {
+            type Ok = bool;
+            type Error = Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+                $(self.step($step);)?
+                self.part(value).map(drop)
+            })*
+
+            fn end(self) -> Walked {
+                Ok(false)
+            }
+        }
+    )*};
+}
+
+elements! {
+    SerializeSeq { serialize_element }
+    SerializeMap { serialize_key, serialize_value }
+    SerializeTuple { serialize_element "next" }
+    SerializeTupleStruct { serialize_field "next" }
+    SerializeTupleVariant { serialize_field "next" }
+}
+
+macro_rules! fields {
+    ($($trait:ident),*) => {$(
+        impl ser::$trait for Walker<'_> {
+            type Ok = bool;
+            type Error = Error;
+
+            fn serialize_field<T>(&mut self, name: &'static str, value: &T) -> Result<(), Error>
+            where
+                T: Serialize + ?Sized,
+            {
+                self.name(name);
+                self.part(value).map(drop)
+            }
+
+            fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
+                self.shape.skipped = Some(name);
+                Ok(())
+            }
+
+            fn end(self) -> Walked {
+                Ok(false)
+            }
+        }
+    )*};
+}
+
+fields!(SerializeStruct, SerializeStructVariant);
