@@ -13,6 +13,10 @@ struct FirstSteps;
 struct Actors;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/actor-states.md")]
+struct ActorStates;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/supervision.md")]
 struct Supervision;
 
