@@ -289,7 +289,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     fn fingerprint(&self) -> Option<u128> {
-        Draft::of(&self.actor).ok()?.fingerprint()
+        Draft::of(&self.actor).fingerprint
     }
 
     fn is_stored(&self, fingerprint: Option<u128>) -> bool {
@@ -313,7 +313,7 @@ impl<A: ClusterActor> Instance<A> {
 
     /// Stores or deletes the state. Meanwhile, the host does not mistake the actor for a hung one.
     async fn save(&mut self, draft: Option<Draft>, urgency: Urgency) -> ActorResult {
-        let fingerprint = draft.as_ref().and_then(Draft::fingerprint);
+        let fingerprint = draft.as_ref().and_then(|draft| draft.fingerprint);
         let prefers_legacy = matches!(self.layout, None | Some(Layout::Legacy))
             && self.slot.deployment().has_old_host;
         let value = draft.map(|draft| draft.encode(&self.actor, prefers_legacy));
@@ -337,7 +337,7 @@ impl<A: ClusterActor> Instance<A> {
         match std::mem::replace(&mut self.runner.context.save, Save::Nothing) {
             Save::Nothing => {}
             Save::Checkpoint => {
-                let draft = Draft::of(&self.actor).map_err(boxed)?;
+                let draft = Draft::of(&self.actor);
                 Box::pin(self.save(Some(draft), Urgency::Checkpoint)).await?;
             }
             Save::Delete => {
@@ -350,8 +350,8 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
-        let draft = Draft::of(&self.actor).map_err(boxed)?;
-        if !self.is_stored(draft.fingerprint()) {
+        let draft = Draft::of(&self.actor);
+        if !self.is_stored(draft.fingerprint) {
             return self.save(Some(draft), urgency).await;
         }
         self.activity.is_saved.store(true, Ordering::Relaxed);
@@ -385,8 +385,10 @@ impl<A: ClusterActor> Instance<A> {
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
         self.actor.stop(&mut self.runner.context).await?;
         self.activity.is_saved.store(false, Ordering::Relaxed);
-        if self.runner.context.save == Save::Delete {
-            self.save_as_requested().await?;
+        match self.runner.context.save {
+            Save::Nothing => {}
+            Save::Checkpoint => self.converted = None,
+            Save::Delete => self.save_as_requested().await?,
         }
         Ok(self.save_for_handover().await?)
     }

@@ -186,7 +186,8 @@ impl Slot {
             }
         }
         // Release 0.1.3 does not know that the type is external, but refuses an unknown format.
-        let remainder = deployment.has_old_host.then(|| Value::from(vec![MOVING]));
+        let needs_mark = deployment.has_old_host && (row.is_none() || value.is_some());
+        let remainder = needs_mark.then(|| Value::from(vec![MOVING]));
         if value != remainder {
             self.save(remainder, Urgency::Checkpoint).await?;
         }

@@ -82,6 +82,11 @@ impl Walker<'_> {
         }
     }
 
+    fn variant(&mut self, index: u32, name: &'static str) {
+        self.path = self.path.wrapping_add(index.into());
+        self.name(name);
+    }
+
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
         value.serialize(Walker {
             shape: self.shape,
@@ -142,19 +147,19 @@ impl Serializer for Walker<'_> {
         value.serialize(self)
     }
 
-    fn serialize_unit_variant(mut self, _: &str, _: u32, variant: &'static str) -> Walked {
-        self.name(variant);
+    fn serialize_unit_variant(mut self, _: &str, index: u32, variant: &'static str) -> Walked {
+        self.variant(index, variant);
         Ok(false)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         mut self,
         _: &str,
-        _: u32,
+        index: u32,
         variant: &'static str,
         value: &T,
     ) -> Walked {
-        self.name(variant);
+        self.variant(index, variant);
         self.part(value).map(|_| false)
     }
 
@@ -184,22 +189,22 @@ impl Serializer for Walker<'_> {
     fn serialize_tuple_variant(
         mut self,
         _: &str,
-        _: u32,
+        index: u32,
         variant: &'static str,
         _: usize,
     ) -> Result<Self, Error> {
-        self.name(variant);
+        self.variant(index, variant);
         Ok(self)
     }
 
     fn serialize_struct_variant(
         mut self,
         _: &str,
-        _: u32,
+        index: u32,
         variant: &'static str,
         _: usize,
     ) -> Result<Self, Error> {
-        self.name(variant);
+        self.variant(index, variant);
         Ok(self)
     }
 }

@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use rmp::decode::{read_array_len, read_map_len, read_str_from_slice};
+use rmp::decode::{read_array_len, read_map_len, read_str_from_slice, read_str_len};
 use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -19,93 +19,121 @@ use crate::label::Label;
 
 /// A MessagePack extension value.
 const POISON: &[u8] = &[0xd4, 0x7f, 0];
-/// The number of places at which one field of one kind of struct is tried.
-const PROBES_MAX: usize = 64;
-const TUPLE_LEN_MAX: u32 = 16;
+/// The number of places at which one field of one kind of struct is tried, and of further places
+/// with a new tag. Without a bound, an alias in a long list would take quadratic time.
+const PROBES_MAX: usize = 32;
+
+/// The position of a value.
+#[derive(Clone, Copy, Default)]
+struct Place {
+    /// A hash of the keys and indices that lead to it.
+    path: u64,
+    /// A hash of the first values of the enclosing maps that are strings, as the tag of an enum is.
+    tag: u64,
+}
+
+impl Place {
+    fn at(self, key: &[u8]) -> Self {
+        let path = xxh3_64_with_seed(key, self.path);
+        Self { path, ..self }
+    }
+}
 
 /// An entry of a map whose key is a string.
 struct Field<'a> {
     name: &'a str,
     value: Range<usize>,
-    /// A hash of the names that lead to its map.
+    place: Place,
+    /// The path of its map, and a hash of all names in that.
     parent: u64,
-    /// A hash of its positions in the arrays that are short enough to be tuples.
-    position: u32,
-    /// A hash of all names in its map.
     siblings: u64,
-    /// The first value of its map if that is a string, as the tag of an enum is.
-    tag: Option<&'a str>,
 }
 
-impl Field<'_> {
-    fn path(&self) -> u64 {
-        xxh3_64_with_seed(self.name.as_bytes(), self.parent)
-    }
-}
-
-fn string(bytes: &[u8]) -> Option<&str> {
-    read_str_from_slice(bytes).ok().map(|(text, _)| text)
-}
-
-/// Collects the fields of the value at `start`, and returns its end. The depth is bounded, because
-/// the bytes have been decoded or encoded before.
-fn walk<'a>(
+/// A reader of MessagePack. The depth is bounded, because the bytes were decoded or encoded before.
+struct Reader<'a> {
     bytes: &'a [u8],
-    start: usize,
-    path: u64,
-    position: u32,
-    fields: &mut Vec<Field<'a>>,
-) -> Option<usize> {
-    let mut rest = &bytes[start..];
-    if let Ok(len) = read_array_len(&mut rest) {
-        let first = bytes.len() - rest.len();
-        return (0..len).try_fold(first, |next, index| {
-            let position = if len <= TUPLE_LEN_MAX {
-                position.wrapping_mul(TUPLE_LEN_MAX).wrapping_add(index)
-            } else {
-                position
-            };
-            walk(bytes, next, path, position, fields)
-        });
-    }
-    rest = &bytes[start..];
-    let Ok(len) = read_map_len(&mut rest) else {
-        rest = &bytes[start..];
-        IgnoredAny::deserialize(&mut rmp_serde::Deserializer::new(&mut rest)).ok()?;
-        return Some(bytes.len() - rest.len());
-    };
-    let mut end = bytes.len() - rest.len();
-    let mut entries = Vec::new();
-    for _ in 0..len {
-        let name = string(&bytes[end..]);
-        let value = walk(bytes, end, path, position, fields)?;
-        let inner = name.map_or(path, |name| xxh3_64_with_seed(name.as_bytes(), path));
-        end = walk(bytes, value, inner, position, fields)?;
-        entries.extend(name.map(|name| (name, value..end)));
-    }
-    let siblings = entries
-        .iter()
-        .fold(0, |all, (name, _)| all ^ xxh3_64(name.as_bytes()));
-    let tag = entries
-        .first()
-        .and_then(|(_, value)| string(&bytes[value.start..]));
-    fields.extend(entries.into_iter().map(|(name, value)| Field {
-        name,
-        value,
-        parent: path,
-        position,
-        siblings,
-        tag,
-    }));
-    Some(end)
+    offset: usize,
+    /// `None` if only the summary is needed.
+    fields: Option<Vec<Field<'a>>>,
 }
 
-fn fields_of(bytes: &[u8]) -> Result<Vec<Field<'_>>, Label> {
-    let mut fields = Vec::new();
-    if walk(bytes, 0, 0, 0, &mut fields) != Some(bytes.len()) {
-        return Err("other bytes follow the value".into());
+impl<'a> Reader<'a> {
+    /// Returns the summary of a whole value, and its fields if they are requested.
+    fn read(bytes: &'a [u8], collects: bool) -> Result<(u64, Vec<Field<'a>>), Label> {
+        let mut reader = Self {
+            bytes,
+            offset: 0,
+            fields: collects.then(Vec::new),
+        };
+        let summary = reader
+            .value(Place::default())
+            .filter(|_| reader.offset == bytes.len());
+        let summary = summary.ok_or("other bytes follow the value")?;
+        Ok((summary, reader.fields.unwrap_or_default()))
     }
-    Ok(fields)
+
+    fn take<T, E>(&mut self, read: impl FnOnce(&mut &'a [u8]) -> Result<T, E>) -> Option<T> {
+        let mut rest = &self.bytes[self.offset..];
+        let value = read(&mut rest).ok()?;
+        self.offset = self.bytes.len() - rest.len();
+        Some(value)
+    }
+
+    fn peek_string(&self) -> Option<&'a str> {
+        let (text, _) = read_str_from_slice(&self.bytes[self.offset..]).ok()?;
+        Some(text)
+    }
+
+    /// Reads a value, and returns a hash of its structure and strings that ignores their order.
+    fn value(&mut self, place: Place) -> Option<u64> {
+        if let Some(text) = self.peek_string() {
+            self.take(read_str_len)?;
+            self.offset += text.len();
+            Some(xxh3_64(text.as_bytes()))
+        } else if let Some(len) = self.take(read_map_len) {
+            self.map(len, place)
+        } else if let Some(len) = self.take(read_array_len) {
+            (0..len).try_fold(1_u64, |sum, index| {
+                Some(sum.wrapping_add(self.value(place.at(&index.to_le_bytes()))?))
+            })
+        } else {
+            self.take(|rest| IgnoredAny::deserialize(&mut rmp_serde::Deserializer::new(rest)))?;
+            Some(0)
+        }
+    }
+
+    fn map(&mut self, len: u32, mut place: Place) -> Option<u64> {
+        let mut sum = 0_u64;
+        let mut siblings = 0;
+        let mut entries = Vec::new();
+        for index in 0..len {
+            let name = self.peek_string().filter(|_| self.fields.is_some());
+            let key_start = self.offset;
+            let key = self.value(place.at(&index.to_le_bytes()))?;
+            let start = self.offset;
+            if index == 0
+                && let Some(tag) = self.peek_string()
+            {
+                place.tag = xxh3_64_with_seed(tag.as_bytes(), place.tag);
+            }
+            let inner = place.at(&self.bytes[key_start..start]);
+            let value = self.value(inner)?;
+            sum = sum.wrapping_add(xxh3_64_with_seed(&value.to_le_bytes(), key));
+            siblings ^= key;
+            entries.extend(name.map(|name| (name, start..self.offset, inner)));
+        }
+        if let Some(fields) = &mut self.fields {
+            let parent = place.path;
+            fields.extend(entries.into_iter().map(|(name, value, place)| Field {
+                name,
+                value,
+                place,
+                parent,
+                siblings,
+            }));
+        }
+        Some(xxh3_64(&sum.to_le_bytes()))
+    }
 }
 
 /// Compares a stored state with its encoding after it was decoded. `decodes_alike` returns whether
@@ -115,39 +143,42 @@ pub(super) fn compare(
     encoded: &[u8],
     decodes_alike: &dyn Fn(&[u8]) -> bool,
 ) -> Result<Layout, Label> {
-    if stored == encoded {
+    if stored == encoded || Reader::read(stored, false)?.0 == Reader::read(encoded, false)?.0 {
         return Ok(Layout::Current);
     }
-    let before = fields_of(stored)?;
-    // For each path and each set of names, the number of fields that are gone.
-    let mut paths = SortedMap::<u64, isize>::new();
+    let (_, before) = Reader::read(stored, true)?;
+    let (_, after) = Reader::read(encoded, true)?;
+    let paths = SortedSet::from_iter(
+        after
+            .iter()
+            .flat_map(|field| [field.parent, field.place.path]),
+    );
+    // For each set of names, the number of fields that are gone.
     let mut sets = SortedMap::<u64, isize>::new();
-    for (fields, step) in [(&before, 1), (&fields_of(encoded)?, -1)] {
+    for (fields, step) in [(&before, 1), (&after, -1)] {
         for field in fields {
-            *paths.entry(field.path()).or_default() += step;
             *sets.entry(field.siblings).or_default() += step;
         }
     }
-    let is_gone = |path: u64| paths.get(&path).is_some_and(|count| *count > 0);
-    let mut probed = SortedMap::<_, SortedSet<_>>::new();
+    let mut probed = SortedMap::<_, (usize, SortedSet<u64>)>::new();
     // An outer field comes after those inside it, and is the better one to name.
     for field in before.iter().rev() {
-        let is_under_alias = is_gone(field.parent) && sets[&field.siblings] <= 0;
-        if !is_gone(field.path()) || is_under_alias {
+        let is_under_alias = !paths.contains(&field.parent) && sets[&field.siblings] <= 0;
+        if paths.contains(&field.place.path) || is_under_alias {
             continue;
         }
-        let places = probed.entry((field.name, field.siblings)).or_default();
-        if places.len() < PROBES_MAX
-            && places.insert((field.parent, field.position, field.tag))
-            && decodes_alike(
-                &[
-                    &stored[..field.value.start],
-                    POISON,
-                    &stored[field.value.end..],
-                ]
-                .concat(),
-            )
-        {
+        let (count, tags) = probed.entry((field.name, field.siblings)).or_default();
+        *count += 1;
+        let has_new_tag = tags.len() < PROBES_MAX && tags.insert(field.place.tag);
+        let poisoned = || {
+            [
+                &stored[..field.value.start],
+                POISON,
+                &stored[field.value.end..],
+            ]
+            .concat()
+        };
+        if (*count <= PROBES_MAX || has_new_tag) && decodes_alike(&poisoned()) {
             let name = truncated(field.name);
             return Err(format!(
                 "the stored field {name:?} would be dropped: keep it, or raise `STATE_VERSION` and \
@@ -156,10 +187,5 @@ pub(super) fn compare(
             .into());
         }
     }
-    let is_same = paths.values().all(|count| *count == 0);
-    Ok(if is_same {
-        Layout::Current
-    } else {
-        Layout::Other
-    })
+    Ok(Layout::Other)
 }

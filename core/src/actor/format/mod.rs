@@ -18,9 +18,10 @@ use std::any::type_name;
 use std::borrow::Cow;
 use std::fmt;
 
+use rmp::Marker;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_128_with_seed;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::definition::{ActorResult, ClusterActor};
 use crate::cluster::{self, STATE_LEN_MAX, Shape, catch_errors, encode_loadable, encode_state};
@@ -146,11 +147,16 @@ fn to_named(state: &impl Serialize) -> Result<Vec<u8>, Label> {
     result.map(|()| bytes)
 }
 
+fn from_named_quickly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
+    let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
+    catch_errors(|| T::deserialize(&mut deserializer))
+}
+
+/// Decodes a body. After an error, it does so again to find the path to the field, which is slow.
 fn from_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    let deserializer = || rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
-    // Tracking the path to a field is slow, so it is only done to explain an error.
-    catch_errors(|| T::deserialize(&mut deserializer()))
-        .or_else(|_| catch_errors(|| serde_path_to_error::deserialize(&mut deserializer())))
+    let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
+    from_named_quickly(bytes)
+        .or_else(|_| catch_errors(|| serde_path_to_error::deserialize(&mut deserializer)))
 }
 
 /// Fails if decoding `stored` as `state` has dropped a field.
@@ -160,7 +166,7 @@ fn check_fields<T: Serialize + DeserializeOwned>(
 ) -> Result<Layout, Label> {
     let digest = |state: &T| Shape::of(state).map(|shape| shape.digest);
     let decodes_alike =
-        |bytes: &[u8]| from_named(bytes).is_ok_and(|other| digest(&other) == digest(state));
+        |bytes: &[u8]| from_named_quickly(bytes).is_ok_and(|other| digest(&other) == digest(state));
     fields::compare(stored, &to_named(state)?, &decodes_alike)
 }
 
@@ -186,24 +192,32 @@ pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label
 
 /// A state's contents at one moment, from which its stored value is derived.
 pub(super) struct Draft {
-    shape: Shape,
+    nested_nulls: usize,
     named: Result<Vec<u8>, Label>,
+    /// A hash that changes with the state, if there is one.
+    pub(super) fingerprint: Option<u128>,
 }
 
 impl Draft {
-    pub(super) fn of(actor: &impl ClusterActor) -> Result<Self, Label> {
-        let shape =
-            Shape::of(actor).map_err(|problem| format!("cannot store the state: {problem}"))?;
-        Ok(Self {
-            shape,
-            named: to_named(actor),
-        })
-    }
-
-    /// Returns a hash that changes with the state, if there is one.
-    pub(super) fn fingerprint(&self) -> Option<u128> {
-        let named = self.named.as_ref().ok()?;
-        Some(xxh3_128_with_seed(named, self.shape.digest))
+    pub(super) fn of(actor: &impl ClusterActor) -> Self {
+        let named = to_named(actor);
+        let may_have_null = named
+            .as_ref()
+            .is_ok_and(|bytes| bytes.contains(&Marker::Null.to_u8()));
+        let nested_nulls = if may_have_null {
+            Shape::of(actor).map_or(0, |shape| shape.nested_nulls)
+        } else {
+            0
+        };
+        let fingerprint = match &named {
+            Ok(bytes) if nested_nulls == 0 => Some(xxh3_128(bytes)),
+            Ok(_) | Err(_) => encode_loadable(actor).ok().map(|bytes| !xxh3_128(&bytes)),
+        };
+        Self {
+            nested_nulls,
+            named,
+            fingerprint,
+        }
     }
 
     /// Returns a value that [`decode`] accepts. `actor` must be unchanged.
@@ -246,15 +260,12 @@ impl Draft {
     fn named_body<A: ClusterActor>(self) -> Result<(Body, Vec<u8>), Label> {
         let named = self.named?;
         let copy: A = from_named(&named)?;
-        let shape = Shape::of(&copy)?;
-        if shape.nested_nulls < self.shape.nested_nulls {
+        if self.nested_nulls > 0 && Shape::of(&copy)?.nested_nulls < self.nested_nulls {
             return Err(
                 "an `Option` that contains a null, as `Some(None)` does, would be `None`".into(),
             );
         }
-        if shape.digest != self.shape.digest {
-            check_fields(&named, &copy)?;
-        }
+        check_fields(&named, &copy)?;
         if named.len() <= BODY_LEN_MAX {
             return Ok((Body::Named, named));
         }
@@ -276,5 +287,5 @@ fn positional_body<A: ClusterActor>(actor: &A) -> Option<(Body, Vec<u8>)> {
 
 /// Encodes a state in the current format.
 pub(super) fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
-    Draft::of(actor)?.encode(actor, false)
+    Draft::of(actor).encode(actor, false)
 }

@@ -49,6 +49,10 @@ data! {
     }
     #[serde(tag = "type")] enum Tagged<T> { #[default] Neither, Card(First), Invoice(T) }
     #[serde(untagged)] enum Untagged { #[default] Neither, Short(Replaced), Long(First) }
+    #[serde(tag = "t", content = "c")] enum Adjacent<T, U> { #[default] Neither, In(T), Out(U) }
+    #[serde(untagged)] enum Loose { X { #[serde(default)] x: u8 }, Y { y: u8 }, #[default] Neither }
+    enum Door { #[default] #[serde(alias = "Ajar")] Open, Shut }
+    enum Gate { #[default] Shut, Open }
     enum Status { #[default] #[serde(skip)] Charging, Paid, Refunded }
 }
 
@@ -84,7 +88,7 @@ fn both_versions_have_a_fixed_encoding() {
         *encode(&state).unwrap(),
         *b"\x02\x01\x00\x82\xa6credit\xcd\x03\xe8\xa4debt\x07"
     );
-    let legacy = Draft::of(&state).unwrap().encode(&state, true).unwrap();
+    let legacy = Draft::of(&state).encode(&state, true).unwrap();
     assert_eq!(*legacy, [1, 0xe8, 7, 7]);
     let (copy, layout) = decode::<State<First>>(&legacy).unwrap();
     assert_eq!((copy.0, layout), (FIRST, Layout::Legacy));
@@ -208,4 +212,44 @@ fn state_that_would_change_when_it_is_loaded_is_not_encoded() {
     assert_refused(encode_loadable(&Status::Paid), "a variant would change");
     assert_refused(encode_loadable(&Sparse::default()), "omits `address`");
     assert_refused(encode_loadable(&json!(1)), "could not be loaded");
+}
+
+#[test]
+fn field_that_one_variant_has_lost_is_found_among_others_that_have_it() {
+    let mut entries = vec![Adjacent::Out(FIRST); 300];
+    entries[150] = Adjacent::In(FIRST);
+    assert_refused(
+        reread::<Vec<Adjacent<Replaced, First>>>(entries.clone()),
+        "credit",
+    );
+    assert_refused(
+        reread::<Vec<Adjacent<Replaced, Renamed>>>(entries),
+        "credit",
+    );
+    let moved = json!([{ "t": "In", "c": { "points": 9 } }, { "t": "Out", "c": { "debt": 1 } }]);
+    assert_refused(reread::<Vec<Adjacent<Sparse, Replaced>>>(moved), "points");
+    assert_refused(
+        encode(&State(Flat {
+            id: 1,
+            inner: Loose::Y { y: 5 },
+        })),
+        "\"y\"",
+    );
+}
+
+#[test]
+fn state_with_a_renamed_variant_is_outdated() {
+    let value = encode(&State("Ajar".to_owned())).unwrap();
+    assert_eq!(decode::<State<Door>>(&value).unwrap().1, Layout::Other);
+}
+
+#[test]
+fn positions_of_variants_and_nested_options_are_distinguished() {
+    let doors = (vec![Door::Open, Door::Shut], Some(()));
+    assert_refused(reread::<(Vec<Gate>, Option<()>)>(doors), "by position");
+    let fingerprint = |options| Draft::of(&State(options)).fingerprint;
+    assert_ne!(
+        fingerprint(vec![Some(()), None]),
+        fingerprint(vec![None, Some(())])
+    );
 }
