@@ -113,6 +113,17 @@ pub(super) struct LocalState {
     spare_timer: Mutex<Timer>,
 }
 
+/// A guard that withdraws a request to stop that the mailbox has not accepted.
+struct PendingStop<'a>(Option<&'a LocalState>);
+
+impl Drop for PendingStop<'_> {
+    fn drop(&mut self) {
+        if let Some(local) = self.0 {
+            local.stop_requests.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
 enum Route<A: Actor> {
     Local(Address<Envelope<A>>, Arc<LocalState>),
     Cluster(Arc<dyn Remote<A>>),
@@ -208,10 +219,14 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// See [`call`](Self::call).
     pub async fn stop(&self) -> Result<(), ActorError> {
-        if let Route::Local(_, local) = &self.route {
-            local.stop_requests.fetch_add(1, Ordering::Relaxed);
-        }
-        self.deliver(Envelope::Stop).await
+        let Route::Local(_, local) = &self.route else {
+            return self.deliver(Envelope::Stop).await;
+        };
+        local.stop_requests.fetch_add(1, Ordering::Relaxed);
+        let mut pending = PendingStop(Some(local));
+        self.deliver(Envelope::Stop).await?;
+        pending.0.take();
+        Ok(())
     }
 
     async fn deliver(&self, envelope: Envelope<A>) -> Result<(), ActorError> {

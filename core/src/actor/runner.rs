@@ -51,7 +51,9 @@ impl<A: Actor> Responder<A> {
 pub(super) struct Runner<A: Actor> {
     pub(super) context: ActorContext<A>,
     pub(super) mailbox: Mailbox<Envelope<A>>,
-    /// Set for a cluster actor, whose mailbox ends with this instance.
+    /// Whether the mailbox ends with this instance.
+    owns_mailbox: bool,
+    /// Set for a cluster actor.
     activity: Option<Arc<Activity>>,
     /// The reason of an exit request, and the number of messages that were accepted before it.
     exit: Option<Box<(ExitReason, usize)>>,
@@ -70,6 +72,7 @@ impl<A: Actor> Runner<A> {
         Self {
             context,
             mailbox,
+            owns_mailbox: activity.is_some(),
             activity,
             exit: None,
             burst: 0,
@@ -91,13 +94,19 @@ impl<A: Actor> Runner<A> {
         task: &mut task::Context<'_>,
     ) -> Poll<Result<Option<Request<A>>, ExitReason>> {
         while let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
+            let is_final = self.context.node().stopping().is_final();
             match signal {
-                Signal::Exit {
-                    reason,
-                    linked: false,
-                    ..
-                } if self.exit.is_none() => {
-                    self.exit = Some(Box::new((reason, self.mailbox.len())));
+                Signal::Exit { reason, linked, .. }
+                    if !linked || is_final && matches!(reason, ExitReason::Shutdown(_)) =>
+                {
+                    if is_final {
+                        // No later instance would handle further messages.
+                        self.owns_mailbox = true;
+                        self.mailbox.close();
+                        self.exit = None;
+                    }
+                    self.exit
+                        .get_or_insert_with(|| Box::new((reason, self.mailbox.len())));
                 }
                 Signal::Exit {
                     reason,
@@ -184,11 +193,10 @@ impl<A: Actor> Runner<A> {
 impl<A: Actor> Drop for Runner<A> {
     fn drop(&mut self) {
         let own = std::iter::from_fn(|| self.context.take_own_message()).count();
-        let owns_mailbox = self.activity.is_some();
-        if owns_mailbox {
+        if self.owns_mailbox {
             self.mailbox.close();
         }
-        let left = std::iter::from_fn(|| owns_mailbox.then(|| self.mailbox.try_receive())?);
+        let left = std::iter::from_fn(|| self.owns_mailbox.then(|| self.mailbox.try_receive())?);
         let actor = || self.context.path().clone();
         let dropped = reject(Some(self.context.node()), actor, left, own);
         if let Some(activity) = &self.activity {

@@ -162,7 +162,8 @@ pub enum ChildError {
     #[error("{0} was undrained before it had handed over its children")]
     Undrained(NodeId),
     /// The node is drained, but this child, and possibly others, failed or was killed before its
-    /// handover was complete. It restarts from its stored state.
+    /// handover was complete. It restarts from its stored state. Each drain of the node fails like
+    /// this until it is undrained.
     #[error(
         "the node is drained, but {0} did not complete its handover, and may have lost changes or \
          messages: see the node's incidents"

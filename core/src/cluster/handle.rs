@@ -484,7 +484,7 @@ impl Cluster {
             .is_some_and(Directory::is_isolated)
     }
 
-    /// Hands over the children of this stopping node, unless that has begun before.
+    /// Hands over the children of this stopping node.
     pub(crate) async fn close(&self) {
         if let Some(directory) = &self.0.directory {
             directory.close().await;

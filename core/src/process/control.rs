@@ -206,7 +206,17 @@ impl Control {
 
     /// Records that the body receives a signal.
     fn read(&self, signal: Signal) -> Signal {
-        if let Some(process) = signal.exited() {
+        let Some(process) = signal.exited() else {
+            return signal;
+        };
+        // A body may ignore a monitor, and exit before another thread has queued the child's exit.
+        let is_early = matches!(signal, Signal::Down { .. }) && {
+            let state = self.state.lock();
+            let mut queued = state.signals.iter();
+            state.unread.contains_key(&process)
+                && queued.all(|other| other.exited() != Some(process))
+        };
+        if !is_early {
             self.record_read(process);
         }
         signal

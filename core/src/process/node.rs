@@ -467,10 +467,12 @@ impl<R: Runtime> Node<R> {
         reason: &ExitReason,
         location: Option<&str>,
     ) {
+        let mut has_failed = reason.is_abnormal();
         for exit in control.take_all_unread() {
+            has_failed = true;
             self.failure(exit).report(Severity::Error);
         }
-        if reason.is_abnormal() && control.must_finish() {
+        if has_failed && control.must_finish() {
             self.0.stop.count(|losses| losses.processes += 1);
         }
         // Run the hooks before the exit is observable, and without the table lock, which a
@@ -538,6 +540,18 @@ impl Drop for Unwatch {
     }
 }
 
+/// A guard that stops a top-level process if the stop's hook kills its own caller, so that the code
+/// that waits for that process can complete the stop.
+struct ExitOnDrop<'a>(&'a Node, Option<ProcessId>);
+
+impl Drop for ExitOnDrop<'_> {
+    fn drop(&mut self) {
+        if let Some(root) = self.1 {
+            self.0.exit(root, &ExitReason::SHUTDOWN);
+        }
+    }
+}
+
 /// Non-generic parts, compiled once for all runtime types.
 impl Node {
     fn stop_within(self, limit: Duration) -> BoxFuture<'static, bool> {
@@ -548,8 +562,12 @@ impl Node {
             let mut roots = self.table().roots();
             while let Some(root) = roots.pop() {
                 if let Some(hook) = &hook {
+                    let is_process = current(self.table_address()).is_some();
+                    let mut guard = ExitOnDrop(&self, is_process.then_some(root));
                     hook.before_stop(root, limit).await;
+                    guard.1 = None;
                 }
+                self.0.stop.set_final();
                 let mut exited = self.watch(root, Watcher::Stop);
                 self.exit(root, &ExitReason::SHUTDOWN);
                 let mut wait = limit;

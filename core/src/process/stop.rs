@@ -28,6 +28,7 @@ pub(crate) trait StopHook: Send + Sync {
 struct State {
     limit: Option<Duration>,
     losses: Losses,
+    is_final: bool,
     hook: Option<Weak<dyn StopHook>>,
     extensions: usize,
     /// Whether an extension has ended since the last timeout.
@@ -53,6 +54,15 @@ impl Stop {
     /// Returns the timeout of each step, if the stop has begun.
     pub(crate) fn limit(&self) -> Option<Duration> {
         self.0.lock().limit
+    }
+
+    /// Returns `true` once the supervision trees are stopping, so that they restart no process.
+    pub(crate) fn is_final(&self) -> bool {
+        self.0.lock().is_final
+    }
+
+    pub(super) fn set_final(&self) {
+        self.0.lock().is_final = true;
     }
 
     /// Adds to the losses, if the stop has begun. The caller reports their cause.

@@ -34,11 +34,12 @@ pub(super) struct Closing {
 }
 
 impl Directory {
-    /// Runs the first round, unless it has begun before.
+    /// Runs the first round, or waits for the current one.
     pub(in crate::cluster) async fn close(&self) {
         if self.view.lock().closing.round == 0 {
-            self.run_round().await;
+            self.begin_round();
         }
+        self.end_of_round().await;
     }
 
     /// Runs rounds until no child is started again.
@@ -49,12 +50,12 @@ impl Directory {
                 return;
             }
             self.runtime().sleep(DELIVERY_TIME).await;
-            self.run_round().await;
+            self.begin_round();
+            self.end_of_round().await;
         }
     }
 
-    /// Returns when the round is complete, or the host has given up its lease.
-    async fn run_round(&self) {
+    fn begin_round(&self) {
         let host = {
             let mut view = self.view.lock();
             view.closing.round += 1;
@@ -62,6 +63,10 @@ impl Directory {
             view.take_host_waker()
         };
         host.into_iter().for_each(Waker::wake);
+    }
+
+    /// Returns when the round is complete, or the host has given up its lease.
+    async fn end_of_round(&self) {
         let is_over =
             |view: &View| view.changed.is_none() || view.closing.completed == view.closing.round;
         self.until(is_over).await;

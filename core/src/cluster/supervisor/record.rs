@@ -199,6 +199,10 @@ pub(super) fn lost_key(node: NodeId) -> store::Key {
     format!("{LOST}{}", node.0).into()
 }
 
+pub(super) fn loss_mark(node: NodeId, child: &Key) -> Operation {
+    Operation::put(lost_key(node), child_key(child).as_bytes().to_vec())
+}
+
 pub(super) fn parse_drained_key(key: &[u8]) -> Option<NodeId> {
     let node = str::from_utf8(key).ok()?.strip_prefix(DRAINED)?;
     node.parse().ok().map(NodeId)

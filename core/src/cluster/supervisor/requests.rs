@@ -229,29 +229,28 @@ impl<'a> Requests<'a> {
             .await?;
         self.catch_up(marked.revision).await;
         let mut remaining = Vec::new();
-        let mut crashed = None;
         // Each check visits all children, which is too slow for every change of the view.
         loop {
             let is_vacated = self.is_vacated(node)?;
-            crashed = crashed.or(self.find_crashed(node, &mut remaining));
+            if let Some(child) = self.find_unmarked_loss(node, &mut remaining) {
+                let mark = Transaction::of([record::loss_mark(node, &child)]);
+                self.store
+                    .transact_with_reserve(Reserve::Records, mark)
+                    .await?;
+            }
             if is_vacated {
                 break;
             }
             self.directory.runtime().sleep(RETRY_DELAY).await;
         }
         let mark = self.store.get(&lost).await?;
-        let marked = mark.and_then(|mark| record::parse_child_key(&mark.value));
-        let Some(child) = marked.or(crashed) else {
-            return Ok(());
-        };
-        // If this fails, the next drain reports the loss again.
-        drop(self.store.delete(KeyRange::key(lost)).await);
-        Err(ChildError::HandoverFailed(child))
+        let child = mark.and_then(|mark| record::parse_child_key(&mark.value));
+        child.map_or(Ok(()), |child| Err(ChildError::HandoverFailed(child)))
     }
 
-    /// Returns one of `children` whose host has gone without handing it over, and replaces them
-    /// with those that the node still has.
-    fn find_crashed(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {
+    /// Returns one of `children` that was interrupted on a host that cannot record this, because it
+    /// has crashed or is of an earlier release. Replaces them with those that the node still has.
+    fn find_unmarked_loss(&self, node: NodeId, children: &mut Vec<(Key, LeaseId)>) -> Option<Key> {
         let view = self.directory.view.lock();
         let here = view.children.iter().filter_map(|(key, stored)| {
             let owner = stored.record.owner?;
@@ -260,8 +259,14 @@ impl<'a> Requests<'a> {
         let before = std::mem::replace(children, here.collect());
         before.into_iter().find_map(|(key, owner)| {
             let record = &view.children.get(&key)?.record;
-            let is_interrupted = record.owner == Some(owner) || record.extension.was_interrupted;
-            (is_interrupted && !view.hosts.is_alive(owner)).then_some(key)
+            let host = view.hosts.record(owner);
+            let is_lost = if record.owner == Some(owner) {
+                host.is_none()
+            } else {
+                record.extension.was_interrupted
+                    && host.is_none_or(|host| host.extension.without_database.is_none())
+            };
+            is_lost.then_some(key)
         })
     }
 

@@ -34,7 +34,7 @@ enum SuspensionError {
     Store(#[source] Box<dyn Error + Send + Sync>),
     #[error("the store loses its quorum, and other nodes have not handed over within {0:?}")]
     TimedOut(Duration),
-    #[error("{0} other nodes lost states or messages when they handed over; see their incidents")]
+    #[error("at least {0} children of other nodes did not complete their handover")]
     Lost(usize),
 }
 
@@ -44,12 +44,36 @@ pub(super) async fn keep_quorum(directory: &Directory, departure: &Departure) {
     let runtime = directory.runtime();
     let is_last = has_other_hosts(directory) && departure(PROBE_LIMIT).await;
     runtime.sometimes("steadfast.cluster.stop_ends_the_quorum", is_last);
-    if is_last
-        && has_other_hosts(directory)
-        && let Err(error) = suspend(directory).await
-    {
-        let failure = directory.coordinator.node().failure(error);
-        failure.report(Severity::Warning);
+    if !is_last || !has_other_hosts(directory) {
+        return;
+    }
+    let others = {
+        let hosts = &directory.view.lock().hosts;
+        let is_other = |lease: &_| {
+            hosts
+                .record(*lease)
+                .is_some_and(|host| host.node != runtime.node())
+        };
+        Vec::from_iter(hosts.leases().filter(is_other))
+    };
+    let node = directory.node();
+    let marked = suspend(directory).await.unwrap_or_else(|error| {
+        node.failure(error).report(Severity::Warning);
+        0
+    });
+    // A host that has crashed, or was never suspended, still owns its children.
+    let lost = {
+        let view = directory.view.lock();
+        let owners = view
+            .children
+            .values()
+            .filter_map(|stored| stored.record.owner);
+        marked + owners.filter(|owner| others.contains(owner)).count()
+    };
+    if lost > 0 {
+        node.stopping().count(|losses| losses.states += lost);
+        node.failure(SuspensionError::Lost(lost))
+            .report(Severity::Warning);
     }
 }
 
@@ -58,10 +82,10 @@ fn has_other_hosts(directory: &Directory) -> bool {
     directory.view.lock().hosts.nodes().any(|node| node != own)
 }
 
-/// Waits for as long as another host has its lease. Each bounds its own handover.
-async fn suspend(directory: &Directory) -> Result<(), SuspensionError> {
+/// Waits for as long as another host has its lease. Each bounds its own handover. Returns the
+/// number of nodes that have lost work.
+async fn suspend(directory: &Directory) -> Result<usize, SuspensionError> {
     let runtime = directory.runtime();
-    let node = directory.coordinator.node();
     let store = directory.store().within(TTL);
     let lease = store.grant(TTL).await;
     let lease = lease
@@ -90,13 +114,8 @@ async fn suspend(directory: &Directory) -> Result<(), SuspensionError> {
     let marks = marks
         .map_err(|error| SuspensionError::Store(error.into()))?
         .entries;
-    let lost = marks
+    Ok(marks
         .iter()
         .filter(|mark| mark.mod_revision > put.revision)
-        .count();
-    if lost > 0 {
-        node.stopping().count(|losses| losses.states += lost);
-        return Err(SuspensionError::Lost(lost));
-    }
-    Ok(())
+        .count())
 }

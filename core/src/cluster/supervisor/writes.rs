@@ -170,8 +170,7 @@ impl Writes {
 
     /// Records, atomically with the next write, that a child of this node has lost work.
     pub(super) fn mark_loss(&mut self, node: NodeId, key: &Key) {
-        let child = record::child_key(key).as_bytes().to_vec();
-        self.batch.loss = Some(Operation::put(record::lost_key(node), child));
+        self.batch.loss = Some(record::loss_mark(node, key));
     }
 
     /// Adds an operation that needs no retry if it fails.

@@ -244,15 +244,10 @@ impl<R: Runtime, T> Task<R, T> {
         })
     }
 
-    /// Returns the task's failure to the caller. It is not lost if the caller has also
-    /// received it through the link.
+    /// Returns the task's failure to the caller, who then need not read the exit signal.
     fn returned(&self, failure: Failure<TaskError>) -> Unread<TaskError> {
-        if self.has_signalled() {
-            self.shared.node().record_read(self.caller, self.process);
-            Unread::new(failure.into_error())
-        } else {
-            failure.into_unread()
-        }
+        self.shared.node().record_read(self.caller, self.process);
+        failure.into_unread()
     }
 
     fn has_signalled(&self) -> bool {

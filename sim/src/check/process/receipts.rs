@@ -35,6 +35,8 @@ pub(super) struct Receipts {
     unreceived_exits: SortedMap<ProcessId, (ProcessId, String)>,
     /// The process whose exit is being published.
     last_exited: Option<ProcessId>,
+    /// The receiver and the exited link, if the latest evidence is their signal.
+    last_signal: Option<(ProcessId, ProcessId)>,
 }
 
 #[derive(Default)]
@@ -81,6 +83,7 @@ fn failure_text(reason: &ExitReason) -> Option<String> {
 impl Receipts {
     pub(super) fn audit(&mut self, evidence: &FailureEvidence) {
         use FailureEvidence as E;
+        let previous = self.last_signal.take();
         match evidence {
             E::Settling { .. } => {}
             E::Linked { failure, from } => {
@@ -106,7 +109,16 @@ impl Receipts {
             E::BodyFailed { process, text } => {
                 self.update(*process, |entry| entry.body_failures.push(text.clone()));
             }
-            E::Terminated(id) => self.update(*id, |entry| entry.is_terminated = true),
+            E::Terminated(id) => {
+                // The exit of a link has reached a process that it terminates.
+                let link = previous.filter(|(to, _)| to == id);
+                self.update(*id, |entry| {
+                    entry.is_terminated = true;
+                    if let Some((_, link)) = link {
+                        entry.unread_links.remove(&link);
+                    }
+                });
+            }
             E::Interrupted(id) => self.update(*id, |it| it.is_interrupted = true),
             E::BodyEnded(id) => self.update(*id, |it| it.body = Body::Ended),
             E::ValueReturned(id) => self.update(*id, |it| it.has_returned_value = true),
@@ -147,9 +159,11 @@ impl Receipts {
                 }
             }
             Some(_) | None => {
+                let link = exited.filter(|_| !receiver.is_terminated);
+                self.last_signal = link.map(|link| (to, link));
                 receiver
                     .unread_links
-                    .extend(exited.map(|link| (link, failure_text(reason))));
+                    .extend(link.map(|link| (link, failure_text(reason))));
                 self.signalled_by.extend(from);
                 self.discharge(reason);
             }
@@ -256,8 +270,7 @@ impl Receipts {
         self.reporters.remove(&id);
         self.last_exited = Some(id);
         for (link, text) in &process.unread_links {
-            // The signal terminates a process that does not trap exits.
-            let Some(text) = text.as_ref().filter(|_| !process.is_terminated) else {
+            let Some(text) = text else {
                 continue;
             };
             let detail = format!(
