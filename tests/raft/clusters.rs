@@ -264,6 +264,7 @@ fn directory_and_backup_of_format_1_are_read_completely() {
 #[test]
 fn directory_and_backup_of_format_2_are_read_completely() {
     read_release("6771922a", &[("k/", 450), ("big/", 12)]);
+    read_release("b4793d89", &[("steadfast-actors/", 200)]);
 }
 
 /// Opens the files of a release, and compares the number of keys under each prefix.

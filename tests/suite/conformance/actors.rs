@@ -1,19 +1,17 @@
 //! Actors on one simulated node and across a cluster.
 
-use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::panic::catch_unwind;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{
-    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore,
-    ClusterActor, MailboxLimit, child_spec,
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor, MailboxLimit,
+    child_spec,
 };
 use steadfast::cluster::{ChildLocation, Interruption, ReceiverError, Rejection};
-use steadfast::coordination::FencingToken;
 use steadfast::runtime::NodeId;
 use steadfast::supervision::{ChildSpec, Restart};
 use steadfast::{System, SystemBuilder};
@@ -25,10 +23,10 @@ use super::harness::{SECOND, SharedLog, assert_matches, has_incident};
 
 /// Replies with its balance, and logs its hooks.
 #[derive(Default, Serialize, Deserialize)]
-struct Account(u64);
+pub(super) struct Account(u64);
 
 #[derive(Serialize, Deserialize)]
-enum Request {
+pub(super) enum Request {
     Add(u64),
     /// Like `Add`, with a checkpoint.
     Deposit(u64),
@@ -42,7 +40,7 @@ enum Request {
     FailWithAnyhow,
 }
 
-const READ: Request = Request::Add(0);
+pub(super) const READ: Request = Request::Add(0);
 
 fn io_failure() -> io::Result<()> {
     Err(io::Error::other("the disk is gone"))
@@ -73,7 +71,11 @@ impl Actor for Account {
                 to.send(Request::Add(10)).await?;
                 self.0 -= 10;
             }
-            Request::Delete => context.delete(),
+            Request::Delete => {
+                context.delete();
+                // This must not cancel the deletion.
+                context.checkpoint();
+            }
             Request::Sleep(duration) => context.sleep(duration).await,
             Request::SetTimers(delay) => {
                 context.send_self(Request::Add(1))?;
@@ -112,15 +114,35 @@ impl ClusterActor for Account {
     const NAME: &str = "accounts";
 }
 
-fn hooks(world: &World) -> Vec<String> {
+pub(super) fn hooks(world: &World) -> Vec<String> {
     world.shared_state::<SharedLog<String>>().take()
 }
 
-fn one_node(name: &'static str) -> Test {
+/// Calls the accounts with these numbers concurrently.
+pub(super) async fn call_all(
+    system: &System,
+    numbers: Range<usize>,
+    request: fn() -> Request,
+) -> Vec<Result<u64, ActorError>> {
+    let call = |number: usize| async move {
+        let account = system.actor::<Account>(number.to_string()).unwrap();
+        account.call(request()).await
+    };
+    join_all(numbers.map(call)).await
+}
+
+pub(super) fn is_reported(world: &World, text: &str) -> bool {
+    world
+        .incidents()
+        .iter()
+        .any(|incident| incident.what.contains(text))
+}
+
+pub(super) fn one_node(name: &'static str) -> Test {
     short(name, 10).nodes(1).system(|builder| builder)
 }
 
-async fn spawn(world: &World) -> Result<(System, ActorRef<Account>), TestError> {
+pub(super) async fn spawn(world: &World) -> Result<(System, ActorRef<Account>), TestError> {
     let system = world.system(NodeId(1)).await;
     let account = system.spawn(Account::default).await?;
     Ok((system, account))
@@ -238,11 +260,15 @@ fn address_of_a_child_spec_accepts_messages_before_the_start() {
     });
 }
 
-fn cluster(name: &'static str, seconds: u32, settings: fn() -> ActorType<Account>) -> Test {
+pub(super) fn cluster(
+    name: &'static str,
+    seconds: u32,
+    settings: fn() -> ActorType<Account>,
+) -> Test {
     short(name, seconds).system(move |builder| builder.actors_with(settings()))
 }
 
-fn short_lived() -> ActorType<Account> {
+pub(super) fn short_lived() -> ActorType<Account> {
     ActorType::new().passivate_after(SECOND)
 }
 
@@ -310,106 +336,6 @@ fn deleted_actor_is_reset_and_leaves_no_stored_state() {
         assert_eq!(store.get("steadfast-actors/accounts/a").await?, None);
         account.call(READ).await?;
         assert_eq!(hooks(&world), ["New 0", "stop 0", "New 0"]);
-        Ok(())
-    });
-}
-
-/// The token and sequence number of a row, and its state.
-type Row = ((FencingToken, u64), Option<Vec<u8>>);
-
-#[derive(Default)]
-struct Database {
-    is_down: AtomicBool,
-    rows: Mutex<BTreeMap<String, Row>>,
-}
-
-struct Connection;
-
-impl Connection {
-    fn transact<T>(
-        body: impl FnOnce(&mut BTreeMap<String, Row>) -> ActorResult<T>,
-    ) -> ActorResult<T> {
-        let database = shared::<Database>();
-        if database.is_down.load(Relaxed) {
-            return Err("connection refused".into());
-        }
-        body(&mut database.rows.lock().unwrap())
-    }
-}
-
-impl CheckpointStore for Connection {
-    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
-        Self::transact(|rows| {
-            let row = rows.entry(key.into()).or_insert(((token, 0), None));
-            row.0 = row.0.max((token, 0));
-            Ok(row.1.clone())
-        })
-    }
-
-    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
-        Self::transact(|rows| {
-            for checkpoint in checkpoints {
-                let version = (checkpoint.token, checkpoint.sequence);
-                let row = rows.get_mut(checkpoint.key.as_str());
-                let row = row.filter(|row| row.0 <= version).ok_or("stale token")?;
-                *row = (version, checkpoint.state.clone());
-            }
-            Ok(())
-        })
-    }
-}
-
-#[test]
-fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
-    cluster("database", 20, || short_lived().checkpoints(Connection)).run(async |world| {
-        let all = systems(&world).await;
-        let database = world.shared_state::<Database>();
-        let active = all[0].actor::<Account>("active")?;
-        let new = all[0].actor::<Account>("new")?;
-        active.call(Request::Deposit(1)).await?;
-        database.is_down.store(true, Relaxed);
-        let recovers_at = world.time() + SECOND * 3;
-        let deposit = async |account: &ActorRef<Account>| {
-            let balance = account.call(Request::Deposit(2)).await;
-            assert!(world.time() >= recovers_at, "{balance:?}");
-            balance
-        };
-        let recover = async {
-            world.sleep_until(recovers_at).await;
-            database.is_down.store(false, Relaxed);
-        };
-        let balances = tokio::join!(biased; deposit(&active), deposit(&new), recover);
-        assert_eq!(balances, (Ok(3), Ok(2), ()));
-        let cluster = all[0].cluster()?;
-        assert!(world.until(LIMIT, || cluster.children().is_empty()).await);
-        assert_eq!(active.call(READ).await?, 3);
-        let stored = all[0]
-            .store()?
-            .get("steadfast-actors/accounts/active")
-            .await?;
-        assert_eq!(stored, None);
-        Ok(())
-    });
-}
-
-#[test]
-fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
-    let settings = || ActorType::new().checkpoints(Connection);
-    cluster("slow_checkpoint", 20, settings).run(async |world| {
-        let all = systems(&world).await;
-        let cluster = all[0].cluster()?;
-        let database = world.shared_state::<Database>();
-        let account = all[0].actor::<Account>("a")?;
-        account.call(Request::Add(1)).await?;
-        database.is_down.store(true, Relaxed);
-        account.send(Request::Deposit(2)).await?;
-        let recover = async {
-            world.sleep(SECOND * 8).await;
-            database.is_down.store(false, Relaxed);
-        };
-        let restart = cluster.restart_child(Account::NAME, "a", LIMIT);
-        tokio::join!(biased; restart, recover).0?;
-        assert_eq!(account.call(READ).await?, 3);
         Ok(())
     });
 }
@@ -504,15 +430,21 @@ fn actor_without_checkpoints_fails_the_linearizability_check() {
     assert!(report.contains("clients: linearizable"), "{report}");
 }
 
-/// Appends the given number of bytes to its state, and replies with the length.
+/// Appends the given number of bytes to its state, and replies with the length. [`CLEAR`] deletes it.
 #[derive(Default, Serialize, Deserialize)]
 struct Buffer(Vec<u8>);
+
+const CLEAR: usize = usize::MAX;
 
 impl Actor for Buffer {
     type Message = usize;
     type Reply = usize;
 
-    async fn handle(&mut self, len: usize, _: &mut ActorContext<Self>) -> ActorResult<usize> {
+    async fn handle(&mut self, len: usize, context: &mut ActorContext<Self>) -> ActorResult<usize> {
+        if len == CLEAR {
+            context.delete();
+            return Ok(0);
+        }
         self.0.resize(self.0.len() + len, 0);
         Ok(self.0.len())
     }
@@ -543,4 +475,58 @@ fn rebalancing_leaves_an_actor_whose_state_is_too_large_to_store() {
         }
         Ok(())
     });
+}
+
+#[test]
+fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
+    let test = short("used_reserve", 60)
+        .nodes(1)
+        .seeds(0..1)
+        .end_early()
+        .system(|builder| {
+            let builder = builder.nodes([1]).actors::<Buffer>();
+            builder.configure(|config| config.quota_bytes = Some(1 << 10))
+        });
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let buffer = |number: usize| all[0].actor::<Buffer>(format!("{number:03}"));
+        let lens = [[131_000; 32], [10; 32]].concat();
+        for (number, len) in lens.into_iter().chain([10; 32]).enumerate() {
+            buffer(number)?.call(len).await?;
+            buffer(number)?.stop().await?;
+            world.sleep(TENTH / 5).await;
+        }
+        let waiting = || all[0].cluster().unwrap().children().len();
+        assert!(waiting() > 5, "{}", waiting());
+        buffer(0)?.call(CLEAR).await?;
+        assert!(world.until(SECOND, || waiting() == 1).await);
+        Ok(())
+    });
+}
+
+#[test]
+fn failover_of_more_actors_than_the_store_admits_requests_fails_none() {
+    const COUNT: usize = 1_200;
+    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(3)), SECOND * 30)];
+    let test = short("large_failover", 60)
+        .seeds(0..1)
+        .end_early()
+        .faults(crash);
+    test.system(|builder| builder.actors_with(ActorType::<Account>::new().rebalance(0)))
+        .run(async |world| {
+            let all = systems(&world).await;
+            let cluster = all[0].cluster()?;
+            cluster.drain(NodeId(1), LIMIT).await?;
+            cluster.drain(NodeId(2), LIMIT).await?;
+            call_all(&all[2], 0..COUNT, || Request::Deposit(1)).await;
+            cluster.undrain(NodeId(1), LIMIT).await?;
+            world.note("fault");
+            world.sleep(SECOND * 15).await;
+            assert_eq!(
+                call_all(&all[0], 0..COUNT, || READ).await,
+                vec![Ok(1); COUNT]
+            );
+            assert!(!is_reported(&world, "requests in flight"));
+            Ok(())
+        });
 }

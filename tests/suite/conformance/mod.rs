@@ -12,6 +12,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod actor_databases;
+mod actor_states;
+mod actor_stops;
 mod actors;
 mod boot;
 mod cluster;

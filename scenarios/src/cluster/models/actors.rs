@@ -27,6 +27,7 @@ const WORKLOAD: Workload = Workload {
         "call",
         "call",
         "store_fault",
+        "stale_save",
         "queue",
         "spin",
         "restart",
@@ -165,6 +166,29 @@ impl Client {
         let save = rng.one_of(&[Step::Checkpoint, Step::Delete]);
         self.call(vec![Step::Push(1), save]).await?;
         self.store.heal()
+    }
+
+    /// Delays all attempts of a save until the next instance runs, whose state they must not change.
+    async fn stale_save(&mut self) -> Checked {
+        self.call(vec![]).await?;
+        self.store.fail_always(Fault::LateRequest);
+        self.model.handle(&[Step::Fail]);
+        let reply = self
+            .running
+            .address
+            .call(vec![Step::Push(1), Step::Checkpoint])
+            .await;
+        expect_matches!(
+            "a checkpoint that times out",
+            reply,
+            Err(ActorError::Failed(_))
+        )?;
+        self.store.heal()?;
+        let expected = self.model.handle(&[]);
+        let reply = self.running.address.call(vec![]).await;
+        expect_eq!("the state of the next instance", reply.ok(), expected)?;
+        self.store.deliver_late().await;
+        Ok(())
     }
 
     /// Fills the mailbox while the handler is busy, and may then fail the handler.
@@ -338,6 +362,7 @@ impl Client {
             "restart_node" => self.restart_node().await,
             _ if self.model.is_local => Ok(()),
             "store_fault" => self.store_fault(rng).await,
+            "stale_save" => self.stale_save().await,
             "idle" => self.idle(rng).await,
             "slow_start" => self.slow_start().await,
             "give_up" => self.give_up().await,

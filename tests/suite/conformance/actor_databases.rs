@@ -1,0 +1,291 @@
+//! Cluster actors whose states are in a `CheckpointStore`.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use steadfast::SystemBuilder;
+use steadfast::actor::{
+    ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore, ClusterActor as _,
+};
+use steadfast::cluster::ChildError;
+use steadfast::coordination::FencingToken;
+use steadfast::runtime::{Clock as _, NodeId};
+use steadfast::store::{KeyRange, Read};
+use steadfast_sim::{SimRuntime, Test};
+
+use super::actor_states::{deploy, release, with_deployments};
+use super::actors::{Account, READ, Request, call_all, cluster, is_reported, short_lived};
+use super::cluster_moves::{LIMIT, shared, short, systems};
+use super::harness::{SECOND, assert_matches};
+
+/// The token and sequence number of a row, and its state.
+type Row = ((FencingToken, u64), Option<Vec<u8>>);
+
+#[derive(Default)]
+struct Database {
+    is_down: AtomicBool,
+    /// The duration of a save.
+    latency: Mutex<Duration>,
+    /// A key whose saves never return.
+    locked: Mutex<&'static str>,
+    rows: Mutex<BTreeMap<String, Row>>,
+}
+
+struct Connection;
+
+impl Connection {
+    fn transact<T>(
+        body: impl FnOnce(&mut BTreeMap<String, Row>) -> ActorResult<T>,
+    ) -> ActorResult<T> {
+        let database = shared::<Database>();
+        if database.is_down.load(Relaxed) {
+            return Err("connection refused".into());
+        }
+        body(&mut database.rows.lock().unwrap())
+    }
+}
+
+impl CheckpointStore for Connection {
+    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        Self::transact(|rows| {
+            let row = rows.entry(key.into()).or_insert(((token, 0), None));
+            row.0 = row.0.max((token, 0));
+            Ok(row.1.clone())
+        })
+    }
+
+    async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
+        Self::transact(|rows| {
+            let page = rows
+                .iter()
+                .filter(|(key, _)| key.as_str() > after)
+                .take(limit);
+            let row = |(key, ((token, sequence), state)): (&String, &Row)| {
+                Checkpoint::new(key.as_str(), *token, *sequence, state.clone())
+            };
+            Ok(page.map(row).collect())
+        })
+    }
+
+    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
+        let latency = *shared::<Database>().latency.lock().unwrap();
+        let locked = *shared::<Database>().locked.lock().unwrap();
+        SimRuntime::current().unwrap().sleep(latency).await;
+        if checkpoints
+            .iter()
+            .any(|checkpoint| checkpoint.key == locked)
+        {
+            return std::future::pending().await;
+        }
+        Self::transact(|rows| {
+            for checkpoint in checkpoints {
+                let version = (checkpoint.token, checkpoint.sequence);
+                let row = rows.get_mut(checkpoint.key.as_str());
+                let row = row.filter(|row| row.0 <= version).ok_or("stale token")?;
+                *row = (version, checkpoint.state.clone());
+            }
+            Ok(())
+        })
+    }
+}
+
+#[test]
+fn saves_and_activations_wait_for_an_outage_of_a_custom_checkpoint_store() {
+    cluster("database", 20, || short_lived().checkpoints(Connection)).run(async |world| {
+        let all = systems(&world).await;
+        let database = world.shared_state::<Database>();
+        let active = all[0].actor::<Account>("active")?;
+        let new = all[0].actor::<Account>("new")?;
+        active.call(Request::Deposit(1)).await?;
+        database.is_down.store(true, Relaxed);
+        let recovers_at = world.time() + SECOND * 3;
+        let deposit = async |account: &ActorRef<Account>| {
+            let balance = account.call(Request::Deposit(2)).await;
+            assert!(world.time() >= recovers_at, "{balance:?}");
+            balance
+        };
+        let recover = async {
+            world.sleep_until(recovers_at).await;
+            database.is_down.store(false, Relaxed);
+        };
+        let balances = tokio::join!(biased; deposit(&active), deposit(&new), recover);
+        assert_eq!(balances, (Ok(3), Ok(2), ()));
+        let cluster = all[0].cluster()?;
+        assert!(world.until(LIMIT, || cluster.children().is_empty()).await);
+        assert_eq!(active.call(READ).await?, 3);
+        let stored = all[0]
+            .store()?
+            .get("steadfast-actors/accounts/active")
+            .await?;
+        assert_eq!(stored, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn restart_waits_for_a_checkpoint_that_outlasts_the_handover_limit() {
+    let settings = || ActorType::new().checkpoints(Connection);
+    cluster("slow_checkpoint", 20, settings).run(async |world| {
+        let all = systems(&world).await;
+        let cluster = all[0].cluster()?;
+        let database = world.shared_state::<Database>();
+        let account = all[0].actor::<Account>("a")?;
+        account.call(Request::Add(1)).await?;
+        database.is_down.store(true, Relaxed);
+        account.send(Request::Deposit(2)).await?;
+        let recover = async {
+            world.sleep(SECOND * 8).await;
+            database.is_down.store(false, Relaxed);
+        };
+        let restart = cluster.restart_child(Account::NAME, "a", LIMIT);
+        tokio::join!(biased; restart, recover).0?;
+        assert_eq!(account.call(READ).await?, 3);
+        Ok(())
+    });
+}
+
+fn one_node(name: &'static str) -> Test {
+    cluster(name, 100, || ActorType::new().checkpoints(Connection))
+        .nodes(1)
+        .end_early()
+}
+
+#[test]
+fn missing_or_locked_row_fails_only_its_own_actor() {
+    one_node("bad_row").run(async |world| {
+        let all = systems(&world).await;
+        let database = world.shared_state::<Database>();
+        *database.latency.lock().unwrap() = SECOND / 200;
+        call_all(&all[0], 0..40, || READ).await;
+        database.rows.lock().unwrap().remove("10");
+        *database.locked.lock().unwrap() = "30";
+        let replies = call_all(&all[0], 0..40, || Request::Deposit(1)).await;
+        let failed = (0..40).filter(|number| replies[*number].is_err());
+        assert_eq!(Vec::from_iter(failed), [10, 30]);
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_waits_for_saves_that_outlast_its_limit() {
+    let test = one_node("slow_saves").system(|builder| {
+        let builder = builder.configure(|config| config.stop_limit = SECOND);
+        builder.actors_with(ActorType::<Account>::new().checkpoints(Connection))
+    });
+    test.run(async |world| {
+        let all = systems(&world).await;
+        let database = world.shared_state::<Database>();
+        call_all(&all[0], 0..20, || Request::Add(1)).await;
+        *database.latency.lock().unwrap() = SECOND * 9;
+        assert!(all[0].stop().await);
+        assert!(
+            database
+                .rows
+                .lock()
+                .unwrap()
+                .values()
+                .all(|(_, state)| state.is_some())
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn actors_stay_available_instead_of_rebalancing_while_the_database_is_down() {
+    cluster("no_rebalancing", 20, || {
+        ActorType::new().checkpoints(Connection)
+    })
+    .run(async |world| {
+        let all = systems(&world).await;
+        let database = world.shared_state::<Database>();
+        all[0].cluster()?.drain(NodeId(3), LIMIT).await?;
+        call_all(&all[0], 0..10, || Request::Add(1)).await;
+        call_all(&all[0], 10..20, || Request::Deposit(1)).await;
+        database.is_down.store(true, Relaxed);
+        all[0].cluster()?.undrain(NodeId(3), LIMIT).await?;
+        world.sleep(LIMIT).await;
+        assert_eq!(call_all(&all[0], 0..20, || READ).await, vec![Ok(1); 20]);
+        database.is_down.store(false, Relaxed);
+        Ok(())
+    });
+}
+
+fn with_database_in_release_1(builder: SystemBuilder) -> SystemBuilder {
+    match release() {
+        0 => builder.actors::<Account>(),
+        _ => builder.actors_with(ActorType::<Account>::new().checkpoints(Connection)),
+    }
+}
+
+#[test]
+fn states_move_to_a_database_in_a_rolling_restart() {
+    let test = with_deployments(short("adoption", 150), &[3, 3, 3, 2, 1, 2]);
+    test.system(with_database_in_release_1).run(async |world| {
+        let mut all = systems(&world).await;
+        call_all(&all[0], 0..20, || Request::Deposit(1)).await;
+        for number in 10..20 {
+            all[0].actor::<Account>(number.to_string())?.stop().await?;
+        }
+        // A canary and its rollback come first.
+        for (balance, (node, release)) in (2..).zip([(3, 1), (3, 0), (3, 1), (2, 1), (1, 1)]) {
+            if node == 1 {
+                let early = all[2].cluster()?.convert_states(Account::NAME, LIMIT).await;
+                assert_matches!(early, Err(ChildError::States(_)));
+            }
+            all = deploy(&world, node, release).await;
+            let balances = call_all(&all[0], 0..10, || Request::Add(1)).await;
+            assert_eq!(balances, vec![Ok(balance); 10]);
+        }
+        let report = all[0]
+            .cluster()?
+            .convert_states(Account::NAME, LIMIT)
+            .await?;
+        assert_eq!((report.current, report.outdated), (20, 0));
+        let left = Read::new(KeyRange::prefix("steadfast-actors/"));
+        assert_eq!(all[0].store()?.read(left).await?.count, 0);
+        all = deploy(&world, 2, 0).await;
+        let expected = [vec![Ok(6); 10], vec![Ok(1); 10]].concat();
+        assert_eq!(call_all(&all[0], 0..20, || READ).await, expected);
+        assert!(is_reported(&world, "which this node lacks"));
+        Ok(())
+    });
+}
+
+#[test]
+fn interrupted_move_resumes_and_a_row_takes_precedence() {
+    one_node("resumed_move").run(async |world| {
+        let all = systems(&world).await;
+        let store = all[0].store()?;
+        let database = world.shared_state::<Database>();
+        // These are states in version 1, and a leading zero marks one that is moving.
+        for (key, value, row) in [
+            ("0", vec![0, 1, 5], None),
+            ("1", vec![0, 1, 5], Some(vec![1, 5])),
+            ("2", vec![1, 9], Some(vec![1, 5])),
+        ] {
+            let revision = store
+                .put(format!("steadfast-actors/accounts/{key}"), value)
+                .await?;
+            database
+                .rows
+                .lock()
+                .unwrap()
+                .insert(key.into(), ((FencingToken(revision), 0), row));
+        }
+        assert_eq!(call_all(&all[0], 0..3, || READ).await, vec![Ok(5); 3]);
+        let kept = store.get("steadfast-superseded/accounts/2").await?;
+        assert_eq!(*kept.unwrap().value, [1, 9]);
+        let report = all[0]
+            .cluster()?
+            .convert_states(Account::NAME, LIMIT)
+            .await?;
+        assert_eq!((report.current, report.outdated), (3, 0));
+        assert_eq!(
+            call_all(&all[0], 0..3, || Request::Deposit(1)).await,
+            vec![Ok(6); 3]
+        );
+        Ok(())
+    });
+}

@@ -1,0 +1,259 @@
+//! The stored states of actors and children through the releases of a service.
+
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use steadfast::actor::{Actor, ActorContext, ActorError, ActorResult, ClusterActor, StoredState};
+use steadfast::cluster::{Child, ChildError, ChildType};
+use steadfast::process::ExitReason;
+use steadfast::runtime::NodeId;
+use steadfast::store::{Operation, Transaction};
+use steadfast::{System, SystemBuilder};
+use steadfast_sim::fault::{ExtendedFault, Target};
+use steadfast_sim::{Test, World};
+
+use super::actors::is_reported;
+use super::cluster_moves::{LIMIT, on_note, shared, short, systems};
+use super::harness::{SECOND, assert_matches};
+
+/// Returns the release with which a node starts.
+pub(super) fn release() -> u32 {
+    shared::<AtomicU32>().load(Relaxed)
+}
+
+/// Prepares the calls of [`deploy`] for these nodes.
+pub(super) fn with_deployments(test: Test, nodes: &'static [u32]) -> Test {
+    let restart = |(count, node): (u32, &u32)| {
+        on_note(
+            count,
+            ExtendedFault::Stop.into(),
+            Target::Node(NodeId(*node)),
+            SECOND * 2,
+        )
+    };
+    test.end_early()
+        .faults(move |_| (1..).zip(nodes).map(restart).collect())
+}
+
+/// Restarts a node with a release, and waits for the rebalancing.
+pub(super) async fn deploy(world: &World, node: u32, release: u32) -> Vec<System> {
+    let before = world.incarnation(NodeId(node));
+    world.shared_state::<AtomicU32>().store(release, Relaxed);
+    world.note("fault");
+    world.sleep(LIMIT).await;
+    assert!(world.incarnation(NodeId(node)) > before);
+    systems(world).await
+}
+
+/// Defines a release of an actor that replaces its state with the JSON of a message, and replies
+/// with it.
+macro_rules! customer {
+    ($name:ident { $($fields:tt)* } hooks { $($hooks:tt)* } state { $($state:tt)* }) => {
+        #[derive(Default, Serialize, Deserialize)]
+        struct $name { $($fields)* }
+
+        impl Actor for $name {
+            type Message = Option<String>;
+            type Reply = String;
+
+            async fn handle(
+                &mut self,
+                new: Option<String>,
+                context: &mut ActorContext<Self>,
+            ) -> ActorResult<String> {
+                if let Some(new) = new {
+                    *self = serde_json::from_str(&new)?;
+                    context.checkpoint();
+                }
+                Ok(serde_json::to_string(self)?)
+            }
+
+            $($hooks)*
+        }
+
+        impl ClusterActor for $name {
+            const NAME: &str = "customers";
+            $($state)*
+        }
+    };
+}
+
+customer!(First { credit: u64, debt: u64 } hooks {} state {});
+
+customer!(Extended { debt: u64, credit: u64, #[serde(default)] starts: u64 } hooks {
+    async fn start(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
+        self.starts += 1;
+        Ok(())
+    }
+} state {});
+
+customer!(Merged { balance: u64 } hooks {} state {
+    const STATE_VERSION: u32 = 2;
+
+    fn migrate_state(stored: StoredState<'_>) -> ActorResult<Self> {
+        assert_eq!(stored.version(), 1);
+        let First { credit, debt } = stored.decode()?;
+        Ok(Self { balance: credit - debt })
+    }
+});
+
+const KEY: &str = "steadfast-actors/customers/ann";
+
+fn releases(name: &'static str) -> Test {
+    let test = with_deployments(short(name, 100).nodes(1), &[1; 5]);
+    test.system(|builder| {
+        let builder = builder.nodes([1]);
+        match release() {
+            0 => builder.actors::<First>(),
+            1 => builder.actors::<Extended>(),
+            _ => builder.actors::<Merged>(),
+        }
+    })
+}
+
+async fn call<A>(all: &[System], new: Option<&Value>) -> Result<Value, ActorError>
+where
+    A: ClusterActor<Message = Option<String>, Reply = String>,
+{
+    let customer = all[0].actor::<A>("ann").unwrap().within(SECOND);
+    let reply = customer.call(new.map(Value::to_string)).await?;
+    Ok(reply.parse().unwrap())
+}
+
+fn first_state() -> Value {
+    json!({ "credit": 1_000, "debt": 7 })
+}
+
+#[test]
+fn new_field_is_stored_only_after_a_message_and_then_refused_by_the_earlier_release() {
+    releases("rollback").run(async |world| {
+        call::<First>(&systems(&world).await, Some(&first_state())).await?;
+        deploy(&world, 1, 1).await;
+        assert_eq!(
+            call::<First>(&deploy(&world, 1, 0).await, None).await?,
+            first_state()
+        );
+        let extended = call::<Extended>(&deploy(&world, 1, 1).await, None).await?;
+        assert_eq!(extended, json!({ "credit": 1_000, "debt": 7, "starts": 1 }));
+        let all = deploy(&world, 1, 0).await;
+        assert_matches!(
+            call::<First>(&all, None).await,
+            Err(ActorError::NotDelivered(_))
+        );
+        assert!(is_reported(&world, "field \"starts\" would be dropped"));
+        let report = all[0].cluster()?.convert_states(First::NAME, LIMIT).await?;
+        assert_eq!((report.unreadable, &*report.problems[0].0), (1, "ann"));
+        // Within one layout, the changes of `start` are stored without a message.
+        let all = deploy(&world, 1, 1).await;
+        all[0]
+            .cluster()?
+            .restart_child(First::NAME, "ann", LIMIT)
+            .await?;
+        assert_eq!(call::<Extended>(&all, None).await?["starts"], 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn state_of_another_version_is_migrated_or_refused() {
+    releases("migration").run(async |world| {
+        call::<First>(&systems(&world).await, Some(&first_state())).await?;
+        let all = deploy(&world, 1, 2).await;
+        assert_eq!(call::<Merged>(&all, None).await?, json!({ "balance": 993 }));
+        let cluster = all[0].cluster()?;
+        assert_eq!(cluster.check_states(First::NAME, LIMIT).await?.outdated, 1);
+        assert_eq!(cluster.convert_states(First::NAME, LIMIT).await?.current, 1);
+        call::<Merged>(&all, Some(&json!({ "balance": 1 }))).await?;
+        call::<First>(&deploy(&world, 1, 0).await, None)
+            .await
+            .unwrap_err();
+        assert!(is_reported(&world, "from state version 2 to 1"));
+        Ok(())
+    });
+}
+
+#[test]
+fn version_1_is_written_while_an_old_host_runs_and_is_converted_afterwards() {
+    releases("old_host").run(async |world| {
+        let all = systems(&world).await;
+        let store = all[0].store()?;
+        let cluster = all[0].cluster()?;
+        let lease = store.grant(LIMIT).await?.lease;
+        let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
+        store
+            .transact(Transaction::of([Operation::put_leased(
+                host,
+                vec![1, 9, 0],
+                lease,
+            )]))
+            .await?;
+        call::<First>(&all, Some(&first_state())).await?;
+        let stored = store.get(KEY).await?.unwrap().value;
+        assert_eq!(*stored, [1, 0xe8, 7, 7]);
+        assert_matches!(
+            cluster.convert_states(First::NAME, LIMIT).await,
+            Err(ChildError::States(_))
+        );
+        store.revoke(lease).await?;
+        for number in 0..150 {
+            store.put(format!("{KEY}{number}"), &stored).await?;
+        }
+        assert_eq!(
+            cluster.check_states(First::NAME, LIMIT).await?.outdated,
+            151
+        );
+        assert_eq!(
+            cluster.convert_states(First::NAME, LIMIT).await?.current,
+            151
+        );
+        assert_eq!(cluster.children().len(), 1);
+        assert_eq!(
+            call::<Extended>(&deploy(&world, 1, 1).await, None).await?["debt"],
+            7
+        );
+        Ok(())
+    });
+}
+
+customer!(WriteOnly { #[serde(rename(serialize = "b"), skip_serializing_if = "Option::is_none")] a: Option<Value> } hooks {} state {});
+
+#[test]
+fn checkpoint_that_could_not_be_loaded_fails_and_keeps_the_last_state() {
+    let test = short("unloadable", 10)
+        .nodes(1)
+        .system(SystemBuilder::actors::<WriteOnly>);
+    test.run(async |world| {
+        let all = systems(&world).await;
+        call::<WriteOnly>(&all, Some(&json!({}))).await?;
+        let error = call::<WriteOnly>(&all, Some(&json!({ "a": 1 })))
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains("could not be loaded"), "{error}");
+        assert_eq!(call::<WriteOnly>(&all, None).await?, json!({}));
+        Ok(())
+    });
+}
+
+#[test]
+fn state_of_a_child_that_could_not_be_loaded_is_not_stored() {
+    let body = async |_, mut child: Child<(), Vec<Value>>| {
+        while child.mailbox.receive().await.is_some() {}
+        Ok::<_, ExitReason>(vec![json!(1)])
+    };
+    let test = short("unloadable_child", 10).nodes(1);
+    test.system(move |builder| builder.child_type(ChildType::new("notes", body)))
+        .run(async |world| {
+            let all = systems(&world).await;
+            let cluster = all[0].cluster()?;
+            let start = |state: Vec<Value>| cluster.start_child("notes", "a", LIMIT, state);
+            assert_matches!(start(vec![json!(1)]).await, Err(ChildError::Invalid(_)));
+            start(Vec::new()).await?;
+            cluster.address("notes", "a").send(SECOND, ()).await?;
+            cluster.restart_child("notes", "a", LIMIT).await?;
+            cluster.address("notes", "a").send(SECOND, ()).await?;
+            assert!(!all[0].stop().await);
+            assert!(is_reported(&world, "could not be loaded"));
+            Ok(())
+        });
+}

@@ -1,0 +1,373 @@
+//! Busy actors and their dependencies, during stops and drains.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, child_spec};
+use steadfast::cluster::ChildError;
+use steadfast::process::ProcessSpec;
+use steadfast::runtime::NodeId;
+use steadfast::supervision::ChildSpec;
+use steadfast::{Context, System, SystemBuilder};
+use steadfast_sim::fault::Target;
+use steadfast_sim::{Test, TestError, World};
+
+use super::actors::{Account, Request, hooks, is_reported};
+use super::cluster_moves::{CRASH, LIMIT, TENTH, on_note, shared, short, systems};
+use super::harness::{SECOND, SharedLog, assert_matches};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+type LocalAccount = OnceLock<ActorRef<Account>>;
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Job {
+    Sleep(Duration),
+    /// Takes 100 milliseconds, and continues with this many messages to itself.
+    Chain(u32),
+    /// Always has a timer that is due.
+    Tick,
+    After(Duration, Box<Self>),
+    AtStop(Box<Self>),
+    /// Adds 1 to the [`LocalAccount`].
+    PayLocal,
+    /// Adds 1 to the cluster's account `a`.
+    PayCluster,
+    FailChild(String),
+    StopNode,
+    LinkToApplication,
+    Fail,
+}
+
+/// Replies with the number of jobs that it has done.
+#[derive(Default, Serialize, Deserialize)]
+struct Worker {
+    done: u32,
+    #[serde(skip)]
+    at_start: Option<Job>,
+    #[serde(skip)]
+    at_stop: Vec<Job>,
+}
+
+impl Actor for Worker {
+    type Message = Job;
+    type Reply = u32;
+
+    async fn handle(&mut self, job: Job, context: &mut ActorContext<Self>) -> ActorResult<u32> {
+        match job {
+            Job::Sleep(duration) => context.sleep(duration).await,
+            Job::Chain(0) => {}
+            Job::Chain(left) => {
+                context.send_self(Job::Chain(left - 1))?;
+                context.sleep(TENTH).await;
+            }
+            Job::Tick => {
+                context.send_after(TENTH, Job::Tick)?;
+                context.sleep(TENTH).await;
+            }
+            Job::After(delay, job) => drop(context.send_after(delay, *job)?),
+            Job::AtStop(job) => self.at_stop.push(*job),
+            Job::PayLocal => drop(
+                shared::<LocalAccount>()
+                    .get()
+                    .unwrap()
+                    .call(Request::Add(1))
+                    .await?,
+            ),
+            Job::PayCluster => pay_cluster(context).await?,
+            Job::FailChild(text) => {
+                context.spawn_child(ProcessSpec::new("child"), async |_| Err::<(), _>(text))?;
+                context.sleep(TENTH).await;
+            }
+            Job::StopNode => drop(context.system()?.stop().await),
+            Job::LinkToApplication => context.link(context.system()?.supervisor()?.id()),
+            Job::Fail => return Err("requested failure".into()),
+        }
+        self.done += 1;
+        Ok(self.done)
+    }
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if let Some(job) = self.at_start.take() {
+            self.handle(job, context).await?;
+        }
+        Ok(())
+    }
+
+    async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        for job in std::mem::take(&mut self.at_stop) {
+            self.handle(job, context).await?;
+        }
+        shared::<SharedLog<String>>().write(format!("done {}", self.done));
+        Ok(())
+    }
+}
+
+impl ClusterActor for Worker {
+    const NAME: &str = "workers";
+}
+
+async fn pay_cluster(context: &Context) -> ActorResult {
+    context
+        .system()?
+        .actor::<Account>("a")?
+        .call(Request::Add(1))
+        .await?;
+    Ok(())
+}
+
+fn at_stop(job: Job) -> Job {
+    Job::AtStop(Box::new(job))
+}
+
+fn service(builder: SystemBuilder) -> SystemBuilder {
+    builder.actors::<Worker>().actors::<Account>()
+}
+
+fn nodes(name: &'static str, count: u32) -> Test {
+    short(name, 400).nodes(count).end_early().system(service)
+}
+
+/// Returns the systems, and a cluster actor on the first node that has done two jobs.
+async fn on_first_node(world: &World) -> Result<(Vec<System>, ActorRef<Worker>), TestError> {
+    let all = systems(world).await;
+    let worker = all[all.len() - 1].actor::<Worker>("w")?;
+    worker.call(Job::Chain(0)).await?;
+    all[0]
+        .cluster()?
+        .move_child(Worker::NAME, "w", NodeId(1), LIMIT)
+        .await?;
+    worker.call(Job::Chain(0)).await?;
+    hooks(world);
+    Ok((all, worker))
+}
+
+async fn send_all(worker: &ActorRef<Worker>, jobs: impl IntoIterator<Item = Job>) {
+    for job in jobs {
+        worker.send(job).await.unwrap();
+    }
+}
+
+#[test]
+fn failures_of_children_during_the_stop_hook_are_reported() {
+    nodes("failed_children", 1).run(async |world| {
+        let (_, worker) = on_first_node(&world).await?;
+        let texts = ["first upload", "second upload"];
+        send_all(
+            &worker,
+            texts.map(|text| at_stop(Job::FailChild(text.into()))),
+        )
+        .await;
+        worker.stop().await?;
+        world.sleep(SECOND).await;
+        assert_eq!(texts.map(|text| is_reported(&world, text)), [true; 2]);
+        Ok(())
+    });
+}
+
+#[test]
+fn busy_actor_sees_its_timers_and_signals_promptly() {
+    nodes("busy", 1).run(async |world| {
+        let all = systems(&world).await;
+        let (spec, worker) = child_spec("worker", Worker::default);
+        all[0].supervisor()?.start_child(spec).await?;
+        let timer = Job::After(SECOND, Box::new(Job::FailChild("the feed".into())));
+        send_all(&worker, [timer, Job::Chain(600)]).await;
+        assert!(
+            world
+                .until(SECOND * 2, || is_reported(&world, "the feed"))
+                .await
+        );
+        worker.call(Job::Tick).await?;
+        assert_eq!(world.within(SECOND, all[0].stop()).await, Some(true));
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_that_cannot_start_can_be_stopped() {
+    nodes("never_starts", 1).run(async |world| {
+        let all = systems(&world).await;
+        let broken = || Worker {
+            at_start: Some(Job::Fail),
+            ..Worker::default()
+        };
+        let worker = all[0].spawn(broken).await?;
+        worker.send(Job::Chain(0)).await?;
+        worker.stop().await?;
+        world.sleep(LIMIT).await;
+        assert!(is_reported(&world, "without handling 1 messages"));
+        assert!(worker.send(Job::Chain(0)).await.is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn cluster_and_spawned_actors_can_use_an_earlier_spawned_actor_while_they_stop() {
+    nodes("local_dependency", 1).run(async |world| {
+        let (all, in_cluster) = on_first_node(&world).await?;
+        let account = all[0].spawn(Account::default).await?;
+        world.shared_state::<LocalAccount>().set(account).unwrap();
+        let spawned = all[0].spawn(Worker::default).await?;
+        for (worker, seconds) in [(in_cluster, 1), (spawned, 9)] {
+            send_all(
+                &worker,
+                [
+                    Job::Sleep(SECOND * seconds),
+                    Job::PayLocal,
+                    at_stop(Job::PayLocal),
+                ],
+            )
+            .await;
+        }
+        // A second call must keep the order too.
+        assert_eq!(join_all([all[0].stop(), all[0].stop()]).await, [true; 2]);
+        assert_eq!(hooks(&world), ["New 0", "done 6", "done 4", "stop 4"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn every_kind_of_process_can_use_a_cluster_actor_while_all_nodes_stop() {
+    nodes("cluster_dependency", 3).run(async |world| {
+        let (all, in_cluster) = on_first_node(&world).await?;
+        let flush = async |context: Context| {
+            context.exit_requested().await;
+            pay_cluster(&context).await
+        };
+        all[1]
+            .supervisor()?
+            .start_child(ChildSpec::worker("flush", flush).trap_exit(true))
+            .await?;
+        for worker in [in_cluster, all[2].spawn(Worker::default).await?] {
+            send_all(&worker, [Job::Sleep(SECOND * 8), at_stop(Job::PayCluster)]).await;
+        }
+        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        assert!(hooks(&world).contains(&"stop 3".to_owned()));
+        Ok(())
+    });
+}
+
+#[test]
+fn quorum_stays_for_a_backlog_and_a_chain_of_messages_to_itself() {
+    nodes("long_handover", 3).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        send_all(&worker, vec![Job::Sleep(SECOND); 25]).await;
+        worker.send(Job::Chain(80)).await?;
+        assert_eq!(join_all(all.iter().map(System::stop)).await, [true; 3]);
+        assert_eq!(hooks(&world), ["done 108"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_fails_if_any_kind_of_actor_loses_work() {
+    nodes("lossy_stop", 1).seeds(0..12).run(async |world| {
+        let case = world.plan().seed as usize;
+        let (all, in_cluster) = on_first_node(&world).await?;
+        let (spec, supervised) = child_spec("worker", Worker::default);
+        all[0].supervisor()?.start_child(spec).await?;
+        let workers = [in_cluster, supervised, all[0].spawn(Worker::default).await?];
+        let jobs = [
+            Job::Fail,
+            at_stop(Job::Fail),
+            Job::Sleep(HOUR),
+            Job::Chain(1_000),
+        ];
+        all[0].actor::<Account>("a")?.call(Request::Add(5)).await?;
+        send_all(
+            &workers[case % 3],
+            [Job::Sleep(TENTH), jobs[case / 3].clone()],
+        )
+        .await;
+        assert_eq!(world.within(SECOND * 13, all[0].stop()).await, Some(false));
+        assert!(hooks(&world).contains(&"stop 5".to_owned()));
+        assert!(!world.incidents().is_empty());
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_that_ends_the_quorum_fails_if_another_node_loses_a_state() {
+    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(1)), LIMIT * 3)];
+    nodes("lossy_suspension", 3)
+        .faults(crash)
+        .run(async |world| {
+            let (all, worker) = on_first_node(&world).await?;
+            worker.send(Job::Sleep(HOUR)).await?;
+            assert!(all[2].stop().await);
+            if world.plan().seed == 1 {
+                world.note("fault");
+            }
+            assert!(!all[1].stop().await);
+            Ok(())
+        });
+}
+
+#[test]
+fn drain_waits_for_a_slow_handler() {
+    nodes("slow_drain", 3).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        worker.send(Job::Sleep(SECOND * 40)).await?;
+        all[1].cluster()?.drain(NodeId(1), HOUR).await?;
+        assert_eq!(worker.call(Job::Chain(0)).await?, 4);
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_fails_until_an_undrain_if_a_handler_fails_or_the_node_crashes() {
+    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(1)), SECOND)];
+    nodes("lossy_drain", 3).faults(crash).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        send_all(&worker, [Job::Sleep(SECOND * 3), Job::Fail]).await;
+        if world.plan().seed == 1 {
+            world.note("fault");
+        }
+        let drain = || all[1].cluster().unwrap().drain(NodeId(1), HOUR);
+        assert_matches!(drain().await, Err(ChildError::HandoverFailed(_)));
+        assert_matches!(drain().await, Err(ChildError::HandoverFailed(_)));
+        all[1].cluster()?.undrain(NodeId(1), LIMIT).await?;
+        Ok(drain().await?)
+    });
+}
+
+#[test]
+fn supervised_actor_with_a_sender_and_linked_actor_stop_without_a_loss() {
+    nodes("final_requests", 1).run(async |world| {
+        let all = systems(&world).await;
+        all[0]
+            .spawn(Worker::default)
+            .await?
+            .call(Job::LinkToApplication)
+            .await?;
+        let (spec, worker) = child_spec("worker", Worker::default);
+        all[0].supervisor()?.start_child(spec).await?;
+        let mut sent = 0;
+        let sender = async {
+            while worker.send(Job::Sleep(TENTH * 3)).await.is_ok() {
+                sent += 1;
+                world.sleep(TENTH).await;
+            }
+        };
+        let stop = async {
+            world.sleep(TENTH).await;
+            all[0].stop().await
+        };
+        assert!(tokio::join!(biased; sender, stop).1);
+        assert_eq!(hooks(&world), [format!("done {sent}"), "done 1".to_owned()]);
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_from_a_handler_ends_the_application() {
+    nodes("stop_in_handler", 1).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        worker.send(Job::StopNode).await?;
+        assert_matches!(world.within(LIMIT * 2, all[0].ended()).await, Some(Ok(())));
+        Ok(())
+    });
+}
