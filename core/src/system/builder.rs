@@ -12,9 +12,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::components::{Components, StartGuard};
-use super::config::{StartMode, StoreSettings, SystemConfig};
+use super::config::{StartMode, StoreSettings, SystemConfig, merge_registry};
 use super::error::SystemError;
 use super::handle::System;
+use super::store_checks;
 use crate::actor::{ActorType, AddActorType, ClusterActor};
 use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Message, Task};
 use crate::label::Label;
@@ -32,16 +33,29 @@ type MakeStore = Arc<dyn Fn(&Node) -> Store + Send + Sync>;
 /// The name of the supervisor above the application.
 pub(super) const APPLICATION: &str = "app";
 
+/// The origin of the setting `store`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StoreChoice {
+    /// The configuration, or a method that names an engine.
+    Explicit,
+    /// Like `Explicit`, and [`SystemBuilder::store`] was called afterwards.
+    Kept,
+    /// [`SystemBuilder::store`]. The engine follows the other settings.
+    Inferred,
+}
+
 /// A builder for a complete node. Nothing is started until [`start`](Self::start),
 /// [`run`](Self::run) or [`start_on`](Self::start_on) is called.
+///
+/// A value that is passed to a method replaces that of the configuration or of an earlier call. A
+/// default, such as the engine that [`store`](Self::store) selects, replaces neither.
 #[must_use = "a builder does nothing until it is started"]
 #[derive(Clone)]
 pub struct SystemBuilder {
     pub(super) config: SystemConfig,
     /// Cluster nodes configured without an address.
     nodes: BTreeSet<NodeId>,
-    /// Whether [`store`](Self::store) chose the engine, which then follows the cluster's size.
-    is_store_inferred: bool,
+    store_choice: StoreChoice,
     store: Option<MakeStore>,
     tree: SupervisorSpec,
     children: Vec<ChildSpec>,
@@ -55,7 +69,7 @@ impl SystemBuilder {
         Self {
             config,
             nodes: BTreeSet::new(),
-            is_store_inferred: false,
+            store_choice: StoreChoice::Explicit,
             store: None,
             tree: SupervisorSpec::new(Strategy::OneForOne).intensity(3, Duration::from_secs(5)),
             children: Vec::new(),
@@ -64,7 +78,8 @@ impl SystemBuilder {
         }
     }
 
-    /// Changes the configuration, for settings that have no method of their own.
+    /// Changes the configuration, for settings that have no method of their own. In `change`,
+    /// `store` is `None` while it only defaults to memory.
     ///
     /// ```
     /// let builder = steadfast::System::builder()
@@ -72,9 +87,17 @@ impl SystemBuilder {
     ///     .configure(|config| config.snapshot_entries = Some(50));
     /// ```
     pub fn configure(mut self, change: impl FnOnce(&mut SystemConfig)) -> Self {
+        // Otherwise an explicit `memory` would be indistinguishable from the default.
+        if self.store_choice == StoreChoice::Inferred
+            && self.config.store == Some(StoreSettings::Memory {})
+        {
+            self.config.store = None;
+        }
         let store = self.config.store.clone();
         change(&mut self.config);
-        self.is_store_inferred &= self.config.store == store;
+        if self.config.store != store {
+            self.store_choice = StoreChoice::Explicit;
+        }
         self.infer_store()
     }
 
@@ -109,7 +132,7 @@ impl SystemBuilder {
 
     /// Makes this node join an existing cluster. It never bootstraps one, so a lost disk
     /// cannot create a second cluster. `peers` must include this node and one running
-    /// member.
+    /// member. The node fails to start if an engine other than Raft is configured.
     ///
     /// A node without data is added as a member automatically and receives a copy of the
     /// store. It becomes a voter if there are fewer than five and their number stays odd.
@@ -132,30 +155,48 @@ impl SystemBuilder {
         self
     }
 
-    /// Adds a registry with the given configuration.
+    /// Adds a registry with the given configuration. Scopes that are already configured are
+    /// kept, and so is every setting that has its default value in `config`.
     pub fn registry(mut self, config: RegistryConfig) -> Self {
-        self.config.registry = Some(config);
+        let earlier = self.config.registry.take().unwrap_or_default();
+        self.config.registry = Some(merge_registry(earlier, config));
         self
     }
 
-    /// Adds a store for locks, elections and other coordination. It is replicated across
-    /// the cluster, or in memory for a standalone node, regardless of the order of the
-    /// builder's calls. Raft settings from the configuration are kept.
+    /// Adds a store for locks, elections and other coordination, unless one is configured. It is
+    /// replicated across the cluster, or in memory for a standalone node, regardless of the order
+    /// of the builder's calls. For a durable store on a standalone node, use [`raft`](Self::raft).
     pub fn store(mut self) -> Self {
-        self.is_store_inferred |= !matches!(self.config.store, Some(StoreSettings::Raft { .. }));
+        if self.config.store.is_none() {
+            self.store_choice = StoreChoice::Inferred;
+        } else if self.store_choice == StoreChoice::Explicit {
+            self.store_choice = StoreChoice::Kept;
+        }
         self.infer_store()
     }
 
     fn infer_store(mut self) -> Self {
-        if self.is_store_inferred {
-            let is_durable = self.config.data.is_some() && !self.actor_types.is_empty();
-            let alone = self.config.peers.is_empty() && self.nodes.is_empty() && !is_durable;
-            self.config.store = Some(if alone && self.config.start != StartMode::Join {
-                StoreSettings::Memory {}
-            } else {
-                StoreSettings::raft()
-            });
+        if self.store_choice != StoreChoice::Inferred {
+            return self;
         }
+        let is_durable = self.config.data.is_some() && !self.actor_types.is_empty();
+        let is_alone = self.config.peers.is_empty() && self.nodes.is_empty();
+        self.config.store = match self.config.start {
+            StartMode::Found if self.store.is_some() => None,
+            StartMode::Found if is_alone && !is_durable => Some(StoreSettings::Memory {}),
+            StartMode::Found | StartMode::Join => Some(StoreSettings::raft()),
+        };
+        self
+    }
+
+    /// Adds a Raft store, even on a standalone node, whose keys and fencing tokens then survive a
+    /// restart. Raft settings from the configuration are kept. Requires the `raft` feature and,
+    /// except in a simulation, a [`data`](Self::data) directory.
+    pub fn raft(mut self) -> Self {
+        if !matches!(self.config.store, Some(StoreSettings::Raft { .. })) {
+            self.config.store = Some(StoreSettings::raft());
+        }
+        self.store_choice = StoreChoice::Explicit;
         self
     }
 
@@ -164,15 +205,16 @@ impl SystemBuilder {
     pub fn etcd<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints = endpoints.into_iter().map(Into::into).collect();
         self.config.store = Some(StoreSettings::Etcd { endpoints });
-        self.is_store_inferred = false;
+        self.store_choice = StoreChoice::Explicit;
         self
     }
 
     /// Adds coordination over a custom store, such as an etcd cluster with authentication
-    /// and TLS. `make` is called when the node starts.
+    /// and TLS. `make` is called when the node starts. It takes precedence over the setting
+    /// `store`, regardless of the order of the builder's calls.
     pub fn store_from(mut self, make: impl Fn(&Node) -> Store + Send + Sync + 'static) -> Self {
         self.store = Some(Arc::new(make));
-        self
+        self.infer_store()
     }
 
     /// Serves the node's status over read-only HTTP: `/` is the status page, `/status`
@@ -361,8 +403,16 @@ impl SystemBuilder {
             add(self.messaging.get_or_insert_default());
         }
         self.validate_messaging()?;
+        if self.store_choice == StoreChoice::Kept && self.store.is_none() {
+            store_checks::refuse_unused_raft_data(node, &self.config).await?;
+        }
         let store = self.store.map(|make| make(node));
         let components = Components::start(node, &self.config, &cluster, store, guard).await?;
+        if let Some(coordinator) = &components.coordinator {
+            let store = coordinator.store();
+            let has_actors = !self.actor_types.is_empty();
+            store_checks::warn(node, &self.config, store, cluster.len(), has_actors);
+        }
         let cluster = self.messaging.as_ref().map(|spec| {
             let (registry, coordinator) =
                 (components.registry.clone(), components.coordinator.clone());

@@ -51,11 +51,11 @@ pub struct SystemConfig {
     /// This node's data directory. Required for a replicated store.
     pub data: Option<PathBuf>,
     /// The cluster-wide registry scopes, each with `unique` names or `duplicate` names
-    /// (groups).
+    /// (groups). They take precedence over scopes of the same name in `registry`.
     pub scopes: BTreeMap<Label, Keys>,
     /// Advanced registry settings. A registry is started if this is set or `scopes` is not
     /// empty. In a cluster, the default `memory` backend is replaced by `replicated`, and
-    /// `consistent` uses the cluster's `store`.
+    /// `consistent` uses the cluster's `store`. For node-local names, use `partitioned`.
     pub registry: Option<RegistryConfig>,
     /// The store for locks, elections and other coordination. Disabled by default.
     pub store: Option<StoreSettings>,
@@ -234,6 +234,9 @@ impl SystemConfig {
         if let Some((field, _)) = sizes.into_iter().find(|(_, size)| *size == Some(0)) {
             return Some((field, "must not be zero".to_owned()));
         }
+        if matches!(&self.store, Some(StoreSettings::Etcd { endpoints }) if endpoints.is_empty()) {
+            return Some(("store", "has no etcd endpoints".to_owned()));
+        }
         let Some(StoreSettings::Raft { voters, election }) = &self.store else {
             return None;
         };
@@ -260,6 +263,28 @@ impl SystemConfig {
         } else {
             None
         }
+    }
+}
+
+/// Returns `later`, with the scopes of both, and the settings of `earlier` in place of defaults.
+pub(super) fn merge_registry(earlier: RegistryConfig, later: RegistryConfig) -> RegistryConfig {
+    fn select<T: PartialEq>(earlier: T, later: T, default: &T) -> T {
+        if later == *default { earlier } else { later }
+    }
+    let default = RegistryConfig::default();
+    RegistryConfig {
+        backend: select(earlier.backend, later.backend, &default.backend),
+        owner_only: select(earlier.owner_only, later.owner_only, &default.owner_only),
+        indexes: select(earlier.indexes, later.indexes, &default.indexes),
+        scopes: earlier.scopes.into_iter().chain(later.scopes).collect(),
+        entries_max: select(earlier.entries_max, later.entries_max, &default.entries_max),
+        watch_capacity: select(
+            earlier.watch_capacity,
+            later.watch_capacity,
+            &default.watch_capacity,
+        ),
+        deadline_ms: select(earlier.deadline_ms, later.deadline_ms, &default.deadline_ms),
+        monitor: select(earlier.monitor, later.monitor, &default.monitor),
     }
 }
 

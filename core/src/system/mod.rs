@@ -40,6 +40,7 @@ mod offline;
 #[cfg(feature = "tokio")]
 mod production;
 mod status;
+mod store_checks;
 #[cfg(all(test, feature = "tokio"))]
 mod tests;
 mod tls;

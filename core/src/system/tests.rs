@@ -6,13 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use super::{StartMode, StoreSettings, System, SystemConfig, SystemError};
+use super::{StartMode, StoreSettings, System, SystemBuilder, SystemConfig, SystemError};
+use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use crate::cluster::{Child, ChildType, Message};
-use crate::process::{Context, ExitReason, Reply};
+use crate::process::{Context, ExitReason, Node, Reply};
+use crate::registry::{BackendConfig, RegistryConfig};
 use crate::store::interceptor::Interceptor;
 use crate::store::{
-    Engine, LocalOptions, LocalStore, Pending, Unavailable, Watch, WatchError, WatchFrom,
+    Engine, LocalOptions, LocalStore, Pending, Store, Unavailable, Watch, WatchError, WatchFrom,
 };
+use crate::testing::{Log, run};
 use crate::types::{Keys, NodeId};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -308,6 +311,10 @@ fn invalid_settings_are_rejected_with_the_field_name() {
             "data = \"d\"\npeers = { 1 = \"a:1\" }\nstore = { engine = \"raft\", voters = [1, 9] }",
             "`store` has the voter 9, which is not in `peers`",
         ),
+        (
+            "store = { engine = \"etcd\", endpoints = [] }",
+            "`store` has no etcd endpoints",
+        ),
         ("quota_bytes = 0", "`quota_bytes` must not be zero"),
         ("identity = 3", "unknown field `identity`"),
     ];
@@ -333,22 +340,164 @@ fn store_is_replicated_whether_peers_are_set_before_or_after_it() {
     }
 }
 
-#[test]
-fn store_keeps_the_raft_settings_of_the_configuration() {
-    let store = Some(StoreSettings::Raft {
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Idle;
+
+impl Actor for Idle {
+    type Message = ();
+    type Reply = ();
+
+    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult {
+        Ok(())
+    }
+}
+
+impl ClusterActor for Idle {
+    const NAME: &str = "idle";
+}
+
+type Method = fn(SystemBuilder) -> SystemBuilder;
+
+/// The methods that add a default store or influence its engine.
+const STORE_METHODS: [(&str, Method); 7] = [
+    ("store", SystemBuilder::store),
+    ("join", SystemBuilder::join),
+    ("actors", SystemBuilder::actors::<Idle>),
+    ("singleton", |builder| builder.singleton("pong", pong)),
+    ("peers", |builder| builder.peers([(1, "a:1"), (2, "b:1")])),
+    ("nodes", |builder| builder.nodes([1, 2])),
+    ("data", |builder| builder.data("data")),
+];
+
+fn with_store(builder: SystemBuilder, store: &StoreSettings) -> SystemBuilder {
+    builder.configure(|config| config.store = Some(store.clone()))
+}
+
+fn tuned_raft() -> StoreSettings {
+    StoreSettings::Raft {
         voters: [NodeId(1)].into(),
         election: Duration::from_secs(3),
-    });
-    let config = SystemConfig {
-        store: store.clone(),
-        ..SystemConfig::default()
-    };
-    let builder = System::from_config(config).store().nodes([1, 2]);
-    assert_eq!(builder.config.store, store);
+    }
+}
 
-    let builder = System::builder().store();
-    let builder = builder.configure(|config| config.store.clone_from(&store));
-    assert_eq!(builder.nodes([1, 2]).config.store, store);
+fn custom_store(node: &Node) -> Store {
+    LocalStore::start(node, "store", LocalOptions::default()).expect("the node is running")
+}
+
+#[test]
+fn explicit_store_survives_other_methods_in_any_order() {
+    let endpoints = vec!["http://etcd:2379".to_owned()];
+    let etcd = StoreSettings::Etcd { endpoints };
+    for store in [
+        etcd,
+        StoreSettings::Memory {},
+        StoreSettings::raft(),
+        tuned_raft(),
+    ] {
+        let config = SystemConfig {
+            store: Some(store.clone()),
+            ..SystemConfig::default()
+        };
+        for (first_name, first) in STORE_METHODS {
+            for (second_name, second) in STORE_METHODS {
+                for builder in [
+                    second(first(System::from_config(config.clone()))),
+                    second(with_store(first(System::builder()), &store)),
+                    with_store(second(first(System::builder())), &store),
+                ] {
+                    assert_eq!(
+                        builder.config.store, config.store,
+                        "{first_name}, {second_name}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn methods_that_name_a_store_commute_with_the_others() {
+    let selectors: [Method; 3] = [
+        |builder| builder.etcd(["http://etcd:2379"]),
+        |builder| builder.store_from(custom_store),
+        SystemBuilder::raft,
+    ];
+    for select in selectors {
+        for (name, method) in STORE_METHODS {
+            let before = method(select(System::builder()));
+            let after = select(method(System::builder()));
+            assert_eq!(before.config, after.config, "{name}");
+        }
+    }
+}
+
+#[test]
+fn raft_keeps_the_raft_settings_of_the_configuration() {
+    let builder = with_store(System::builder(), &tuned_raft()).raft();
+    assert_eq!(builder.config.store, Some(tuned_raft()));
+}
+
+#[test]
+fn registry_keeps_configured_settings_in_place_of_its_defaults() {
+    let text = r#"
+        [registry]
+        backend = { kind = "partitioned", partitions = 2 }
+        scopes = { shops = "unique" }
+        deadline_ms = 1
+    "#;
+    let builder = System::from_config(toml::from_str(text).unwrap()).registry(RegistryConfig {
+        scopes: [("rooms".into(), Keys::Duplicate)].into(),
+        deadline_ms: 2,
+        ..RegistryConfig::default()
+    });
+    let registry = builder.config.registry.unwrap();
+    assert_eq!(registry.backend, BackendConfig::partitioned(2));
+    assert_eq!(registry.scopes.len(), 2);
+    assert_eq!(registry.deadline_ms, 2);
+}
+
+#[cfg(feature = "raft")]
+#[tokio::test]
+async fn standalone_raft_store_survives_a_restart_and_is_not_abandoned() {
+    let files = tempfile::tempdir().unwrap();
+    let builder = System::builder().data(files.path());
+    let system = builder.clone().raft().start().await.unwrap();
+    system.store().unwrap().put("shop", "tea").await.unwrap();
+    assert!(system.stop().await);
+
+    let memory = with_store(builder.clone(), &StoreSettings::Memory {});
+    let error = memory.store().start().await.unwrap_err().to_string();
+    assert!(error.contains("holds a Raft store"), "{error}");
+
+    let system = builder.raft().store().start().await.unwrap();
+    assert!(system.store().unwrap().get("shop").await.unwrap().is_some());
+    assert!(system.stop().await);
+}
+
+#[test]
+fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
+    let memory = || with_store(System::builder(), &StoreSettings::Memory {});
+    let custom = System::builder().store_from(custom_store);
+    for (builder, expected) in [
+        (System::builder().store(), ""),
+        (System::builder().data("data"), ""),
+        (
+            System::builder().actors::<Idle>(),
+            "system.checkpoints_in_memory",
+        ),
+        (custom.actors::<Idle>(), "system.checkpoints_in_memory"),
+        (System::builder().store().data("data"), "system.data_unused"),
+        (memory().nodes([1, 2]).store(), "system.store_not_shared"),
+    ] {
+        let lines = Log::capture(tracing::Level::WARN, "steadfast", |_| {
+            run(0, async |node| {
+                let system = builder.start_on(&node).await.unwrap();
+                assert!(system.stop().await);
+            });
+        });
+        let events: Vec<_> = lines.iter().map(|line| &*line.fields["event"]).collect();
+        assert_eq!(events.join(" "), expected);
+    }
 }
 
 /// An engine that rejects the first watch.

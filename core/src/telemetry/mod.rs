@@ -110,6 +110,9 @@
 //! | `store.receiving` | info | `store bytes total_bytes` |
 //! | `store.applied` | trace | `store since term leader index` |
 //! | `system.started` | info | `cluster address data parts version took_ms` |
+//! | `system.checkpoints_in_memory` | warn | `what` |
+//! | `system.store_not_shared` | warn | `what` |
+//! | `system.data_unused` | warn | `data engine what` |
 //! | `system.stopping` | info | |
 //! | `system.stopped` | info; warn if a part was killed | `orderly took_ms` |
 //! | `http.started` | info | `url` |

@@ -27,6 +27,31 @@ pub(crate) fn started(runtime: &AnyRuntime, start: &Start<'_>) {
         version = env!("CARGO_PKG_VERSION"), took_ms = milliseconds(start.took));
 }
 
+/// Logs that the node runs cluster actors on an in-memory store.
+pub(crate) fn checkpoints_in_memory(runtime: &AnyRuntime) {
+    let source = Source::of(runtime);
+    emit!(source warn "system.checkpoints_in_memory"
+        what = "the store is in memory, so a restart loses the checkpoints of actors, and resets \
+                the fencing tokens that a `CheckpointStore` compares: use `.raft()` with a data \
+                directory, or etcd");
+}
+
+/// Logs that a node with peers has an in-memory store.
+pub(crate) fn store_not_shared(runtime: &AnyRuntime) {
+    let source = Source::of(runtime);
+    emit!(source warn "system.store_not_shared"
+        what = "the store is in memory, so its locks, elections and cluster children do not \
+                exclude those of other nodes: use Raft or etcd");
+}
+
+/// Logs that the store keeps nothing in the node's data directory.
+pub(crate) fn data_unused(runtime: &AnyRuntime, data: &Path, engine: &str) {
+    let source = Source::of(runtime);
+    emit!(source warn "system.data_unused" data = %data.display(), engine,
+        what = "the store keeps nothing in the data directory: only Raft does, which `.raft()` \
+                selects");
+}
+
 /// Logs that the node is stopping.
 pub(crate) fn stopping(runtime: &AnyRuntime) {
     let source = Source::of(runtime);
