@@ -4,8 +4,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded, refusal_error};
+use super::revisions::catch_up;
 use super::watch::EtcdWatch;
-use super::wire::{WireError, WireEvent, WireRefusal};
+use super::wire::{WireEvent, WireRefusal};
 use crate::collections::CompactSort;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::{
@@ -354,15 +355,10 @@ impl Engine for EtcdEngine {
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            // A member lists leases from its local state, which may be stale. Revoking an
-            // invalid lease goes through the log, which brings the member up to date. A
-            // linearizable read would need a key that the user is permitted to read.
+            // A member lists leases from its local state, which may be stale.
             let listed = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                 Box::pin(async move {
-                    match wire.lease_revoke(endpoint, LeaseId(0)).await {
-                        Ok(_) | Err(WireError::Refused(WireRefusal::LeaseNotFound)) => {}
-                        Err(error) => return Err(error),
-                    }
+                    catch_up(wire, endpoint).await?;
                     wire.lease_leases(endpoint).await
                 })
             });

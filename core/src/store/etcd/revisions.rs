@@ -2,17 +2,19 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::wire::{Wire, WireError};
+use super::wire::{Call, Wire, WireError, WireRefusal};
 use crate::store::{
-    Consistency, Done, Operation, Read, Reading, Revision, Transacted, Transaction, Unavailable,
+    Consistency, Done, LeaseId, Operation, Read, Reading, Revision, Transacted, Transaction,
+    Unavailable,
 };
 use crate::sync::Latch;
 
 /// The highest revision that any member has returned, and whether the cluster has lost it.
 ///
-/// Members return only committed revisions, so a linearizable request cannot return a lower
-/// one than was known when it was sent. Other responses may come from a member that lags,
-/// and only raise the highest revision.
+/// Members return only committed revisions, so a request that goes through etcd's log cannot
+/// return a lower one than was known when it was sent. Nor should a linearizable read, but some
+/// releases serve a stale one after a pause. Other responses may come from a member that lags, and
+/// only raise the highest revision.
 #[derive(Debug, Default)]
 pub(super) struct Revisions {
     highest: AtomicU64,
@@ -45,6 +47,25 @@ impl Revisions {
         }
     }
 
+    /// Sends a linearizable request that bypasses etcd's log. A stale response is discarded, and
+    /// shows a restore only if it recurs after the member has caught up.
+    async fn read_confirmed<'a, T>(
+        &self,
+        wire: &dyn Wire,
+        endpoint: usize,
+        send: impl Fn() -> Call<'a, T>,
+        revision_of: fn(&T) -> Revision,
+    ) -> Result<T, WireError> {
+        let seen = self.highest();
+        let mut response = send().await?;
+        if revision_of(&response) < seen {
+            catch_up(wire, endpoint).await?;
+            response = send().await?;
+            self.compare(seen, revision_of(&response));
+        }
+        Ok(response)
+    }
+
     /// Sends a read and records its revision.
     pub(super) async fn range(
         &self,
@@ -52,12 +73,13 @@ impl Revisions {
         endpoint: usize,
         read: Read,
     ) -> Result<Reading, WireError> {
-        let seen = self.highest();
-        let is_linearizable = read.consistency == Consistency::Linearizable;
-        let reading = wire.range(endpoint, read).await?;
-        if is_linearizable {
-            self.compare(seen, reading.revision);
-        }
+        let reading = if read.consistency == Consistency::Linearizable {
+            let send = || wire.range(endpoint, read.clone());
+            self.read_confirmed(wire, endpoint, send, |reading| reading.revision)
+                .await?
+        } else {
+            wire.range(endpoint, read).await?
+        };
         self.observe(reading.revision);
         Ok(reading)
     }
@@ -69,24 +91,39 @@ impl Revisions {
         endpoint: usize,
         transaction: Transaction,
     ) -> Result<Transacted, WireError> {
-        let seen = self.highest();
-        let is_linearizable = is_linearizable(&transaction);
-        let transacted = wire.txn(endpoint, transaction).await?;
-        if is_linearizable {
+        let operations = || transaction.success.iter().chain(&transaction.failure);
+        let transacted = if operations().any(is_write) {
+            let seen = self.highest();
+            let transacted = wire.txn(endpoint, transaction).await?;
             self.compare(seen, revision_before(&transacted));
-        }
+            transacted
+        } else if operations().any(is_linearizable_read) {
+            let send = || wire.txn(endpoint, transaction.clone());
+            self.read_confirmed(wire, endpoint, send, revision_before)
+                .await?
+        } else {
+            wire.txn(endpoint, transaction).await?
+        };
         self.observe(transacted.revision);
         Ok(transacted)
     }
 }
 
-/// Returns `false` for a transaction that a member may serve from its local state.
-fn is_linearizable(transaction: &Transaction) -> bool {
-    let mut operations = transaction.success.iter().chain(&transaction.failure);
-    operations.any(|operation| match operation {
-        Operation::Read(read) => read.consistency == Consistency::Linearizable,
-        Operation::Put { .. } | Operation::Delete(_) => true,
-    })
+/// Waits until a member has applied every acknowledged write. Revoking an invalid lease goes
+/// through the log, changes nothing, and needs neither space nor permission for a key.
+pub(super) async fn catch_up(wire: &dyn Wire, endpoint: usize) -> Result<(), WireError> {
+    match wire.lease_revoke(endpoint, LeaseId(0)).await {
+        Ok(_) | Err(WireError::Refused(WireRefusal::LeaseNotFound)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+const fn is_write(operation: &Operation) -> bool {
+    matches!(operation, Operation::Put { .. } | Operation::Delete(_))
+}
+
+fn is_linearizable_read(operation: &Operation) -> bool {
+    matches!(operation, Operation::Read(read) if read.consistency == Consistency::Linearizable)
 }
 
 /// Returns the store's revision before a transaction. A write must not reuse a revision.

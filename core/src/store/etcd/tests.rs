@@ -10,9 +10,9 @@ use super::{Call, EtcdOptions, EtcdStore, Wire, WireError, WireEvent, WireRefusa
 use crate::process::Node;
 use crate::runtime::{Clock, timeout};
 use crate::store::{
-    Change, Changes, CompactError, Consistency, Granted, Invalid, KeyRange, LeaseError, LeaseId,
-    LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store, TransactError,
-    Transacted, Transaction, Unavailable, Unknown, WatchError,
+    Change, Changes, CompactError, Compare, Consistency, Granted, Invalid, KeyRange, LeaseError,
+    LeaseId, LeaseInfo, Limits, Operation, Read, ReadError, Reading, Revision, Store,
+    TransactError, Transacted, Transaction, Unavailable, Unknown, WatchError,
 };
 use crate::sync::join;
 use crate::testing::{TestRuntime, run};
@@ -29,6 +29,8 @@ enum Reaction {
 #[derive(Debug, Default)]
 struct Script {
     reactions: VecDeque<Reaction>,
+    /// The revisions of the next reads and transactions.
+    revisions: VecDeque<Revision>,
     /// The events and final error of each watch.
     watches: VecDeque<VecDeque<Result<WireEvent, WireError>>>,
     /// The endpoint and description of each request.
@@ -50,6 +52,15 @@ impl Scripted {
         let events = events.into_iter().collect();
         self.0.lock().unwrap().watches.push_back(events);
         self
+    }
+
+    fn with_revisions(self, revisions: impl IntoIterator<Item = u64>) -> Self {
+        self.0.lock().unwrap().revisions = revisions.into_iter().map(Revision).collect();
+        self
+    }
+
+    fn next_revision(&self) -> Option<Revision> {
+        self.0.lock().unwrap().revisions.pop_front()
     }
 
     fn react<T: Send + 'static>(
@@ -82,9 +93,9 @@ impl Scripted {
     }
 }
 
-fn reading() -> Reading {
+fn reading(revision: Revision) -> Reading {
     Reading {
-        revision: Revision(7),
+        revision,
         entries: Vec::new(),
         count: 0,
         more: false,
@@ -97,13 +108,14 @@ impl Wire for Scripted {
     }
 
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
-        self.react(endpoint, format!("range {}", read.range), reading())
+        let reading = reading(self.next_revision().unwrap_or(Revision(7)));
+        self.react(endpoint, format!("range {}", read.range), reading)
     }
 
     fn txn(&self, endpoint: usize, _transaction: Transaction) -> Call<'_, Transacted> {
         let done = Transacted {
             succeeded: true,
-            revision: Revision(8),
+            revision: self.next_revision().unwrap_or(Revision(8)),
             done: Vec::new(),
         };
         self.react(endpoint, "txn".into(), done)
@@ -443,6 +455,46 @@ fn lower_revision_is_a_restore_only_if_the_request_is_linearizable() {
         assert_eq!(store.read(local).await, Err(restored.clone().into()));
         assert_eq!(store.put("a", "").await, Err(restored.into()));
         assert_eq!(wire.requests(), sent);
+    });
+}
+
+#[test]
+fn stale_read_is_repeated_after_the_member_has_caught_up() {
+    run(1, |node| async move {
+        let wire = Scripted::new([]).with_revisions([9, 8, 9, 8, 9]);
+        let store = wire.store(&node);
+        store.put("a", "").await.unwrap();
+        let reading = store.read(Read::new(KeyRange::key("a"))).await;
+        assert_eq!(reading.unwrap().revision, Revision(9));
+        let transacted = store.transact(Transaction::when([Compare::exists("a")]));
+        assert_eq!(transacted.await.unwrap().revision, Revision(9));
+        let expected = [
+            "txn", "range a", "revoke", "range a", "txn", "revoke", "txn",
+        ];
+        assert_eq!(wire.requests(), expected.map(|name| (0, name.to_owned())));
+    });
+}
+
+#[test]
+fn stale_read_fails_over_if_the_member_cannot_catch_up() {
+    run(1, |node| async move {
+        let reactions = [Reaction::Serve, Reaction::Serve, Reaction::Hang];
+        let wire = Scripted::new(reactions).with_revisions([9, 8, 9]);
+        let store = wire.store(&node);
+        store.put("a", "").await.unwrap();
+        assert_eq!(store.get("a").await, Ok(None));
+        assert_eq!(wire.requests()[3..], requests("range a", &[1]));
+    });
+}
+
+#[test]
+fn read_that_stays_stale_is_a_restore() {
+    run(1, |node| async move {
+        let store = Scripted::new([]).with_revisions([9, 8, 8]).store(&node);
+        let seen = store.put("a", "").await.unwrap();
+        let current = Revision(8);
+        let restored = Unavailable::Restored { seen, current };
+        assert_eq!(store.get("a").await, Err(restored.into()));
     });
 }
 

@@ -10,7 +10,7 @@ use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// Connection settings for an etcd cluster: endpoints, credentials and TLS. Requires etcd
-/// 3.4 or later.
+/// 3.4 or later. Releases before 3.4.42, 3.5.28 and 3.6.9 can serve stale reads.
 ///
 /// ```
 /// use steadfast::store::etcd::{EtcdCluster, EtcdTls};
