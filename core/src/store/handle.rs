@@ -17,6 +17,7 @@ use super::error::{
 use super::injected;
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
+use super::prefixed::Prefixed;
 use super::range::KeyRange;
 use super::read::{Read, Reading};
 use super::reserve::Reserve;
@@ -61,6 +62,14 @@ impl Store {
             engine: self.engine.clone(),
             limit,
         }
+    }
+
+    /// Returns a handle to the keys under `prefix`, which it adds and removes.
+    pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
+        if !prefix.is_empty() {
+            self.engine = Arc::new(Prefixed::new(self.engine, prefix));
+        }
+        self
     }
 
     /// Returns the operation timeout.

@@ -45,6 +45,7 @@
 //! | `lease_clock.rs`, `watchers.rs`, `response.rs` | I/O-free code shared by engines that use the state machine |
 //! | `readiness.rs` | tracking and awaiting an engine's readiness |
 //! | `permit.rs` | the bound on concurrent requests |
+//! | `prefixed.rs` | the key prefix of an etcd-backed store |
 //! | `local/` | the single-node, in-memory engine |
 //! | `raft/` | the replicated engine (feature `raft`) |
 //! | [`etcd`] | the engine backed by an etcd cluster |
@@ -68,6 +69,7 @@ mod limits;
 mod local;
 pub mod machine;
 mod permit;
+mod prefixed;
 #[cfg(feature = "raft")]
 mod raft;
 mod range;

@@ -15,7 +15,7 @@ use super::components::{Components, StartGuard};
 use super::config::{StartMode, StoreSettings, SystemConfig, merge_registry};
 use super::error::SystemError;
 use super::handle::System;
-use super::store_checks;
+use super::{etcd, store_checks};
 use crate::actor::{ActorType, AddActorType, ClusterActor};
 use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Message, Task};
 use crate::label::Label;
@@ -206,6 +206,14 @@ impl SystemBuilder {
         let endpoints = endpoints.into_iter().map(Into::into).collect();
         self.config.store = Some(StoreSettings::Etcd { endpoints });
         self.store_choice = StoreChoice::Explicit;
+        self
+    }
+
+    /// Sets the prefix of all keys in etcd, such as `shop/`, so that several clusters can share
+    /// one etcd. It also applies to an etcd from [`store_from`](Self::store_from), after that
+    /// store's own prefix. Other engines ignore it.
+    pub fn etcd_prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.config.etcd_prefix = prefix.into();
         self
     }
 
@@ -410,6 +418,12 @@ impl SystemBuilder {
         let components = Components::start(node, &self.config, &cluster, store, guard).await?;
         if let Some(coordinator) = &components.coordinator {
             let store = coordinator.store();
+            let messaging = self.messaging.as_ref();
+            let has_children = messaging.is_some_and(|spec| !spec.child_types.is_empty());
+            if has_children && store.kind() == "etcd" {
+                let claimed = etcd::claim(node, &self.config, store).await;
+                claimed.map_err(|error| SystemError::start("store", error))?;
+            }
             let has_actors = !self.actor_types.is_empty();
             store_checks::warn(node, &self.config, store, cluster.len(), has_actors);
         }

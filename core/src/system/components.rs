@@ -84,7 +84,10 @@ impl Components {
             }
             (None, None) => None,
         };
-        if let Some(store) = store {
+        if let Some(mut store) = store {
+            if store.kind() == "etcd" {
+                store = store.prefixed(&config.etcd_prefix);
+            }
             components
                 .wait_for_store(node, &store, config.start_limit)
                 .await?;

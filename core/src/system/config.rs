@@ -59,6 +59,10 @@ pub struct SystemConfig {
     pub registry: Option<RegistryConfig>,
     /// The store for locks, elections and other coordination. Disabled by default.
     pub store: Option<StoreSettings>,
+    /// The prefix of all keys if the store is etcd, such as `shop/`. Clusters with different
+    /// prefixes can share one etcd. Empty by default.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub etcd_prefix: String,
     /// The quota: the maximum total size of the live keys and values in a `memory` or `raft`
     /// store, in bytes. The setting of the leader applies to all nodes. If it is not set, the
     /// store keeps its quota, which is initially 1 GiB.
@@ -103,6 +107,7 @@ impl Default for SystemConfig {
             scopes: BTreeMap::new(),
             registry: None,
             store: None,
+            etcd_prefix: String::new(),
             quota_bytes: None,
             snapshot_entries: None,
             snapshot_bytes: None,

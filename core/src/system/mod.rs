@@ -32,6 +32,7 @@ mod builder;
 mod components;
 mod config;
 mod error;
+mod etcd;
 mod handle;
 #[cfg(feature = "raft")]
 mod identity;

@@ -7,8 +7,9 @@ use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::store::Store;
 use steadfast::store::contract::{Harness, cases};
+use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 
-use super::server::{Server, connect, is_etcd_missing, node, run, wait_until_serving};
+use super::server::{Server, is_etcd_missing, node, run, wait_until_serving};
 
 struct EtcdHarness {
     server: Mutex<Server>,
@@ -17,9 +18,11 @@ struct EtcdHarness {
 }
 
 impl EtcdHarness {
-    async fn start() -> Self {
+    async fn start(prefix: &str) -> Self {
         let (server, node) = (Server::start(), node());
-        let store = connect(&node, [&server]);
+        let members = EtcdCluster::new([server.address()]);
+        let options = EtcdOptions::default().prefix(prefix);
+        let store = EtcdStore::connect(node.runtime().clone(), members, options);
         wait_until_serving(&node, &store).await;
         Self {
             server: Mutex::new(server),
@@ -61,6 +64,15 @@ const CONCURRENCY: usize = 6;
 
 #[test]
 fn contract_holds_on_etcd() {
+    check_contract("");
+}
+
+#[test]
+fn contract_holds_under_a_prefix() {
+    check_contract("shop/");
+}
+
+fn check_contract(prefix: &str) {
     if is_etcd_missing() {
         return;
     }
@@ -75,7 +87,7 @@ fn contract_holds_on_etcd() {
                     .step_by(CONCURRENCY)
                 {
                     let verdict =
-                        run(async { case.run(Arc::new(EtcdHarness::start().await)).await });
+                        run(async { case.run(Arc::new(EtcdHarness::start(prefix).await)).await });
                     if let Err(found) = verdict {
                         let found = format!("{}: {} But: {found}", case.id(), case.claim());
                         broken.lock().unwrap().push(found);

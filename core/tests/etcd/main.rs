@@ -18,3 +18,4 @@ mod refusals;
 mod restarts;
 mod secured;
 mod server;
+mod sharing;

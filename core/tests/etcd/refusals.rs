@@ -13,6 +13,7 @@ use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Store, TransactError, Unknown};
 
 use super::server::{Server, connect, node, wait_until_serving, with_etcd};
+use super::sharing::{Account, configured};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -117,6 +118,20 @@ fn node_is_not_ready_while_the_cluster_is_full() {
         let ready = system.ready().await;
         assert!(ready.ok, "{ready:?}");
         system.stop().await;
+    });
+}
+
+#[test]
+fn full_store_admits_its_own_cluster_and_refuses_another() {
+    with_etcd(async {
+        let server = small();
+        let shop = configured(&server, "cluster = 'shop'").actors::<Account>();
+        let mail = configured(&server, "cluster = 'mail'").actors::<Account>();
+        shop.clone().start().await.unwrap().stop().await;
+        fill(&connect(&node(), [&server])).await;
+        shop.start().await.unwrap().stop().await;
+        let error = format!("{:?}", mail.start().await.unwrap_err());
+        assert!(error.contains("of cluster `shop`"), "{error}");
     });
 }
 

@@ -27,6 +27,9 @@ pub struct EtcdOptions {
     pub in_flight_max: usize,
     /// The maximum number of concurrent watches.
     pub watches_max: usize,
+    /// The prefix of all keys in etcd, such as `shop/`. The store's callers do not see it, and
+    /// cannot access keys outside it. Revisions and leases are shared. Empty by default.
+    pub prefix: String,
 }
 
 impl Default for EtcdOptions {
@@ -38,6 +41,7 @@ impl Default for EtcdOptions {
             watch_patience: Duration::from_secs(30),
             in_flight_max: 512,
             watches_max: 10_000,
+            prefix: String::new(),
         }
     }
 }
@@ -59,6 +63,13 @@ impl EtcdOptions {
     #[must_use]
     pub const fn attempt(mut self, attempt: Duration) -> Self {
         self.attempt = attempt;
+        self
+    }
+
+    /// Sets the prefix of all keys in etcd.
+    #[must_use]
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = prefix.into();
         self
     }
 
@@ -111,5 +122,6 @@ impl EtcdStore {
 }
 
 fn over(clock: AnyClock, wire: Arc<dyn Wire>, options: EtcdOptions) -> Store {
-    Store::new(Arc::new(EtcdEngine::new(clock, wire, options)))
+    let prefix = options.prefix.clone();
+    Store::new(Arc::new(EtcdEngine::new(clock, wire, options))).prefixed(&prefix)
 }
