@@ -17,6 +17,16 @@ use crate::runtime::AnyRuntime;
 /// The future returned by an engine operation.
 pub type Pending<'a, T, E> = Pin<Box<dyn Future<Output = Result<T, E>> + Send + 'a>>;
 
+/// The size of an external database, including its history.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Usage {
+    pub(crate) bytes: u64,
+    /// The quota, if the database reports it.
+    pub(crate) quota: Option<u64>,
+}
+
 /// The storage behind a [`Store`](super::Store): in memory, Raft, or etcd.
 ///
 /// Applications use a `Store` and do not depend on the engine. All engines follow etcd v3
@@ -93,6 +103,13 @@ pub trait Engine: Send + Sync + fmt::Debug {
     /// Returns the total size of the live keys and values, if the engine holds them itself.
     #[doc(hidden)]
     fn stored_bytes(&self) -> Option<usize> {
+        None
+    }
+
+    /// Returns a request for the size of the external database, if the engine has one. The request
+    /// is sent when it is first polled.
+    #[doc(hidden)]
+    fn usage(&self, _limit: Duration) -> Option<Pending<'_, Usage, Unavailable>> {
         None
     }
 

@@ -9,7 +9,7 @@ use tracing::Instrument as _;
 
 use super::bytes::{Key, Value};
 use super::check;
-use super::engine::Engine;
+use super::engine::{Engine, Pending, Usage};
 use super::entry::{Entry, Revision};
 use super::error::{
     CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
@@ -93,6 +93,11 @@ impl Store {
     /// Returns the total size of the live keys and values, if the engine reports it.
     pub(crate) fn stored_bytes(&self) -> Option<usize> {
         self.engine.stored_bytes()
+    }
+
+    /// See [`Engine::usage`].
+    pub(crate) fn usage(&self) -> Option<Pending<'_, Usage, Unavailable>> {
+        self.engine.usage(self.limit)
     }
 
     /// See [`Engine::check_restore`].

@@ -83,6 +83,8 @@ mod watch;
 mod watchers;
 
 pub use bytes::{Key, Value};
+#[doc(hidden)]
+pub use engine::Usage;
 pub use engine::{Engine, Pending};
 pub use entry::{Entry, Revision};
 pub use error::{

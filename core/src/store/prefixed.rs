@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::{
     Change, Changes, CompactError, Done, Engine, Entry, Granted, Key, KeyRange, LeaseError,
     LeaseId, LeaseInfo, Limits, Operation, Pending, Read, ReadError, Reading, Revision, Revoked,
-    TransactError, Transacted, Transaction, Unavailable, Watch, WatchError, WatchFrom, WatchSource,
+    TransactError, Transacted, Transaction, Unavailable, Usage, Watch, WatchError, WatchFrom,
+    WatchSource,
 };
 
 #[derive(Debug, Clone)]
@@ -152,6 +153,10 @@ impl Engine for Prefixed {
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
         self.inner.compact(revision, limit)
+    }
+
+    fn usage(&self, limit: Duration) -> Option<Pending<'_, Usage, Unavailable>> {
+        self.inner.usage(limit)
     }
 
     fn check_restore(&self, root: &str, limit: Duration) -> Pending<'_, (), Unavailable> {

@@ -8,7 +8,7 @@ use super::config::{StartMode, StoreSettings, SystemConfig};
 use super::error::SystemError;
 #[cfg(feature = "raft")]
 use super::identity;
-use super::status;
+use super::{etcd, status};
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::membership::MembershipConfig;
 use crate::process::Node;
@@ -91,6 +91,9 @@ impl Components {
             components
                 .wait_for_store(node, &store, config.start_limit)
                 .await?;
+            if let Some(monitor) = etcd::usage_monitor(config, &store) {
+                components.start_child("store", monitor).await?;
+            }
             let options = CoordinatorOptions::default();
             let coordinator = Coordinator::new(node, "coordination", store, options);
             components

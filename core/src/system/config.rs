@@ -66,6 +66,9 @@ pub struct SystemConfig {
     /// The quota: the maximum total size of the live keys and values in a `memory` or `raft`
     /// store, in bytes. The setting of the leader applies to all nodes. If it is not set, the
     /// store keeps its quota, which is initially 1 GiB.
+    ///
+    /// With an etcd that does not report its quota, as before 3.6, this is the quota that the
+    /// node's warnings assume. It defaults to 2 GiB, as in etcd.
     pub quota_bytes: Option<usize>,
     /// The number of log entries after which a replicated store takes a snapshot. Defaults to
     /// 5,000.

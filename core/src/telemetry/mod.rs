@@ -113,6 +113,7 @@
 //! | `system.checkpoints_in_memory` | warn | `what` |
 //! | `system.store_not_shared` | warn | `what` |
 //! | `system.data_unused` | warn | `data engine what` |
+//! | `system.store_usage_unknown` | warn | `error what` |
 //! | `system.stopping` | info | |
 //! | `system.stopped` | info; warn if a part was killed | `orderly took_ms` |
 //! | `http.started` | info | `url` |

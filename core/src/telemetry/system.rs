@@ -52,6 +52,13 @@ pub(crate) fn data_unused(runtime: &AnyRuntime, data: &Path, engine: &str) {
                 selects");
 }
 
+/// Logs that etcd has denied a request for its size.
+pub(crate) fn store_usage_unknown(runtime: &AnyRuntime, error: &str) {
+    let source = Source::of(runtime);
+    emit!(source warn "system.store_usage_unknown" error,
+        what = "this node cannot warn before etcd is full: monitor etcd's own metrics");
+}
+
 /// Logs that the node is stopping.
 pub(crate) fn stopping(runtime: &AnyRuntime) {
     let source = Source::of(runtime);

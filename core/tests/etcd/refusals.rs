@@ -135,6 +135,44 @@ fn full_store_admits_its_own_cluster_and_refuses_another() {
     });
 }
 
+async fn count_usage_incidents(system: &System) -> usize {
+    let incidents = system.status().await.incidents.into_iter();
+    incidents
+        .filter(|incident| incident.what.contains("--auto-compaction-retention"))
+        .count()
+}
+
+#[test]
+fn history_above_half_of_the_quota_is_reported_once_until_it_is_compacted() {
+    with_etcd(async {
+        let server = Server::with(["--quota-backend-bytes", "10000000"]);
+        let builder = configured(&server, "quota_bytes = 10_000_000").etcd_prefix("shop/");
+        let system = builder.start().await.unwrap();
+        let store = system.store().unwrap();
+        let two_checks = Duration::from_millis(2_500);
+        for earlier in 0..2 {
+            system.sleep(two_checks).await;
+            assert_eq!(count_usage_incidents(&system).await, earlier);
+            for _ in 0..53 {
+                store.put("state", vec![0; 100_000]).await.unwrap();
+            }
+            system.sleep(two_checks).await;
+            assert_eq!(count_usage_incidents(&system).await, earlier + 1);
+            assert!(system.ready().await.ok);
+
+            let revision = store.put("state", "").await.unwrap();
+            let mut client = server.client().await;
+            let options = CompactionOptions::new().with_physical();
+            client
+                .compact(revision.0 as i64, Some(options))
+                .await
+                .unwrap();
+            client.defragment().await.unwrap();
+        }
+        system.stop().await;
+    });
+}
+
 async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRuntime> {
     let options = CoordinatorOptions::default();
     let coordinator = Coordinator::start(node, "coordination", connect(node, [server]), options);

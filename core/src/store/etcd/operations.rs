@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded, refusal_error};
 use super::revisions::catch_up;
 use super::watch::EtcdWatch;
-use super::wire::{WireEvent, WireRefusal};
+use super::wire::{WireError, WireEvent, WireRefusal};
 use crate::collections::CompactSort;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::{
     CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits, Operation,
     Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
-    Unavailable, Watch, WatchError, WatchFrom,
+    Unavailable, Usage, Watch, WatchError, WatchFrom,
 };
 
 macro_rules! failures {
@@ -374,6 +374,21 @@ impl Engine for EtcdEngine {
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
         Box::pin(self.compact_history(revision, limit))
+    }
+
+    fn usage(&self, limit: Duration) -> Option<Pending<'_, Usage, Unavailable>> {
+        // A failure of this request is no reason for the others to change their endpoint.
+        let call = self.wire.usage(self.endpoints.current(&*self.wire))?;
+        Some(Box::pin(async move {
+            match timeout(&self.clock, limit, call).await {
+                Ok(Ok(usage)) => Ok(usage),
+                Ok(Err(WireError::Refused(refusal))) => Err(refusal_error(&refusal)),
+                Ok(Err(WireError::NotTaken { reason } | WireError::Lost { reason })) => {
+                    Err(Unavailable::Unreachable { limit, reason })
+                }
+                Err(_) => Err(Unavailable::TimedOut { limit }),
+            }
+        }))
     }
 
     fn check_restore(&self, root: &str, limit: Duration) -> Pending<'_, (), Unavailable> {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::{
     Changes, Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted,
-    Transaction,
+    Transaction, Usage,
 };
 
 /// The future of a member's response.
@@ -66,6 +66,12 @@ pub trait Wire: Send + Sync + fmt::Debug {
     /// Compacts the history before a revision. May fail with [`WireRefusal::Compacted`] or
     /// [`WireRefusal::Future`].
     fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()>;
+
+    /// Returns a request for the size of the member's database, if it has one.
+    #[doc(hidden)]
+    fn usage(&self, _endpoint: usize) -> Option<Call<'_, Usage>> {
+        None
+    }
 }
 
 /// A watch on one connection. It must detect a dead connection within a bounded time, and then

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use etcd_client::{
     Event, EventType, GetResponse, KeyValue, LeaseTimeToLiveResponse, ResponseHeader,
-    TxnOpResponse, TxnResponse,
+    StatusResponse, TxnOpResponse, TxnResponse,
 };
 
 use super::errors::unexpected;
 use crate::store::etcd::wire::WireError;
 use crate::store::{
-    Change, Changes, Done, Entry, LeaseId, LeaseInfo, Reading, Revision, Transacted,
+    Change, Changes, Done, Entry, LeaseId, LeaseInfo, Reading, Revision, Transacted, Usage,
 };
 
 /// Converts a number that is never negative.
@@ -80,6 +80,19 @@ pub(super) fn info(response: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
         remaining: seconds(response.ttl().min(response.granted_ttl())),
         keys: response.keys().iter().map(|key| key[..].into()).collect(),
     })
+}
+
+pub(super) fn usage(status: &StatusResponse) -> Usage {
+    Usage {
+        // This excludes the pages that a compaction has freed, which etcd reuses.
+        bytes: unsigned(status.raft_used_db_size()),
+        quota: match status.db_size_quota() {
+            // Releases before 3.6 do not report it.
+            0 => None,
+            // A negative value disables the quota.
+            quota => Some(u64::try_from(quota).unwrap_or(u64::MAX)),
+        },
+    }
 }
 
 /// Groups watch events by revision.

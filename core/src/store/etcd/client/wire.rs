@@ -12,7 +12,7 @@ use super::single_flight::SingleFlight;
 use super::{request, response, watch};
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
 use crate::store::{
-    Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction,
+    Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction, Usage,
 };
 
 /// The maximum response size, in bytes.
@@ -265,6 +265,14 @@ impl Wire for ClientWire {
             let begin = |client| watch::begin(client, RESPONSE_BYTES_MAX, &range, from);
             self.send(&self.connections[endpoint], begin).await
         })
+    }
+
+    fn usage(&self, endpoint: usize) -> Option<Call<'_, Usage>> {
+        Some(self.call(
+            &self.connections[endpoint],
+            |client| async move { client.maintenance_client().status().await },
+            |status| Ok(response::usage(&status)),
+        ))
     }
 
     fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()> {
