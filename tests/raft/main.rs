@@ -13,6 +13,7 @@ mod joining;
 mod lagging;
 mod limits;
 mod members;
+mod new_cluster;
 mod on_tokio;
 mod repair;
 mod roles;

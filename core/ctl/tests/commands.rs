@@ -149,6 +149,8 @@ async fn destructive_commands_ask_and_unsafe_ones_are_refused() {
         node.run(refused).expect(4, "belong to Steadfast");
     }
     guard.release().await.unwrap();
+    node.run("status")
+        .expect(0, "cannot survive the loss of a voter");
     node.run("member remove --yes 1").expect(4, "only voter");
     node.run("member remove --yes 7").expect(3, "not a member");
     node.run("child list").expect(4, "no messaging");

@@ -196,6 +196,10 @@ pub struct StoreStatus {
     /// repair in progress, or the reason why etcd serves only reads.
     #[serde(default)]
     pub problem: Option<Label>,
+    /// The number of further voters that a Raft store can lose and still have a quorum. `None`
+    /// for other engines, and if this node cannot determine it. The leader always can.
+    #[serde(default)]
+    pub fault_tolerance: Option<usize>,
 }
 
 /// An entry in the queue of a lock or an election.

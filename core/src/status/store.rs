@@ -121,6 +121,7 @@ fn empty(engine: &str) -> StoreStatus {
         bytes: None,
         bytes_max: None,
         problem: None,
+        fault_tolerance: None,
     }
 }
 
@@ -146,6 +147,7 @@ fn replicated(raft: RaftStatus, own: NodeId, has_read: bool) -> StoreStatus {
         bytes: Some(raft.bytes as u64),
         bytes_max: Some(raft.bytes_max as u64),
         problem: raft.problem.map(Label::from),
+        fault_tolerance: raft.fault_tolerance,
     }
 }
 

@@ -92,6 +92,15 @@ fn member_table(members: &[Member]) -> Vec<String> {
     table(headings, members.iter().map(Member::row))
 }
 
+fn tolerance(voters: Option<usize>) -> String {
+    match voters {
+        None => "unknown on this node".to_owned(),
+        Some(0) => "cannot survive the loss of a voter".to_owned(),
+        Some(1) => "survives the loss of 1 voter".to_owned(),
+        Some(voters) => format!("survives the loss of {voters} voters"),
+    }
+}
+
 /// Returns the lines above the members.
 fn summary(report: &NodeReport) -> Vec<String> {
     let status = &report.status;
@@ -120,6 +129,7 @@ fn summary(report: &NodeReport) -> Vec<String> {
             let leader = store.leader.as_ref();
             let leader = leader.map_or_else(|| "none".to_owned(), NodeId::to_string);
             lines.push(format!("Leader:    {leader}, term {}", store.term));
+            lines.push(format!("Tolerance: {}", tolerance(store.fault_tolerance)));
             lines.push(format!(
                 "Log:       applied {} of {} entries",
                 store.applied_index, store.last_index

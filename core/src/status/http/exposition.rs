@@ -162,6 +162,10 @@ fn store(r: &mut Registry, status: &Status, store: &StoreStatus) {
     gauge(r, "store_has_leader", help, has_leader);
     let help = "Whether this node is the store leader and has a quorum";
     gauge(r, "store_leads", help, leads);
+    if let Some(voters) = store.fault_tolerance {
+        let help = "Number of further voters that the store can lose and still have a quorum";
+        gauge(r, "store_fault_tolerance", help, count(voters));
+    }
     let unapplied = store.last_index.saturating_sub(store.applied_index);
     let help = "Log entries stored on this node but not yet applied";
     gauge(r, "store_unapplied_entries", help, number(unapplied));

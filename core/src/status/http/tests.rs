@@ -292,7 +292,7 @@ fn page_filters_by_keyboard_and_reports_an_unresponsive_node() {
     let Some(observed) = run(&status, script) else {
         return;
     };
-    for text in ["repairing <b>files", "46 MiB of 1 GiB"] {
+    for text in ["repairing <b>files", "46 MiB of 1 GiB", "cannot survive"] {
         assert!(observed.details.contains(text), "{}", observed.details);
     }
     assert!(observed.before.contains("archive") && observed.before.contains("journal"));

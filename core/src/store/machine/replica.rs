@@ -53,6 +53,11 @@ impl Machine {
         }
     }
 
+    /// Returns `true` if any client has ever opened a session.
+    pub(crate) const fn has_opened_session(&self) -> bool {
+        self.sessions.opened() > 0
+    }
+
     /// Returns `true` if all replicas understand control commands.
     pub(crate) const fn is_upgraded(&self) -> bool {
         self.upgraded

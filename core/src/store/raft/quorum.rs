@@ -20,6 +20,15 @@ pub(crate) fn is_majority_without(voters: &[BTreeSet<u32>], node: u32) -> bool {
     is_majority(voters, &others)
 }
 
+/// Returns how many of `nodes` can fail while the rest remain a majority of every voter set.
+pub(crate) fn spare_votes(voters: &[BTreeSet<u32>], nodes: &BTreeSet<u32>) -> usize {
+    let spare = |set: &BTreeSet<u32>| {
+        let majority = set.len() / 2 + 1;
+        set.intersection(nodes).count().saturating_sub(majority)
+    };
+    voters.iter().map(spare).min().unwrap_or(0)
+}
+
 /// Returns the new voters of the change in progress, if any.
 pub(crate) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Option<BTreeSet<u32>> {
     match members.get_joint_config().as_slice() {
@@ -48,6 +57,15 @@ mod tests {
         assert!(!is_majority(&voters, &BTreeSet::from([1, 2, 3, 4])));
         assert!(!is_majority(&voters, &BTreeSet::from([3, 4, 5])));
         assert!(is_majority(&voters[..1], &BTreeSet::from([1, 3])));
+    }
+
+    #[test]
+    fn spare_votes_are_those_of_the_weakest_voter_set() {
+        let voters = [BTreeSet::from_iter(1..=5), BTreeSet::from_iter(4..=7)];
+        assert_eq!(spare_votes(&voters[..1], &(1..=7).collect()), 2);
+        assert_eq!(spare_votes(&voters, &(1..=7).collect()), 1);
+        assert_eq!(spare_votes(&voters, &(1..=6).collect()), 0);
+        assert_eq!(spare_votes(&voters, &[1].into()), 0);
     }
 
     #[test]

@@ -66,6 +66,12 @@ pub struct RaftStatus {
     /// On the leader, whether a quorum has responded within two election timeouts. Elsewhere,
     /// whether this node has received a message from the leader in that time.
     pub has_quorum: bool,
+    /// The number of further voters that the cluster can lose and still have a quorum. A voter
+    /// counts if it has data and has responded to the leader within an election timeout.
+    ///
+    /// The leader always reports it. Elsewhere it is `None` without contact to the leader, and
+    /// can be `None` while any of five or more voters is missing.
+    pub fault_tolerance: Option<usize>,
     /// The total size of the live keys and values, in bytes.
     pub bytes: usize,
     /// The quota for `bytes`; see [`Limits::bytes_max`](crate::store::Limits::bytes_max).
@@ -96,6 +102,9 @@ impl<R: Runtime> RaftStore<R> {
     /// majority does and the others have not responded for ten election timeouts (two
     /// seconds by default). A node configured with [`RaftOptions::join`] never bootstraps:
     /// it joins a cluster created in that way or by [`bootstrap`](Self::bootstrap).
+    ///
+    /// The first write of a new cluster waits, for at most ten election timeouts, until every
+    /// voter that has responded has data and can therefore vote.
     ///
     /// # Lost disks
     ///
@@ -284,6 +293,7 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
     let replica = engine.replica().ok()?;
     let (term, leader) = replica.term_and_leader();
     let has_quorum = replica.has_quorum();
+    let fault_tolerance = health::fault_tolerance(&replica);
     let problem = health::problem(&replica).map(|problem| problem.to_string());
     let (bytes, bytes_max) = {
         let state = replica.shared.lock();
@@ -314,6 +324,7 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
             }
         },
         has_quorum,
+        fault_tolerance,
         bytes,
         bytes_max,
         problem,

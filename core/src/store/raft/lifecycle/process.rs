@@ -202,6 +202,7 @@ async fn assemble(
         changes: Changes::default(),
         shared: engine.shared.clone(),
         proposals: Proposals::new(),
+        first_write: Mutex::default(),
         health: opened.health,
         files: opened.files,
         snapshots,

@@ -1,5 +1,7 @@
 //! The conditions under which a node does not take full part in its cluster.
 
+use std::collections::BTreeSet;
+
 use openraft::raft::AppendEntriesRequest;
 
 use super::joining::{self, JoinProblem};
@@ -8,6 +10,7 @@ use crate::failure::Severity;
 use crate::runtime::{FileName, NodeId};
 use crate::store::raft::adapter::Types;
 use crate::store::raft::identity::{Affiliation, ClusterId};
+use crate::store::raft::quorum::spare_votes;
 use crate::store::raft::state::Halt;
 use crate::store::raft::storage::Loss;
 use crate::store::raft::transport::Metadata;
@@ -129,6 +132,30 @@ pub(crate) fn problem(replica: &Replica) -> Option<Problem> {
         let is_suspect = replica.log.is_suspect_for(replica.log.last());
         is_suspect.then_some(Problem::Suspect { node })
     }
+}
+
+/// Returns how many more voters the cluster can lose, if this node can determine it.
+pub(crate) fn fault_tolerance(replica: &Replica) -> Option<usize> {
+    let members = replica.membership();
+    let voters = members.membership().get_joint_config();
+    if replica.is_leader() {
+        // A node without data declines appends, so it does not count as responding.
+        let responding = replica.responding(replica.timeouts.election);
+        return Some(spare_votes(voters, &responding));
+    }
+    if !replica.has_quorum() || voters.is_empty() {
+        return None;
+    }
+    let all: BTreeSet<u32> = members.voter_ids().collect();
+    if !replica.peers.marks.is_degraded() {
+        return Some(spare_votes(voters, &all));
+    }
+    // The leader's messages show that voters are missing, but not which or how many.
+    let leaves_no_spare = |missing: &u32| {
+        let rest = &all - &BTreeSet::from([*missing]);
+        spare_votes(voters, &rest) == 0
+    };
+    all.iter().all(leaves_no_spare).then_some(0)
 }
 
 /// Compares an append and its metadata with this node's data. Returns `None` if the node must not

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `run.rs` | [`Replica`], which the processes of a run share |
 //! | `proposals.rs` | writing proposals into the log, in batches |
+//! | `first_write.rs` | delaying the first write of a new cluster until its voters have data |
 //! | `state_machine.rs` | openraft's state machine trait |
 //! | `snapshot_receiver.rs` | receiving a snapshot |
 //! | `compaction.rs` | taking snapshots and purging the log |
@@ -13,6 +14,7 @@
 //! | `joining.rs` | the state of joins |
 
 pub(super) mod compaction;
+pub(super) mod first_write;
 pub(super) mod health;
 mod joining;
 pub(super) mod lease_expiry;

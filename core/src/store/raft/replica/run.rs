@@ -10,6 +10,7 @@ use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
 use openraft::{EmptyNode, Instant as _, ServerState};
 
+use super::first_write::FirstWrite;
 use super::health::Health;
 use super::joining::{Candidates, Joining};
 use super::proposals::Proposals;
@@ -81,6 +82,7 @@ pub(crate) struct Replica {
     pub(crate) changes: Changes,
     pub(crate) shared: SharedState,
     pub(crate) proposals: Proposals,
+    pub(crate) first_write: Mutex<FirstWrite>,
     pub(crate) peers: Peers,
     pub(crate) health: Health,
     pub(crate) files: Files,

@@ -11,7 +11,7 @@ use crate::store::raft::adapter::Step;
 use crate::store::raft::election::{Voter, transfer};
 use crate::store::raft::identity::{Affiliation, Relation};
 use crate::store::raft::membership::{admission, repair};
-use crate::store::raft::replica::{Outcome, Replica, health, snapshot_receiver};
+use crate::store::raft::replica::{Outcome, Replica, first_write, health, snapshot_receiver};
 use crate::store::raft::transport::{Metadata, Request, Response, RpcError};
 use crate::store::{LeaseId, LeaseInfo};
 
@@ -143,7 +143,7 @@ impl Replica {
         if leader != Some(self.id()) {
             return Err(RpcError::NotLeader(leader));
         }
-        if self.leadership.transferee().is_some() {
+        if self.leadership.transferee().is_some() || first_write::is_delayed(self) {
             return Err(RpcError::Busy);
         }
         self.proposals.enqueue(proposal.into())?.outcome().await

@@ -206,6 +206,14 @@ impl Transport {
         self.table.lock().peers.get(&peer).copied()
     }
 
+    /// Returns `true` if a peer had no data when it sent its last message.
+    pub(crate) fn lacks_data(&self, peer: NodeId) -> bool {
+        // `poll_without_data` removes the affiliation of such a peer, but not its protocol.
+        let has_sent = self.uses_protocol_2(peer).is_some();
+        let cluster = self.affiliation(peer).and_then(Affiliation::cluster);
+        has_sent && cluster.is_none()
+    }
+
     /// Polls for a node that has no data and satisfies `filter`. Returns the node and its run ID.
     pub(crate) fn poll_without_data(
         &self,
