@@ -7,7 +7,9 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, Node};
 use crate::runtime::Clock as _;
-use crate::store::{Compare, Operation, Store, TransactError, Transaction, Unknown, Value};
+use crate::store::{
+    Compare, Operation, ReadError, Store, TransactError, Transaction, Unknown, Value,
+};
 use crate::supervision::ChildSpec;
 use crate::telemetry;
 
@@ -79,14 +81,18 @@ pub(super) async fn claim(
 
 /// Returns the owner, or else makes `cluster` the owner. Idempotent.
 async fn claim_once(store: &Store, cluster: &str) -> Result<Option<Value>, TransactError> {
-    let read = [Operation::read(OWNER)];
     let claim = Transaction::when([Compare::missing(OWNER)])
         .then([Operation::put(OWNER, cluster)])
-        .otherwise(read.clone());
+        .otherwise([Operation::read(OWNER)]);
     let transacted = match store.transact(claim).await {
         // A node can start while etcd is full, and then leaves the claim to a later one.
-        Err(TransactError::Unknown(Unknown::Full { .. })) => {
-            store.transact(Transaction::of(read)).await?
+        // Early 3.4 releases then reject even a transaction that only reads.
+        Err(full @ TransactError::Unknown(Unknown::Full { .. })) => {
+            return match store.get(OWNER).await {
+                Ok(entry) => Ok(entry.map(|entry| entry.value)),
+                Err(ReadError::Unavailable(cause)) => Err(cause.into()),
+                Err(_) => Err(full),
+            };
         }
         result => result?,
     };
