@@ -147,7 +147,7 @@ impl Slot {
                 .await
             {
                 Err(ReadError::Unavailable(_)) if runtime.now() < deadline => {
-                    runtime.sleep(RETRY_DELAY_MAX).await
+                    runtime.sleep(RETRY_DELAY_MAX).await;
                 }
                 result => break result?,
             }

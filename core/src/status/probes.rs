@@ -113,7 +113,11 @@ fn children(sources: &Sources) -> Vec<Label> {
 fn application(sources: &Sources) -> Option<Label> {
     match sources.application.get() {
         None => Some("the application has not started".into()),
-        Some(application) if sources.node.is_alive(application.id()) => None,
+        Some(application) if sources.node.is_alive(application.id()) => sources
+            .node
+            .stopping()
+            .limit()
+            .map(|_| "the node is stopping".into()),
         Some(_) => Some("the application has exited".into()),
     }
 }

@@ -91,8 +91,8 @@ pub struct SystemConfig {
     /// does not run while the node receives a snapshot. Defaults to 60 seconds.
     #[serde(rename = "start_limit_ms", with = "crate::milliseconds")]
     pub start_limit: Duration,
-    /// Timeout for the application to stop before it is killed, and then for all other
-    /// components together. Defaults to 10 seconds.
+    /// Timeout for each step of a [stop](super::System::stop), and for each message or hook of a
+    /// cluster child during it. Defaults to 10 seconds.
     #[serde(rename = "stop_limit_ms", with = "crate::milliseconds")]
     pub stop_limit: Duration,
 }

@@ -367,6 +367,8 @@ fn stop_from_a_handler_ends_the_application() {
     nodes("stop_in_handler", 1).run(async |world| {
         let (all, worker) = on_first_node(&world).await?;
         worker.send(Job::StopNode).await?;
+        world.sleep(SECOND).await;
+        assert!(!all[0].ready().await.ok);
         assert_matches!(world.within(LIMIT * 2, all[0].ended()).await, Some(Ok(())));
         Ok(())
     });
