@@ -105,6 +105,7 @@ impl<A: ClusterActor> ActorType<A> {
                 idle_limit: self.idle_limit,
                 prepare: self.prepare.clone(),
                 has_reported_legacy: false.into(),
+                has_reported_unstored: false.into(),
             });
             let start = move |context, args| instance::start(&shared, context, args);
             spec.child_types.push(children.with_start(start));
@@ -128,11 +129,13 @@ impl<A> fmt::Debug for ActorType<A> {
     }
 }
 
-type Replayed<A> = (Vec<u8>, A);
+/// Decodes a state that [`replay`] has returned.
+pub fn replayed<A: ClusterActor>(state: &[u8]) -> Option<A> {
+    format::decode(state).ok().map(|(actor, _)| actor)
+}
 
 /// Runs a handler outside any process, as the sequential model of a simulated test. Takes and
-/// returns an encoded state, which is `None` for a new actor, and returns the actor with it.
-/// Returns `None` if the handler fails.
+/// returns an encoded state, which is `None` for a new actor. Returns `None` if the handler fails.
 ///
 /// # Panics
 ///
@@ -141,11 +144,8 @@ pub fn replay<A: ClusterActor>(
     key: Label,
     state: Option<&[u8]>,
     message: A::Message,
-) -> Option<(Option<Replayed<A>>, A::Reply)> {
-    let mut actor = match state {
-        Some(state) => format::decode(state).ok()?.0,
-        None => A::default(),
-    };
+) -> Option<(Option<Vec<u8>>, A::Reply)> {
+    let mut actor = state.map_or_else(|| Some(A::default()), replayed)?;
     let identity = Identity {
         key,
         token: FencingToken(Revision::NONE),
@@ -156,6 +156,6 @@ pub fn replay<A: ClusterActor>(
     let Poll::Ready(reply) = pin!(actor.handle(message, &mut context)).poll(&mut task) else {
         panic!("an actor that waits cannot be its own model: use `Clients` instead");
     };
-    let state = (format::encode(&actor).ok()?.to_vec(), actor);
+    let state = format::encode(&actor).ok()?.to_vec();
     Some(((context.save != Save::Delete).then_some(state), reply.ok()?))
 }

@@ -41,6 +41,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1);
 pub(super) struct Shared<A> {
     pub(super) saver: Arc<Saver>,
     pub(super) has_reported_legacy: AtomicBool,
+    pub(super) has_reported_unstored: AtomicBool,
     pub(super) idle_limit: Duration,
     pub(super) prepare: Option<Prepare<A>>,
 }
@@ -55,6 +56,13 @@ struct NotPassivated(Label, String);
      run `steadfastctl actor convert` before you change it"
 )]
 struct LegacyStates(&'static str);
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the actor {0} has handled no message, so the changes of `start` are not stored, because an \
+     earlier release might not read them: call `checkpoint` there if they must be"
+)]
+struct NotStored(Label);
 
 /// The next thing that an instance must do.
 enum Input<A: ClusterActor> {
@@ -171,7 +179,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn start(&mut self) -> ActorResult {
-        let loaded = Shape::with_names(&self.actor).map_err(boxed)?;
+        let loaded = Shape::of(&self.actor).map_err(boxed)?;
         if self.layout.is_some() {
             self.saved = self.fingerprint();
             self.prepare();
@@ -191,10 +199,13 @@ impl<A: ClusterActor> Instance<A> {
         self.activity.is_starting.store(false, Ordering::Relaxed);
         let started = self.fingerprint();
         if started != self.saved && self.layout.is_some() {
-            let has_new_names =
-                Shape::with_names(&self.actor).is_ok_and(|shape| shape.has_other_names(&loaded));
+            let shape = Shape::of(&self.actor).unwrap_or_default();
+            let has_other_data =
+                |one: &Shape, other| one.other_variants(other).any(|has_data| has_data);
+            let has_new_variant =
+                has_other_data(&shape, &loaded) && has_other_data(&loaded, &shape);
             self.converted =
-                started.filter(|_| has_new_names || self.layout == Some(Layout::Other));
+                started.filter(|_| has_new_variant || self.layout == Some(Layout::Other));
         }
         self.activity
             .is_saved
@@ -388,9 +399,22 @@ impl<A: ClusterActor> Instance<A> {
         match self.runner.context.save {
             Save::Nothing => {}
             Save::Checkpoint => self.converted = None,
-            Save::Delete => self.save_as_requested().await?,
+            Save::Delete => return Ok(self.save(None, Urgency::Final).await?),
         }
-        Ok(self.save_for_handover().await?)
+        self.save_for_handover().await?;
+        if self.converted.is_some()
+            && !self
+                .shared
+                .has_reported_unstored
+                .swap(true, Ordering::Relaxed)
+        {
+            let context = &self.runner.context;
+            context
+                .node()
+                .failure(NotStored(context.path().clone()))
+                .report(Severity::Warning);
+        }
+        Ok(())
     }
 
     async fn save_for_handover(&mut self) -> ActorResult {

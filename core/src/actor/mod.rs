@@ -65,7 +65,7 @@ pub use checkpoint::{Checkpoint, CheckpointStore};
 pub use cluster::ActorType;
 pub(crate) use cluster::AddActorType;
 #[doc(hidden)]
-pub use cluster::replay;
+pub use cluster::{replay, replayed};
 pub use context::{ActorContext, Resumed, TimerId, TooManyTimers};
 pub use definition::{Actor, ActorResult, ClusterActor, MailboxLimit};
 pub use format::StoredState;

@@ -19,43 +19,29 @@ pub(crate) struct Shape {
     pub(crate) nested_nulls: usize,
     /// A field that `skip_serializing_if` has omitted.
     pub(crate) skipped: Option<&'static str>,
-    /// The names of the fields and variants, if they were requested.
-    names: Option<SortedSet<&'static str>>,
+    /// The names of the variants, each with whether it has data.
+    variants: SortedSet<(&'static str, bool)>,
 }
 
 impl Shape {
     pub(crate) fn of(value: &impl Serialize) -> Result<Self, Label> {
-        Self::default().walk(value)
-    }
-
-    /// Like [`of`](Self::of), but slower, for [`has_other_names`](Self::has_other_names).
-    pub(crate) fn with_names(value: &impl Serialize) -> Result<Self, Label> {
-        Self {
-            names: Some(SortedSet::new()),
-            ..Self::default()
-        }
-        .walk(value)
-    }
-
-    /// Returns `true` if it has a field or variant that `other` lacks.
-    pub(crate) fn has_other_names(&self, other: &Self) -> bool {
-        let is_known = |name| {
-            other
-                .names
-                .as_ref()
-                .is_some_and(|names| names.contains(name))
-        };
-        !self.names.iter().flatten().all(is_known)
-    }
-
-    fn walk(mut self, value: &impl Serialize) -> Result<Self, Label> {
+        let mut shape = Self::default();
         catch_errors(|| {
             value.serialize(Walker {
-                shape: &mut self,
+                shape: &mut shape,
                 path: 0,
             })
         })?;
-        Ok(self)
+        Ok(shape)
+    }
+
+    /// Returns whether each of its variants that `other` lacks has data.
+    pub(crate) fn other_variants(&self, other: &Self) -> impl Iterator<Item = bool> {
+        let others = self
+            .variants
+            .iter()
+            .filter(|variant| !other.variants.contains(variant));
+        others.map(|(_, has_data)| *has_data)
     }
 }
 
@@ -75,16 +61,10 @@ impl Walker<'_> {
         self.shape.digest = self.shape.digest.wrapping_add(self.path);
     }
 
-    fn name(&mut self, name: &'static str) {
-        self.step(name);
-        if let Some(names) = &mut self.shape.names {
-            names.insert(name);
-        }
-    }
-
-    fn variant(&mut self, index: u32, name: &'static str) {
+    fn variant(&mut self, index: u32, name: &'static str, has_data: bool) {
         self.path = self.path.wrapping_add(index.into());
-        self.name(name);
+        self.step(name);
+        self.shape.variants.insert((name, has_data));
     }
 
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Walked {
@@ -148,7 +128,7 @@ impl Serializer for Walker<'_> {
     }
 
     fn serialize_unit_variant(mut self, _: &str, index: u32, variant: &'static str) -> Walked {
-        self.variant(index, variant);
+        self.variant(index, variant, false);
         Ok(false)
     }
 
@@ -159,7 +139,7 @@ impl Serializer for Walker<'_> {
         variant: &'static str,
         value: &T,
     ) -> Walked {
-        self.variant(index, variant);
+        self.variant(index, variant, true);
         self.part(value).map(|_| false)
     }
 
@@ -193,7 +173,7 @@ impl Serializer for Walker<'_> {
         variant: &'static str,
         _: usize,
     ) -> Result<Self, Error> {
-        self.variant(index, variant);
+        self.variant(index, variant, true);
         Ok(self)
     }
 
@@ -204,7 +184,7 @@ impl Serializer for Walker<'_> {
         variant: &'static str,
         _: usize,
     ) -> Result<Self, Error> {
-        self.variant(index, variant);
+        self.variant(index, variant, true);
         Ok(self)
     }
 }
@@ -246,7 +226,7 @@ macro_rules! fields {
             where
                 T: Serialize + ?Sized,
             {
-                self.name(name);
+                self.step(name);
                 self.part(value).map(drop)
             }
 

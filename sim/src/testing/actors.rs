@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use steadfast::Label;
-use steadfast::actor::{ActorError, ClusterActor, replay};
+use steadfast::actor::{ActorError, ClusterActor, replay, replayed};
 
 use super::clients::{Clients, NotDone};
 use crate::check::linearizability::Model;
@@ -154,8 +154,8 @@ impl<A: ClusterActor<Reply: fmt::Debug>> Model for ActorModel<A> {
         if answer.is_some_and(|answer| *answer != format!("{reply:?}")) {
             return None;
         }
-        Some(match next {
-            Some((state, actor)) => Shown(Some(state), json(&actor)),
+        Some(match next.as_deref().map(replayed::<A>) {
+            Some(actor) => Shown(next, json(&actor)),
             None => self.initial(),
         })
     }

@@ -257,3 +257,58 @@ fn state_of_a_child_that_could_not_be_loaded_is_not_stored() {
             Ok(())
         });
 }
+
+#[derive(Default, Serialize, Deserialize)]
+enum Stage {
+    #[default]
+    Idle,
+    Busy,
+    V1(u8),
+    V2(u8),
+}
+
+customer!(Staged { stage: Stage, is_saved_at_stop: bool } hooks {
+    async fn start(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
+        self.stage = match self.stage {
+            Stage::Idle | Stage::Busy => Stage::Idle,
+            Stage::V1(number) | Stage::V2(number) => Stage::V2(number),
+        };
+        Ok(())
+    }
+
+    async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if self.is_saved_at_stop {
+            context.checkpoint();
+        }
+        Ok(())
+    }
+} state {});
+
+#[test]
+fn conversion_in_start_is_stored_only_on_request_unlike_other_changes() {
+    let test = short("converted", 20)
+        .nodes(1)
+        .system(SystemBuilder::actors::<Staged>);
+    test.run(async |world| {
+        let all = systems(&world).await;
+        for (stage, is_saved_at_stop, is_stored) in [
+            (json!({ "V1": 1 }), false, false),
+            (json!({ "V1": 1 }), true, true),
+            (json!("Busy"), false, true),
+        ] {
+            let state = json!({ "stage": stage, "is_saved_at_stop": is_saved_at_stop });
+            call::<Staged>(&all, Some(&state)).await?;
+            let before = all[0].store()?.get(KEY).await?;
+            for _ in 0..2 {
+                all[0]
+                    .cluster()?
+                    .restart_child(Staged::NAME, "ann", LIMIT)
+                    .await?;
+                world.sleep(SECOND).await;
+            }
+            assert_eq!(all[0].store()?.get(KEY).await? != before, is_stored);
+        }
+        assert!(is_reported(&world, "changes of `start` are not stored"));
+        Ok(())
+    });
+}

@@ -42,14 +42,14 @@ pub(crate) fn encode_loadable<S: Serialize + DeserializeOwned>(state: &S) -> Res
         ))
     };
     let bytes = encode_state(state)?;
-    let shape = Shape::with_names(state)?;
+    let shape = Shape::of(state)?;
     if let Some(field) = shape.skipped {
         return Err(unloadable(&format!(
             "`skip_serializing_if` omits `{field}`"
         )));
     }
     let copy: S = message::decode(&bytes).map_err(|problem| unloadable(&problem))?;
-    if Shape::with_names(&copy)?.has_other_names(&shape) {
+    if Shape::of(&copy)?.other_variants(&shape).next().is_some() {
         return Err(unloadable(
             "a variant would change, as it does after one with `#[serde(skip)]`",
         ));
