@@ -266,7 +266,7 @@ impl System {
         required(
             self.0.components.raft.as_ref(),
             "replicated store",
-            "store()` with `.peers(…)",
+            "raft()`, or `.store()` with `.peers(…)",
         )
     }
 

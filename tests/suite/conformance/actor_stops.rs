@@ -11,7 +11,7 @@ use steadfast::process::ProcessSpec;
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ChildSpec;
 use steadfast::{Context, System, SystemBuilder};
-use steadfast_sim::fault::Target;
+use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::{Test, TestError, World};
 
 use super::actors::{Account, Request, hooks, is_reported};
@@ -27,6 +27,8 @@ enum Job {
     Sleep(Duration),
     /// Takes 100 milliseconds, and continues with this many messages to itself.
     Chain(u32),
+    /// Sends this many messages to itself after 2 seconds.
+    Burst(u32),
     /// Always has a timer that is due.
     Tick,
     After(Duration, Box<Self>),
@@ -62,6 +64,10 @@ impl Actor for Worker {
             Job::Chain(left) => {
                 context.send_self(Job::Chain(left - 1))?;
                 context.sleep(TENTH).await;
+            }
+            Job::Burst(count) => {
+                context.sleep(SECOND * 2).await;
+                (0..count).try_for_each(|_| context.send_self(Job::Chain(0)))?;
             }
             Job::Tick => {
                 context.send_after(TENTH, Job::Tick)?;
@@ -264,7 +270,7 @@ fn quorum_stays_for_a_backlog_and_a_chain_of_messages_to_itself() {
 
 #[test]
 fn stop_fails_if_any_kind_of_actor_loses_work() {
-    nodes("lossy_stop", 1).seeds(0..12).run(async |world| {
+    nodes("lossy_stop", 1).seeds(0..15).run(async |world| {
         let case = world.plan().seed as usize;
         let (all, in_cluster) = on_first_node(&world).await?;
         let (spec, supervised) = child_spec("worker", Worker::default);
@@ -275,6 +281,7 @@ fn stop_fails_if_any_kind_of_actor_loses_work() {
             at_stop(Job::Fail),
             Job::Sleep(HOUR),
             Job::Chain(1_000),
+            at_stop(Job::FailChild("the upload".into())),
         ];
         all[0].actor::<Account>("a")?.call(Request::Add(5)).await?;
         send_all(
@@ -291,19 +298,24 @@ fn stop_fails_if_any_kind_of_actor_loses_work() {
 
 #[test]
 fn stop_that_ends_the_quorum_fails_if_another_node_loses_a_state() {
-    let crash = |_| vec![on_note(1, CRASH, Target::Node(NodeId(1)), LIMIT * 3)];
-    nodes("lossy_suspension", 3)
-        .faults(crash)
-        .run(async |world| {
-            let (all, worker) = on_first_node(&world).await?;
-            worker.send(Job::Sleep(HOUR)).await?;
-            assert!(all[2].stop().await);
-            if world.plan().seed == 1 {
-                world.note("fault");
-            }
-            assert!(!all[1].stop().await);
-            Ok(())
-        });
+    let cut = |_| {
+        vec![on_note(
+            1,
+            Fault::Cut { in_flight: true },
+            Target::All,
+            LIMIT * 3,
+        )]
+    };
+    nodes("lossy_suspension", 3).faults(cut).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        worker.send(Job::Sleep(HOUR)).await?;
+        assert!(all[2].stop().await);
+        if world.plan().seed == 1 {
+            world.note("fault");
+        }
+        assert!(!all[1].stop().await);
+        Ok(())
+    });
 }
 
 #[test]
@@ -370,6 +382,47 @@ fn stop_from_a_handler_ends_the_application() {
         world.sleep(SECOND).await;
         assert!(!all[0].ready().await.ok);
         assert_matches!(world.within(LIMIT * 2, all[0].ended()).await, Some(Ok(())));
+        Ok(())
+    });
+}
+
+#[test]
+fn actors_of_a_suspended_node_can_use_each_other_and_resume_with_the_quorum() {
+    let restart = |_| vec![on_note(1, CRASH, Target::Node(NodeId(2)), TENTH)];
+    nodes("suspended_dependency", 3)
+        .faults(restart)
+        .run(async |world| {
+            let (all, worker) = on_first_node(&world).await?;
+            worker.call(at_stop(Job::PayCluster)).await?;
+            assert!(all[2].stop().await);
+            let account = |key| all[0].actor::<Account>(key);
+            account("b")?.call(Request::Add(10)).await?;
+            all[0]
+                .cluster()?
+                .move_child(Account::NAME, "b", NodeId(1), LIMIT)
+                .await?;
+            account("b")?.send(Request::Sleep(SECOND * 5)).await?;
+            account("b")?.send(Request::Pay("a".into())).await?;
+            assert!(all[1].stop().await);
+            assert!(hooks(&world).contains(&"stop 11".to_owned()));
+            world.note("fault");
+            assert_eq!(account("a")?.call(Request::Add(0)).await?, 11);
+            world.sleep(LIMIT).await;
+            Ok(all[0]
+                .cluster()?
+                .move_child(Account::NAME, "a", NodeId(1), LIMIT)
+                .await?)
+        });
+}
+
+#[test]
+fn drain_that_cuts_off_messages_to_itself_fails_but_a_later_stop_succeeds() {
+    nodes("cut_chain", 3).seeds(0..1).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        worker.send(Job::Burst(3_000)).await?;
+        let drained = all[1].cluster()?.drain(NodeId(1), HOUR).await;
+        assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
+        assert!(all[2].stop().await && all[1].stop().await);
         Ok(())
     });
 }

@@ -512,6 +512,20 @@ impl Outbox {
         entries.any(|entry| entry.sender == Some(process) && entry.caller.is_some())
     }
 
+    /// Returns `true` if a message for this name is from a cluster child, or has no caller.
+    pub(crate) fn has_dependents(hub: &Hub, key: &Key) -> bool {
+        let state = hub.outbox.0.lock();
+        let is_child = |(sender, host)| hub.node.is_descendant(sender, host);
+        let mut entries = state
+            .queues
+            .get(&QueueId::new(key, None))
+            .into_iter()
+            .flat_map(Queue::entries);
+        entries.any(|entry| {
+            entry.caller.is_none() || entry.sender.zip(state.host).is_some_and(is_child)
+        })
+    }
+
     /// Returns `true` if no earlier message for the name is on its way.
     pub(crate) fn is_clear(&self, queue: QueueId) -> bool {
         self.0.lock().queues.get(&queue).is_none_or(Queue::is_empty)

@@ -4,6 +4,8 @@
 //! fixed order suits all of them. A *round* hands over the instances that run at its beginning. If a
 //! process of this node then sends to a child that no other node can run, the host starts it again,
 //! until the next round.
+//!
+//! A suspended host takes the same rounds, but starts only the children that other children need.
 
 use std::task::Waker;
 use std::time::Duration;
@@ -53,6 +55,27 @@ impl Directory {
             self.begin_round();
             self.end_of_round().await;
         }
+    }
+
+    /// Waits for a suspension, and runs its rounds, unless the stop of this node does.
+    pub(super) async fn close_when_suspended(&self, hub: &Hub) {
+        self.until(|view| view.is_suspended).await;
+        if !self.is_stopping() {
+            self.close().await;
+            self.close_again(hub).await;
+        }
+    }
+
+    /// Forgets the rounds of a suspension.
+    pub(super) fn reopen(&self) {
+        let mut view = self.view.lock();
+        if !self.is_stopping() {
+            view.closing = Closing::default();
+        }
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.node().stopping().limit().is_some()
     }
 
     fn begin_round(&self) {

@@ -12,17 +12,18 @@ use super::instances::{Instance, Instances};
 use super::moves::{Moves, WAVE_LEN};
 use super::placement;
 use super::plan::{self, Conditions, Step, Termination};
-use super::record::{HostRecord, Phase, Record};
+use super::record::{HostRecord, Phase, Record, lost_key};
 use super::tenure::HostSettings;
 use super::view::{PendingChanges, StoredRecord};
 use super::writes::{Writes, Written};
 use crate::cluster::deadline::Timer;
+use crate::cluster::messaging::Outbox;
 use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Session;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
 use crate::runtime::{BoxFuture, Clock as _, NodeId, Observer as _, Timestamp, panic_text};
-use crate::store::Revision;
+use crate::store::{Operation, Reserve, Revision, Transaction};
 use crate::telemetry::ChildChange;
 use crate::types::Key;
 
@@ -60,7 +61,7 @@ enum HostError {
 /// The reason why a host hands over all its children.
 pub(super) enum Cause {
     Exit(ExitReason),
-    /// The node is stopping. The host keeps its lease until it must exit.
+    /// The host keeps its lease for further rounds; see `closing.rs`.
     Closing,
     Lagging,
     Suspended,
@@ -138,6 +139,16 @@ impl<'a> Host<'a> {
             is_in_round: false,
             extension: None,
         };
+        host.serve(lag).await;
+        host.end().await
+    }
+
+    async fn serve(&mut self, lag: BoxFuture<'a, ()>) {
+        let session = self.session.clone();
+        let directory = &self.settings.directory;
+        let mut suspension = Some(Box::pin(
+            directory.close_when_suspended(self.settings.hub()),
+        ));
         let mut ended = pin!(session.ended());
         let mut lag = Some(lag);
         poll_fn(|task| {
@@ -145,15 +156,18 @@ impl<'a> Host<'a> {
                 .take_if(|lag| lag.as_mut().poll(task).is_ready())
                 .is_some()
             {
-                host.leave(Cause::Lagging);
+                self.leave(Cause::Lagging);
+            }
+            let closed = suspension.take_if(|rounds| rounds.as_mut().poll(task).is_ready());
+            if closed.is_some() && !directory.is_stopping() {
+                self.leave(Cause::Suspended);
             }
             match ended.as_mut().poll(task) {
-                Poll::Pending if session.is_alive() => host.poll(task),
+                Poll::Pending if session.is_alive() => self.poll(task),
                 Poll::Pending | Poll::Ready(_) => Poll::Ready(()),
             }
         })
         .await;
-        host.end().await
     }
 
     /// Kills the remaining children. Dropping the session revokes the lease, so they must exit first.
@@ -180,6 +194,16 @@ impl<'a> Host<'a> {
                 | Signal::Down { .. }) => {
                     self.signal(runtime.now(), signal);
                 }
+            }
+        }
+        if matches!(self.leaving, Some(Cause::Suspended))
+            && self.settings.hub().outbox.holds_casts()
+        {
+            let mark = Transaction::of([Operation::put(lost_key(self.record.node), "")]);
+            let store = self.settings.directory.store();
+            if let Err(error) = Box::pin(store.transact_with_reserve(Reserve::Records, mark)).await
+            {
+                self.context.node().failure(error).report(Severity::Warning);
             }
         }
         self.leaving
@@ -280,17 +304,12 @@ impl<'a> Host<'a> {
         if !matches!(self.leaving, Some(Cause::Closing)) {
             return false;
         }
-        match self.instances.by_key.get(key) {
-            Some(instance) => instance.round == self.instances.round,
-            None => self
-                .settings
-                .directory
-                .view
-                .lock()
-                .closing
-                .wanted
-                .contains(key),
+        if let Some(instance) = self.instances.by_key.get(key) {
+            return instance.round == self.instances.round;
         }
+        let directory = &self.settings.directory;
+        let is_wanted = directory.view.lock().closing.wanted.contains(key);
+        is_wanted && (directory.is_stopping() || Outbox::has_dependents(self.settings.hub(), key))
     }
 
     fn can_plan(&self) -> bool {
@@ -324,7 +343,7 @@ impl<'a> Host<'a> {
         }
     }
 
-    /// Begins to hand over all children. Only the stop of the node replaces an earlier cause.
+    /// Begins to hand over all children. A lag replaces no other cause, and none replaces an exit.
     fn leave(&mut self, cause: Cause) {
         if self.leaving.is_none() {
             if let Cause::Lagging = cause {
@@ -334,9 +353,7 @@ impl<'a> Host<'a> {
             self.record.child_types.clear();
             self.writes.send(self.record.publish(self.session.id()));
             self.moves.cancel_optional();
-        } else if matches!(cause, Cause::Lagging | Cause::Suspended)
-            || matches!(self.leaving, Some(Cause::Exit(_)))
-        {
+        } else if matches!(cause, Cause::Lagging) || matches!(self.leaving, Some(Cause::Exit(_))) {
             return;
         }
         self.due.extend(self.instances.by_key.keys().cloned());
@@ -408,13 +425,9 @@ impl<'a> Host<'a> {
             self.rebalance_at = now + self.settings.session_ttl / 2;
         }
         let is_isolated = view.hosts.is_isolated(self.record.node);
-        let is_suspended = view.is_suspended;
         drop(view);
         if !std::mem::replace(&mut self.is_isolated, is_isolated) && is_isolated {
             self.report(HostError::Isolated, Severity::Warning);
-        }
-        if is_suspended {
-            self.leave(Cause::Suspended);
         }
         true
     }
@@ -549,7 +562,7 @@ impl<'a> Host<'a> {
         };
         let (step, candidates) = self.decide(now, child_type, key, &stored.record);
         if let Step::Put(_) | Step::Delete = step {
-            self.mark_loss(key);
+            self.mark_loss(key, &candidates);
         }
         match step {
             Step::Wait => {}
@@ -580,12 +593,13 @@ impl<'a> Host<'a> {
     }
 
     /// Lets the node that has requested a drain or a suspension know if a child has lost work.
-    fn mark_loss(&mut self, key: &Key) {
+    fn mark_loss(&mut self, key: &Key, candidates: &[NodeId]) {
         let instance = self.instances.by_key.get(key);
         if instance.is_some_and(|instance| instance.has_lost_work) {
             let view = self.settings.directory.view.lock();
-            if matches!(self.leaving, Some(Cause::Suspended))
+            if view.is_suspended && !self.settings.directory.is_stopping()
                 || view.hosts.drained().contains(&self.record.node)
+                    && !candidates.contains(&self.record.node)
             {
                 self.writes.mark_loss(self.record.node, key);
             }

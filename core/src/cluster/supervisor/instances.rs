@@ -272,7 +272,9 @@ impl<'a> Instances<'a> {
             progress.queued > 0,
         );
         match stop.stage {
-            Stage::Open | Stage::Closed => {}
+            Stage::Open | Stage::Closed => hub
+                .outbox
+                .set_urgency(endpoint.process, Some(Urgency::Continue)),
             Stage::Aborting => hub
                 .outbox
                 .set_urgency(endpoint.process, Some(Urgency::Fail)),

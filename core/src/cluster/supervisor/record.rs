@@ -23,7 +23,7 @@ pub(super) const HOSTS: &str = "steadfast-cluster/hosts/";
 /// The prefix of the ID of a drained node. The value is empty.
 const DRAINED: &str = "steadfast-cluster/drained/";
 /// The prefix of the ID of a node that has lost a state or a message while it was drained or
-/// suspended. The value is the key of the child's record.
+/// suspended. The value is the key of the child's record, or empty for a queued message.
 pub(super) const LOST: &str = "steadfast-cluster/lost/";
 /// A leased key with an empty value, during which no node is a host.
 pub(super) const SUSPENDED: &str = "steadfast-cluster/suspended";

@@ -91,15 +91,21 @@ async fn suspend(directory: &Directory) -> Result<usize, SuspensionError> {
     let lease = lease
         .map_err(|error| SuspensionError::Store(error.into()))?
         .lease;
-    let put = Transaction::of([Operation::put_leased(SUSPENDED, "", lease)]);
-    let put = store.transact_with_reserve(Reserve::Records, put).await;
+    let write = || {
+        let put = Transaction::of([Operation::put_leased(SUSPENDED, "", lease)]);
+        store.transact_with_reserve(Reserve::Records, put)
+    };
+    let put = write().await;
     let put = put.map_err(|error| SuspensionError::Store(error.into()))?;
     let started_at = runtime.now();
     let mut renewed_at = started_at;
     let own = runtime.node();
     let gone = || directory.until(|view| view.hosts.nodes().all(|node| node == own));
     while timeout(runtime, RENEWAL_INTERVAL, gone()).await.is_err() {
-        match store.keep_alive(lease).await {
+        // Only a write shows that leases can still expire: one of two voters renews them alone. It
+        // also fails once the renewals have failed for too long.
+        drop(store.keep_alive(lease).await);
+        match write().await {
             Ok(_) => renewed_at = runtime.now(),
             Err(_) if runtime.now() < renewed_at + OUTAGE_MAX => {}
             Err(error) => return Err(SuspensionError::Store(error.into())),

@@ -68,6 +68,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
     }
     let mut lagged = None;
     loop {
+        directory.reopen();
         let joined = Box::pin(join(&settings, &record, lagged));
         let session = match either(context.exit_requested(), joined).await {
             Either::Left(reason) => return reason,

@@ -128,7 +128,7 @@ fn byte_limit_keeps_a_small_message_behind_a_waiting_one_until_that_is_cancelled
 
 #[test]
 fn conditional_close_leaves_a_mailbox_with_a_message_open() {
-    let (address, mut mailbox) = super::mailbox(1, FullPolicy::Reject);
+    let (address, mut mailbox) = mailbox(1, FullPolicy::Reject);
     address.try_send(1).unwrap();
     address.close_if_empty();
     assert!(!address.is_closed());

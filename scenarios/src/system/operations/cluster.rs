@@ -5,11 +5,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use steadfast::actor::ClusterActor as _;
 use steadfast::cluster::{
-    ChildError, ChildLocation, Cluster, ClusterAddress, Down, ReceiverError, RemoteError,
+    ChildError, ChildLocation, Cluster, ClusterAddress, ClusterChild, Down, ReceiverError,
+    RemoteError,
 };
 use steadfast_sim::TestError;
 
-use super::{Outcome, actor, unless};
+use super::{Outcome, actor};
 use crate::system::actors::Wallet;
 use crate::system::caller::Caller;
 use crate::system::excuses::Excuse;
@@ -247,15 +248,25 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let node = caller.any_node();
     let cluster = caller.system.cluster()?.clone();
     let drained = Cluster::drain(&cluster, node, caller.limit).await;
+    let is_rogue_here = |child: &ClusterChild| {
+        child.child_type == ROGUES && child.location == ChildLocation::Node(node)
+    };
+    let has_rogue = cluster.children().iter().any(is_rogue_here);
     caller.linger().await;
     if caller.rng.chance(0.8) {
         Cluster::undrain(&cluster, node, caller.limit).await?;
     }
-    unless!(
-        drained,
-        ChildError::NoOtherNode(_) | ChildError::Undrained(_)
-    );
-    Ok(())
+    match drained {
+        Ok(()) | Err(ChildError::NoOtherNode(_) | ChildError::Undrained(_)) => Ok(()),
+        // A drain gives a child that hangs more time than a run has.
+        Err(ChildError::TimedOut(_)) if has_rogue => Ok(()),
+        Err(ChildError::HandoverFailed(child))
+            if child.scope == ROGUES || child.name.starts_with("flaky") =>
+        {
+            Ok(())
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Starts, provokes or stops a misbehaving child. It must not affect the healthy ones.
