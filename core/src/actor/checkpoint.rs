@@ -73,7 +73,12 @@ pub trait CheckpointStore: Send + Sync + 'static {
         _after: &str,
         _limit: usize,
     ) -> impl Future<Output = ActorResult<Vec<Checkpoint>>> + Send {
-        async { Err("the `CheckpointStore` does not implement `list`".into()) }
+        async {
+            Err(
+                "the `CheckpointStore` lacks `list`, so states can be moved to it, but not checked"
+                    .into(),
+            )
+        }
     }
 }
 

@@ -173,7 +173,9 @@ impl Surveyor {
     }
 
     fn count(&self, item: &Item, failure: Option<Label>, report: &mut StateReport) {
-        let (count, problem) = match item.state().map(self.inspect) {
+        let layout = item.state().map(self.inspect);
+        report.unnamed += usize::from(layout == Some(Ok(Layout::Legacy)));
+        let (count, problem) = match layout {
             None => return,
             Some(Err(problem)) => (&mut report.unreadable, Some(problem)),
             Some(Ok(_)) if self.must_move(item) => (&mut report.outdated, failure),
@@ -234,33 +236,45 @@ impl Surveyor {
 
     async fn move_to_database(&self, key: &Label, fence: Fence) -> ActorResult {
         let store = self.directory.store();
-        let record = store.read(Read::new(KeyRange::key(&fence.key))).await?;
-        if record.entries.is_empty() {
-            // This lies between the tokens of all earlier and all later instances.
-            let token = FencingToken(record.revision);
-            let mut slot = Slot::new(
-                self.saver.clone(),
-                self.directory.clone(),
-                key.clone(),
-                token,
-                fence,
-            );
-            slot.load().await?;
-            return Ok(());
-        }
-        self.cluster
-            .restart_child(&self.saver.actor_type, key, RESTART_LIMIT)
-            .await?;
         let runtime = self.directory.runtime();
-        let deadline = runtime.now() + MOVE_LIMIT;
-        while store.get(self.saver.store_key(key)).await?.is_some() {
-            if runtime.now() >= deadline {
+        let mut deadline = None;
+        // An active actor may be passivated at any time.
+        let inactive_at = loop {
+            let record = store.read(Read::new(KeyRange::key(&fence.key))).await?;
+            if record.entries.is_empty() {
+                break record.revision;
+            }
+            let Some(deadline) = deadline else {
+                match self
+                    .cluster
+                    .restart_child(&self.saver.actor_type, key, RESTART_LIMIT)
+                    .await
+                {
+                    Ok(()) | Err(ChildError::NotFound(_)) => {}
+                    Err(error) => return Err(error.into()),
+                }
+                deadline = Some(runtime.now() + MOVE_LIMIT);
+                continue;
+            };
+            if store.get(self.saver.store_key(key)).await?.is_none() {
+                return Ok(());
+            } else if runtime.now() >= deadline {
                 return Err(
                     format!("its new instance has not moved it within {MOVE_LIMIT:?}").into(),
                 );
             }
             runtime.sleep(MOVE_CHECK_INTERVAL).await;
-        }
+        };
+        // This lies between the tokens of all earlier and all later instances.
+        let token = FencingToken(inactive_at);
+        let mut slot = Slot::new(
+            self.saver.clone(),
+            self.directory.clone(),
+            key.clone(),
+            token,
+            fence,
+        );
+        slot.load().await?;
         Ok(())
     }
 }

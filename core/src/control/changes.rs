@@ -114,6 +114,9 @@ impl Handler<'_> {
             } => self.restart_effects(child_type, name).await?,
             Change::ConvertStates(_) => vec![
                 "This rewrites all outdated states, which earlier releases may then be unable to read.".to_owned(),
+                "All nodes must run this release of the service, and states of Steadfast 0.1.3 must \
+                 still have the types that stored them, or they are converted incorrectly."
+                    .to_owned(),
             ],
             Change::TransferLeadership(_) | Change::Drain(_) | Change::Undrain(_) => Vec::new(),
         };

@@ -252,7 +252,13 @@ impl<'a> Handler<'a> {
                 .survey(&name, converts, deadline.since(runtime.now()))
                 .await;
             let named = |failure: Failure| failure.kind.because(format!("{name}: {failure}"));
-            let report = report.map_err(Failure::from).map_err(named)?;
+            let report =
+                match report {
+                    Err(ChildError::TimedOut(_)) if !converts => Err(FailureKind::Unavailable
+                        .because("the check has timed out: raise --timeout")),
+                    report => report.map_err(Failure::from),
+                };
+            let report = report.map_err(named)?;
             reports.push((name, report));
         }
         Ok(reports)

@@ -84,7 +84,7 @@ pub enum SystemError {
     /// The node has stopped without storing the state of some cluster children or actors, or with
     /// accepted messages that were not handled. Incidents name the cause.
     #[error(
-        "the node has lost the state of {children} cluster children, which restart from their \
+        "the stop has lost the state of {children} cluster children, which restart from their \
          stored state, and {messages} accepted messages"
     )]
     #[non_exhaustive]

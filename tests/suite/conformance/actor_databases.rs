@@ -289,3 +289,27 @@ fn interrupted_move_resumes_and_a_row_takes_precedence() {
         Ok(())
     });
 }
+
+#[test]
+fn conversion_moves_the_state_of_an_actor_that_is_passivated_meanwhile() {
+    let test = with_deployments(short("passivated_move", 100), &[1, 2, 3]).seeds(0..1);
+    test.system(with_database_in_release_1).run(async |world| {
+        systems(&world).await;
+        let all = deploy(&world, 1, 1).await;
+        let cluster = all[0].cluster()?;
+        let account = all[0].actor::<Account>("a")?;
+        account.call(Request::Deposit(1)).await?;
+        cluster
+            .move_child(Account::NAME, "a", NodeId(1), LIMIT)
+            .await?;
+        deploy(&world, 2, 1).await;
+        deploy(&world, 3, 1).await;
+        account.send(Request::Sleep(SECOND / 2)).await?;
+        account.stop().await?;
+        assert_eq!(
+            cluster.convert_states(Account::NAME, LIMIT).await?.current,
+            1
+        );
+        Ok(())
+    });
+}

@@ -43,6 +43,13 @@ fn check(remote: &Remote<'_>, actor_type: Option<Label>) -> Result<(), Failure> 
         lines
     };
     remote.output.print(|| json!(reports), text)?;
+    let unnamed: usize = reports.values().map(|report| report.unnamed).sum();
+    if unnamed > 0 {
+        remote.output.note(&format!(
+            "{unnamed} states have no field names, so this cannot show that they are read \
+             correctly. Convert them on a node with the types that stored them."
+        ));
+    }
     if reports.values().any(|report| report.unreadable > 0) {
         return Err(FailureKind::Failed.because("this node cannot read some states"));
     }

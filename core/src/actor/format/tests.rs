@@ -97,7 +97,9 @@ fn both_versions_have_a_fixed_encoding() {
         Some(()),
         BTreeMap::from([('a', Ok::<_, ()>(1))]),
     ));
-    assert_eq!(*encode(&positional).unwrap(), [0xDD]);
+    let header = [2, 1, 2, 1, 174, 155, 145, 225, 194, 177, 254, 151, 207, 1];
+    let body = [1, 0xe8, 7, 7, 1, 1, 1, b'a', 0, 2];
+    assert_eq!(*encode(&positional).unwrap(), [&header[..], &body].concat());
 }
 
 #[test]

@@ -114,6 +114,9 @@ pub struct StateReport {
     /// The number of states that [`Cluster::convert_states`] has yet to convert: those in an earlier
     /// format or layout, and those that have not moved to the type's database.
     pub outdated: usize,
+    /// The number of outdated states that Steadfast 0.1.3 has stored without field names. They may
+    /// be misread if their type has changed since.
+    pub unnamed: usize,
     /// The number of states that can only be stored by position, so that any change of their type
     /// needs a migration.
     pub positional: usize,
