@@ -445,7 +445,11 @@ impl Actor for Buffer {
             context.delete();
             return Ok(0);
         }
-        self.0.resize(self.0.len() + len, 0);
+        // These cannot be compressed, and each is encoded as one byte.
+        let numbers =
+            std::iter::successors(Some(1_u32), |last| Some(last.wrapping_mul(747_796_405)));
+        self.0
+            .extend(numbers.take(len).map(|number| (number >> 25) as u8));
         Ok(self.0.len())
     }
 }
@@ -490,7 +494,7 @@ fn actor_can_delete_its_state_after_final_saves_have_used_up_the_reserve() {
     test.run(async |world| {
         let all = systems(&world).await;
         let buffer = |number: usize| all[0].actor::<Buffer>(format!("{number:03}"));
-        let lens = [[131_000; 32], [10; 32]].concat();
+        let lens = [[130_500; 32], [10; 32]].concat();
         for (number, len) in lens.into_iter().chain([10; 32]).enumerate() {
             buffer(number)?.call(len).await?;
             buffer(number)?.stop().await?;

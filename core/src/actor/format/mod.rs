@@ -6,8 +6,9 @@
 //! | 2 | `2`, a [`Header`] in postcard, and the body that the header names |
 //!
 //! The usual body is MessagePack with the names of fields and variants. Types use their
-//! human-readable forms, because serde assumes those inside flattened fields and tagged enums. Two
-//! other bodies exist so that every state of version 1 can be stored: a compressed one, and postcard
+//! human-readable forms, because serde assumes those inside flattened fields and tagged enums. LZ4
+//! removes repeated names in less time than their replication takes. Two other bodies exist so that
+//! every state of version 1 can be stored: DEFLATE, which is smaller but slower, and postcard
 //! with the digest of the state's [`Shape`], which a changed type does not match.
 
 mod fields;
@@ -34,7 +35,9 @@ use crate::types::ErrorCause;
 const BODY_LEN_MAX: usize = 255 << 10;
 /// The maximum length of a body before it is compressed.
 const INFLATED_LEN_MAX: usize = 32 << 20;
-const COMPRESSION_LEVEL: u8 = 3;
+/// The length up to which a body is not compressed.
+const PLAIN_LEN_MAX: usize = 200;
+const DEFLATE_LEVEL: u8 = 3;
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Header {
@@ -47,9 +50,11 @@ struct Header {
 enum Body {
     Named,
     /// `Named`, compressed with DEFLATE.
-    Compressed,
+    Deflate,
     /// Contains the digest, except in version 1.
     Positional(Option<u64>),
+    /// `Named`, as an LZ4 block. Contains its original length.
+    Lz4(usize),
 }
 
 /// The way in which a state is stored, compared with how this node would store it.
@@ -107,8 +112,11 @@ impl<'a> StoredState<'a> {
     fn read<T: Serialize + DeserializeOwned>(&self) -> Result<(T, Layout), Label> {
         let named = match self.header.body {
             Body::Named => Cow::Borrowed(self.body),
-            Body::Compressed => Cow::Owned(catch_errors(|| {
+            Body::Deflate => Cow::Owned(catch_errors(|| {
                 miniz_oxide::inflate::decompress_to_vec_with_limit(self.body, INFLATED_LEN_MAX)
+            })?),
+            Body::Lz4(len) => Cow::Owned(catch_errors(|| {
+                lz4_flex::block::decompress(self.body, len.min(INFLATED_LEN_MAX))
             })?),
             Body::Positional(None) => return Ok((cluster::decode(self.body)?, Layout::Legacy)),
             Body::Positional(Some(digest)) => {
@@ -266,17 +274,25 @@ impl Draft {
             );
         }
         check_fields(&named, &copy)?;
-        if named.len() <= BODY_LEN_MAX {
-            return Ok((Body::Named, named));
-        }
-        let compressed = miniz_oxide::deflate::compress_to_vec(&named, COMPRESSION_LEVEL);
-        if named.len() > INFLATED_LEN_MAX || compressed.len() > BODY_LEN_MAX {
-            return Err(
-                format!("it has {} bytes with the names of its fields", named.len()).into(),
-            );
-        }
-        Ok((Body::Compressed, compressed))
+        let len = named.len();
+        compress(named)
+            .ok_or_else(|| format!("it has {len} bytes with the names of its fields").into())
     }
+}
+
+/// Returns the fastest form of a named body that fits.
+fn compress(named: Vec<u8>) -> Option<(Body, Vec<u8>)> {
+    if named.len() <= PLAIN_LEN_MAX {
+        return Some((Body::Named, named));
+    } else if named.len() > INFLATED_LEN_MAX {
+        return None;
+    }
+    let block = lz4_flex::block::compress(&named);
+    if block.len() <= BODY_LEN_MAX {
+        return Some((Body::Lz4(named.len()), block));
+    }
+    let deflated = miniz_oxide::deflate::compress_to_vec(&named, DEFLATE_LEVEL);
+    (deflated.len() <= BODY_LEN_MAX).then_some((Body::Deflate, deflated))
 }
 
 fn positional_body<A: ClusterActor>(actor: &A) -> Option<(Body, Vec<u8>)> {

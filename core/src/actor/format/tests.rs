@@ -100,6 +100,12 @@ fn both_versions_have_a_fixed_encoding() {
     let header = [2, 1, 2, 1, 174, 155, 145, 225, 194, 177, 254, 151, 207, 1];
     let body = [1, 0xe8, 7, 7, 1, 1, 1, b'a', 0, 2];
     assert_eq!(*encode(&positional).unwrap(), [&header[..], &body].concat());
+    for compressed in [
+        &[2, 1, 1, 1, 1, 0, 0xfe, 0xff, 7][..],
+        &[2, 1, 3, 1, 0x10, 7],
+    ] {
+        assert_eq!(decode::<State<u8>>(compressed).unwrap().0.0, 7);
+    }
 }
 
 #[test]
