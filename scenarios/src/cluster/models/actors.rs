@@ -165,6 +165,11 @@ impl Client {
         self.store.fail_next(rng.one_of(&faults));
         let save = rng.one_of(&[Step::Checkpoint, Step::Delete]);
         self.call(vec![Step::Push(1), save]).await?;
+        if rng.chance(0.5) {
+            // The first attempt must not undo a later deletion.
+            self.call(vec![Step::Delete]).await?;
+            self.store.deliver_late().await;
+        }
         self.store.heal()
     }
 
