@@ -131,8 +131,10 @@ fn value_returned_as_the_supervisor_is_killed_is_delivered() {
 
 #[test]
 fn failure_in_a_dropped_handle_is_settled() {
-    for (linked, settled) in [(true, Settlement::Escalated), (false, Settlement::Reported)] {
-        settles(&[settled], move |context, tasks| async move {
+    // The caller never reads the link's signal, so that is reported too.
+    let by_link: &[_] = &[Settlement::Escalated, Settlement::Reported];
+    for (linked, settled) in [(true, by_link), (false, &[Settlement::Reported])] {
+        settles(settled, move |context, tasks| async move {
             context.trap_exit(true);
             let broken = |_| async { panic!("broken") };
             let task: Result<Task<_, ()>, _> = if linked {
