@@ -21,7 +21,7 @@ const PROBE_LIMIT: Duration = Duration::from_secs(2);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(750);
 /// The time after which a voter stops even if other hosts still hold their leases.
 const WAIT_MAX: Duration = Duration::from_secs(600);
-/// The time for which the store may be unavailable meanwhile.
+/// The time for which its view may stall meanwhile.
 const OUTAGE_MAX: Duration = Duration::from_secs(5);
 
 /// Announces that this node's member of the store is about to stop, and returns `true` if the
@@ -34,6 +34,8 @@ enum SuspensionError {
     Store(#[source] Box<dyn Error + Send + Sync>),
     #[error("the store loses its quorum, and other nodes have not handed over within {0:?}")]
     TimedOut(Duration),
+    #[error("this node stops waiting for other nodes, because its view has stalled for {0:?}")]
+    Stalled(Duration),
     #[error("at least {0} children of other nodes did not complete their handover")]
     Lost(usize),
 }
@@ -79,7 +81,9 @@ pub(super) async fn keep_quorum(directory: &Directory, departure: &Departure) {
 
 fn has_other_hosts(directory: &Directory) -> bool {
     let own = directory.runtime().node();
-    directory.view.lock().hosts.nodes().any(|node| node != own)
+    let view = directory.view.lock();
+    // A node that was removed is no voter, although its replica may not show that.
+    !view.is_cut_off && view.hosts.nodes().any(|node| node != own)
 }
 
 /// Waits for as long as another host has its lease. Each bounds its own handover. Returns the
@@ -98,18 +102,21 @@ async fn suspend(directory: &Directory) -> Result<usize, SuspensionError> {
     let put = write().await;
     let put = put.map_err(|error| SuspensionError::Store(error.into()))?;
     let started_at = runtime.now();
-    let mut renewed_at = started_at;
+    let mut advanced_at = started_at;
+    let mut seen = None;
     let own = runtime.node();
     let gone = || directory.until(|view| view.hosts.nodes().all(|node| node == own));
     while timeout(runtime, RENEWAL_INTERVAL, gone()).await.is_err() {
-        // Only a write shows that leases can still expire: one of two voters renews them alone. It
-        // also fails once the renewals have failed for too long.
-        drop(store.keep_alive(lease).await);
-        match write().await {
-            Ok(_) => renewed_at = runtime.now(),
-            Err(_) if runtime.now() < renewed_at + OUTAGE_MAX => {}
-            Err(error) => return Err(SuspensionError::Store(error.into())),
+        let revision = directory.view.lock().revision;
+        if std::mem::replace(&mut seen, revision) != revision {
+            advanced_at = runtime.now();
+        } else if runtime.now() >= advanced_at + OUTAGE_MAX {
+            return Err(SuspensionError::Stalled(OUTAGE_MAX));
         }
+        // Only a write that reaches the view shows that this node will see the hosts leave: one of
+        // two voters renews leases alone. If these keep failing, the view stalls.
+        drop(store.keep_alive(lease).await);
+        drop(write().await);
         if runtime.now() >= started_at + WAIT_MAX {
             return Err(SuspensionError::TimedOut(WAIT_MAX));
         }
