@@ -77,6 +77,13 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         &["coordination::Election::resume"],
         "needs a session that outlives its holder; see `elections`",
     ),
+    (
+        &[
+            "cluster::Cluster::check_states",
+            "cluster::Cluster::convert_states",
+        ],
+        "needs the states of an earlier release of the service; see `conformance/actor_states.rs`",
+    ),
 ];
 
 fn read_all(folder: &Path, text: &mut String) {
