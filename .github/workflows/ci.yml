@@ -20,7 +20,11 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     # The script installs the servers and the browser from Debian's packages.
-    container: rust:1.95-bookworm
+    container:
+      image: rust:1.95-bookworm
+      # Docker's default seccomp profile rejects `personality(ADDR_NO_RANDOMIZE)`, which process
+      # hosts need to replay a run. Without `--init`, process 1 does not reap orphans.
+      options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -43,7 +47,9 @@ jobs:
   packages:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
+    container:
+      image: rust:1.95-bookworm
+      options: --security-opt seccomp=unconfined --init
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -83,7 +89,9 @@ jobs:
   sweep:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
+    container:
+      image: rust:1.95-bookworm
+      options: --security-opt seccomp=unconfined --init
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
