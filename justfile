@@ -27,7 +27,7 @@ sim *args:
 
 # Run every scenario with many seeds, and write a capsule for each failure.
 sweep seeds="0..2000" *args:
-    cargo run --release -- run --seeds {{seeds}} --out capsules {{args}}
+    cargo run --profile dist -- run --seeds {{seeds}} --out capsules {{args}}
 
 # Replay a seed or a capsule and compare digests.
 replay *args:
