@@ -227,6 +227,7 @@ const SIM_LAYERS: &[&str] = &[
     "diagnose/view",
     "run/os",
     "run/panic",
+    "run/call_site",
     "run/incident",
     "run/injector",
     "run/runtime",

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `os` | framed pipes, the real clock, and what the process of a run reports besides its result |
 //! | `panic` | conversion of panics into outcomes |
+//! | `call_site` | the frames of a backtrace that locate a call |
 //! | `injector` | the state of each fault episode, without side effects |
 //! | `runtime` | simulated nodes with their tasks, clocks, network, sockets and disks |
 //! | `world`, `scenario`, `history_recorder` | the API that workloads are written against |
@@ -16,6 +17,7 @@
 //! | `etcd` | a simulated etcd cluster |
 //! | `real` | runs on operating-system processes instead of the simulator |
 
+mod call_site;
 mod driver;
 #[cfg(not(steadfast_minimal))]
 pub mod etcd;

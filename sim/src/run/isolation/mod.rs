@@ -13,7 +13,6 @@
 //! Two things can still differ between runs of one executable: the results of system calls
 //! that bypass the interposed functions, such as a raw `getrandom`, and memory addresses.
 
-mod call_site;
 mod child;
 mod isolate;
 mod libc_io;
@@ -22,7 +21,6 @@ mod relay;
 #[cfg(test)]
 mod tests;
 
-pub use call_site::call_site;
 pub use child::ForkError;
 pub(crate) use child::{Child, fork, on_lone_thread};
 pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
@@ -34,5 +32,6 @@ pub(crate) use real_io::{Monitor, RealIo, depend_on, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{relay_with_digest, test_name, with_environment};
 
+pub use super::call_site::call_site;
 pub use super::os::Stopwatch;
 pub(crate) use super::os::shared_file;

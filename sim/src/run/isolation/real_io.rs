@@ -19,8 +19,7 @@ use std::sync::Arc;
 
 use steadfast::collections::CompactSort;
 
-use super::call_site::call_site;
-use super::shared_file;
+use super::{call_site, shared_file};
 use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
