@@ -117,7 +117,7 @@ mod tests {
         // The contract scenario has a fixed set of faults: those that the contract permits.
         for scenario in catalogue()
             .iter()
-            .filter(|it| it.name() != "runtime_contract")
+            .filter(|scenario| scenario.name() != "runtime_contract")
         {
             let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
             let words = episodes.map(|episode| episode.fault.word_on(&episode.target));

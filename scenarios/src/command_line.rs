@@ -64,7 +64,9 @@ pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>)
 /// Returns the domain of a scenario or specimen. A specimen's checker takes precedence over
 /// its name.
 fn domain_of(name: &str, caught_by: Option<CaughtBy>) -> Option<&'static str> {
-    let key = caught_by.map(|it| it.to_string()).unwrap_or_default();
+    let key = caught_by
+        .map(|caught_by| caught_by.to_string())
+        .unwrap_or_default();
     let checker = key.strip_prefix("violated/");
     checker.and_then(domain).or_else(|| domain(name))
 }
@@ -82,9 +84,12 @@ fn domain(name: &str) -> Option<&'static str> {
 
 /// Returns the Rust expression for the built-in list that contains the scenario, if any.
 fn iterator_source(name: &str) -> Option<&'static str> {
-    if catalogue().iter().any(|it| it.name() == name) {
+    if catalogue().iter().any(|scenario| scenario.name() == name) {
         Some("steadfast_scenarios::catalogue().into_iter()")
-    } else if specimens().iter().any(|it| it.scenario.name() == name) {
+    } else if specimens()
+        .iter()
+        .any(|specimen| specimen.scenario.name() == name)
+    {
         Some("steadfast_scenarios::specimens().into_iter().map(|it| it.scenario)")
     } else {
         None

@@ -171,7 +171,7 @@ fn scenario(name: &'static str, description: &'static str, bug: Bug) -> Arc<dyn 
         Ok(())
     };
     ScenarioBuilder::new(name, description)
-        .plan(move |it| plan(it, bug))
+        .plan(move |empty| plan(empty, bug))
         .nodes_min(2)
         .simulated_only("its checkers need evidence")
         .boot(boot)

@@ -39,7 +39,10 @@ const REMOVAL_MAX: Duration = Duration::from_secs(30);
 /// Returns the time by which the faults have ended, except those that a late event triggers.
 fn faults_end(plan: &Plan) -> Duration {
     let points = ExtendedFault::FaultPoints.into();
-    let episodes = plan.episodes.iter().filter(|it| it.fault != points);
+    let episodes = plan
+        .episodes
+        .iter()
+        .filter(|episode| episode.fault != points);
     let ends = episodes.map(|episode| match episode.start {
         Start::At(at) => at + episode.duration.unwrap_or_default(),
         Start::On { .. } => BUSY_UNTIL + episode.duration.unwrap_or_default(),

@@ -260,7 +260,11 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
 /// Checks that no later instance of an account has started.
 fn check_tenure(context: &Context, name: &str) {
     let ledger = ledger(context);
-    let latest = ledger.lock().accounts.get(name).and_then(|it| it.process);
+    let latest = ledger
+        .lock()
+        .accounts
+        .get(name)
+        .and_then(|account| account.process);
     if let Some(latest) = latest
         && latest != context.id()
     {

@@ -191,7 +191,10 @@ impl Model {
         } else if script.contains(&Step::FailChild) {
             self.fail();
         } else {
-            for _ in script.iter().filter(|it| matches!(it, Step::SendAfter(_))) {
+            for _ in script
+                .iter()
+                .filter(|step| matches!(step, Step::SendAfter(_)))
+            {
                 self.handle(&FOLLOW_UP);
             }
         }

@@ -90,7 +90,7 @@ fn starts() -> impl Checker {
         }
         let Some((name, token)) = note
             .strip_prefix("starts ")
-            .and_then(|it| it.split_once(' '))
+            .and_then(|rest| rest.split_once(' '))
         else {
             return;
         };
@@ -192,7 +192,11 @@ fn plan(plan: &mut Plan) {
         } else {
             TIMEOUT * 4
         };
-        episode.duration = Some(episode.duration.map_or(longest, |it| it.min(longest)));
+        episode.duration = Some(
+            episode
+                .duration
+                .map_or(longest, |duration| duration.min(longest)),
+        );
     }
     let mut rng = Rng::new(plan.seed, "shutdowns");
     for earliest in [2, 6].map(Duration::from_secs) {

@@ -127,7 +127,8 @@ pub(crate) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
     let orphans = HostOrphans::default();
     let claims = Attributed::<Claims>::default();
     let replaced = [orphans.name(), claims.name()];
-    checkers.retain(|it| !replaced.contains(&it.name()) && !names.contains(&it.name()));
+    checkers
+        .retain(|checker| !replaced.contains(&checker.name()) && !names.contains(&checker.name()));
     checkers.push(Box::new(orphans));
     checkers.push(Box::new(claims));
     checkers

@@ -127,11 +127,11 @@ impl Model {
         let all = Vec::from_iter(
             self.sessions
                 .iter()
-                .map(|it| DoubleBarrier::new(it, NAME, count)),
+                .map(|session| DoubleBarrier::new(session, NAME, count)),
         );
         let entering = all[..count as usize]
             .iter()
-            .map(|it| it.enter(LONG))
+            .map(|barrier| barrier.enter(LONG))
             .collect();
         let inside = self.run_together(entering, rng).await?;
         expect_eq!(
@@ -141,7 +141,10 @@ impl Model {
         )?;
         let extra = all[3].enter(SETTLED).await;
         expect_matches!("one too many", extra, Err(BarrierError::TooMany { .. }))?;
-        let leaving = inside.into_iter().map(|it| it.leave(LONG)).collect();
+        let leaving = inside
+            .into_iter()
+            .map(|participant| participant.leave(LONG))
+            .collect();
         let count = self.run_together(leaving, rng).await?.len();
         self.expect_events(&[
             ("wait", count),
@@ -235,7 +238,10 @@ impl Model {
             Value::from(rng.between(0, 99).to_string()),
         );
         let consensus = Consensus::new(&self.coordinator, round.to_string());
-        let known = consensus.learn(SETTLED).await?.map(|it| it.value);
+        let known = consensus
+            .learn(SETTLED)
+            .await?
+            .map(|decision| decision.value);
         expect_eq!(
             "an earlier decision",
             known.as_ref(),

@@ -58,8 +58,8 @@ fn run(world: &World) -> Checked {
         }
         let of = |id| {
             seen.iter()
-                .filter(move |it| it.0 == id)
-                .map(|it| i128::from(it.2))
+                .filter(move |(replica, ..)| *replica == id)
+                .map(|(.., by)| i128::from(*by))
         };
         expect_eq!("the value", counter.value(), (0..3).flat_map(of).sum())?;
         expect_eq!("the own part", counter.value_of(&id), of(id).sum())?;

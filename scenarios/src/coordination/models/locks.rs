@@ -218,7 +218,7 @@ impl Model {
             let result = Polled::start(recipe.acquire(session, permits, Some(LONG))).output();
             return expect_matches!(
                 "an impossible request",
-                result.map(|it| it.map(drop)),
+                result.map(|result| result.map(drop)),
                 Some(Err(_))
             );
         }
@@ -261,7 +261,7 @@ impl Model {
             1 => drop(self.store.inner.revoke(session.id()).await?),
             _ => session.orphan(),
         }
-        let (guard, request) = entry.map(|it| (it.guard, it.request)).unzip();
+        let (guard, request) = entry.map(|entry| (entry.guard, entry.request)).unzip();
         let request = if let Some(Some(guard)) = &guard {
             promptly(&self.world, "the news of a loss", SETTLED, guard.lost()).await?;
             guard.expect_ended().await?;
@@ -271,7 +271,7 @@ impl Model {
         };
         self.world.sleep(TTL * 2).await;
         expect_eq!("an ended session is alive", session.is_alive(), false)?;
-        let result = request.map(|mut request| request.output().map(|it| it.map(drop)));
+        let result = request.map(|mut request| request.output().map(|result| result.map(drop)));
         expect_matches!(
             "a request of an ended session",
             result,
@@ -362,7 +362,7 @@ impl Model {
                 self.store.arm_random_fault(rng);
                 while let Some(change) = self.world.within(SETTLED, self.observer.next()).await {
                     self.observed
-                        .push(change?.leader.map(|it| (it.session, it.value)));
+                        .push(change?.leader.map(|leader| (leader.session, leader.value)));
                 }
                 return expect_eq!(
                     "the observed leader",
@@ -430,7 +430,7 @@ impl Model {
             let leader = Election::new(&self.sessions[CLIENTS], NAME).leader().await;
             expect_eq!(
                 "the leader",
-                leader.ok().map(|it| (it.session, it.value)),
+                leader.ok().map(|leader| (leader.session, leader.value)),
                 self.leader(),
             )?;
         }

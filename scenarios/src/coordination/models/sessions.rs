@@ -86,7 +86,8 @@ impl Model<'_> {
             open(TTL, TTL).await,
             Err(SessionError::Process(_))
         )?;
-        let many = |count| MultiLock::new(&self.own, (0..count).map(|it: u32| it.to_string()));
+        let many =
+            |count| MultiLock::new(&self.own, (0..count).map(|index: u32| index.to_string()));
         for count in [0, 33] {
             expect_matches!(
                 "a number of locks",
@@ -237,7 +238,7 @@ impl Model<'_> {
             .read(Read::new(KeyRange::all()))
             .await?
             .entries;
-        for entry in all.into_iter().filter(|it| it.lease.is_none()) {
+        for entry in all.into_iter().filter(|entry| entry.lease.is_none()) {
             self.store
                 .inner
                 .put(entry.key, [&[99], &entry.value[1..]].concat())
@@ -378,7 +379,8 @@ impl Model<'_> {
     }
 
     async fn lock_events(&self) -> Checked {
-        let [own, other] = [&self.own, &self.other].map(|it| ReadWriteLock::new(it, NAME));
+        let [own, other] =
+            [&self.own, &self.other].map(|session| ReadWriteLock::new(session, NAME));
         let guard = own.try_write().await?;
         expect_matches!(
             "a try",
@@ -410,7 +412,7 @@ impl Model<'_> {
     }
 
     async fn election_events(&self) -> Checked {
-        let [own, other] = [&self.own, &self.other].map(|it| Election::new(it, NAME));
+        let [own, other] = [&self.own, &self.other].map(|session| Election::new(session, NAME));
         let mut observer = other.observe();
         observer.next().await?;
         let leadership = own.campaign("", LONG).await?;
@@ -459,7 +461,7 @@ impl Model<'_> {
     /// Checks that a cancelled `resume` neither acquires leadership later nor removes the
     /// leadership that a second `resume` acquired.
     async fn abandon_resume(&self, rng: &mut Rng) -> Checked {
-        let [own, other] = [&self.own, &self.other].map(|it| Election::new(it, NAME));
+        let [own, other] = [&self.own, &self.other].map(|session| Election::new(session, NAME));
         let mut leadership = own.campaign("", LONG).await?;
         let record = leadership.record().ok_or("a leader has no record")?;
         self.store.fail_next(Fault::LateRequest);
@@ -473,7 +475,7 @@ impl Model<'_> {
         self.store.deliver_late().await;
         expect_eq!(
             "the leader after an abandoned resume",
-            own.leader().await.ok().and_then(|it| it.session),
+            own.leader().await.ok().and_then(|leader| leader.session),
             Some(leadership.session().id()),
         )
     }
@@ -492,7 +494,7 @@ impl Model<'_> {
             )
             .await??;
         }
-        let mut calls = ["a", "b", "c"].map(|it| Polled::start(leadership.proclaim(it)));
+        let mut calls = ["a", "b", "c"].map(|value| Polled::start(leadership.proclaim(value)));
         let mut results = Vec::new();
         self.world
             .until(Store::LIMIT + ms(10), || {

@@ -34,7 +34,7 @@ async fn run(world: World, context: Context) -> Checked {
         requests.push((name, permits, session.id(), request));
         world.sleep(ms(50)).await;
         let (mut expected, mut taken) = ([Vec::new(), Vec::new()], 0);
-        for (_, permits, session, _) in requests.iter().filter(|it| it.0 == name) {
+        for (_, permits, session, _) in requests.iter().filter(|(other, ..)| *other == name) {
             taken += permits;
             expected[usize::from(taken > CAPACITY)].push((
                 Some(*session),
@@ -47,13 +47,16 @@ async fn run(world: World, context: Context) -> Checked {
             .await
             .locks
             .into_iter()
-            .find(|it| it.name == name);
+            .find(|lock| lock.name == name);
         let owners = |all: Vec<QueuePlace>| {
-            Vec::from_iter(all.into_iter().map(|it| (it.session, it.node, it.process)))
+            Vec::from_iter(
+                all.into_iter()
+                    .map(|place| (place.session, place.node, place.process)),
+            )
         };
         expect_eq!(
             "holders, waiting",
-            lock.map(|it| [it.holders, it.waiting].map(owners)),
+            lock.map(|lock| [lock.holders, lock.waiting].map(owners)),
             Some(expected),
         )?;
     }

@@ -75,7 +75,7 @@ async fn join(cluster: &mut Cluster<'_>) -> Checked {
     cluster.expect_members(2, ms(50)).await?;
     expect_eq!(
         "who is up",
-        NODES.map(|it| first.handle.is_up(it)),
+        NODES.map(|node| first.handle.is_up(node)),
         [true, true, false],
     )?;
     cluster.expect_members(2, SETTLED * 3).await?;
@@ -95,7 +95,8 @@ async fn join(cluster: &mut Cluster<'_>) -> Checked {
 async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let (world, own) = (cluster.world, last.handle.own());
-    let [mut changes, mut exact, mut slow] = [9, 3, 2].map(|it| first.handle.subscribe_with(it));
+    let [mut changes, mut exact, mut slow] =
+        [9, 3, 2].map(|capacity| first.handle.subscribe_with(capacity));
     changes.next().await;
     first.cut(&last);
     let change = promptly(world, "a suspicion", ms(700), changes.next()).await?;

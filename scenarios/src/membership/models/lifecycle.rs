@@ -98,7 +98,7 @@ impl<'a> Cluster<'a> {
         self.world.sleep(ms(50)).await;
         self.members
             .iter()
-            .try_for_each(|it| expect_eq!("messages to itself", it.take_sent(it.id), 0))
+            .try_for_each(|member| expect_eq!("messages to itself", member.take_sent(member.id), 0))
     }
 
     /// Starts `count` members and returns the first and the last.
@@ -118,7 +118,7 @@ impl<'a> Cluster<'a> {
                 .handle
                 .members()
                 .into_iter()
-                .map(|it| (it.member.node, it.state));
+                .map(|peer| (peer.member.node, peer.state));
             let expected = NODES[..count].iter().map(|id| (*id, PeerState::Alive));
             expect_eq!("members", Vec::from_iter(found), expected.collect())?;
         }

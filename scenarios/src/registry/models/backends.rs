@@ -87,7 +87,13 @@ fn replicated(feed: &ManualFeed, starts: &Arc<AtomicUsize>) -> Checked<BackendSp
 type Row = (String, ProcessId, Metadata);
 
 pub(super) fn rows(entries: &[RegistryEntry]) -> Vec<Row> {
-    let row = |it: &RegistryEntry| (it.key.name.to_string(), it.process, it.metadata.clone());
+    let row = |entry: &RegistryEntry| {
+        (
+            entry.key.name.to_string(),
+            entry.process,
+            entry.metadata.clone(),
+        )
+    };
     entries.iter().map(row).collect()
 }
 
@@ -125,19 +131,22 @@ impl Model {
             6 => Query::all().field(TIER, Condition::NoneOf(vec![tier.into()])),
             _ => Query::all(),
         };
-        let found = self.tiers.iter().filter(|((of, name, process), it)| {
-            let holds = [
-                name.starts_with(&prefix),
-                *name == prefix,
-                *process == holder,
-                **it == tier,
-                **it < tier,
-                **it > tier,
-                **it != tier,
-                true,
-            ];
-            *of == scope && holds[kind as usize]
-        });
+        let found = self
+            .tiers
+            .iter()
+            .filter(|((of, name, process), entry_tier)| {
+                let holds = [
+                    name.starts_with(&prefix),
+                    *name == prefix,
+                    *process == holder,
+                    **entry_tier == tier,
+                    **entry_tier < tier,
+                    **entry_tier > tier,
+                    **entry_tier != tier,
+                    true,
+                ];
+                *of == scope && holds[kind as usize]
+            });
         (
             query,
             found
@@ -149,8 +158,8 @@ impl Model {
     fn holder_of(&self, scope: &str, name: &str) -> Option<ProcessId> {
         self.tiers
             .keys()
-            .find(|it| (it.0, &*it.1) == (scope, name))
-            .map(|it| it.2)
+            .find(|key| (key.0, &*key.1) == (scope, name))
+            .map(|(.., process)| *process)
     }
 
     async fn register(&mut self, scope: &'static str, count: u64, rng: &mut Rng) -> Checked {

@@ -214,7 +214,12 @@ impl Model<'_> {
         )?;
         let inner = &self.store.inner;
         let all = || inner.read(Read::new(KeyRange::all()));
-        if let Some(one) = all().await?.entries.iter().find(|it| it.lease.is_some()) {
+        if let Some(one) = all()
+            .await?
+            .entries
+            .iter()
+            .find(|entry| entry.lease.is_some())
+        {
             inner.delete(KeyRange::key(&one.key)).await?;
         }
         self.heal().await?;
@@ -224,7 +229,7 @@ impl Model<'_> {
                 .await?
                 .entries
                 .iter()
-                .filter(|it| it.lease.is_some())
+                .filter(|entry| entry.lease.is_some())
                 .count(),
             0,
         )
@@ -234,7 +239,7 @@ impl Model<'_> {
     /// not applied.
     async fn queue(&self) -> Checked {
         let [abandoned, mut second, mut third] =
-            ["b", "c", "d"].map(|it| Polled::start(self.replica.register(it)));
+            ["b", "c", "d"].map(|name| Polled::start(self.replica.register(name)));
         drop(abandoned);
         expect_matches!(
             "one change too many",

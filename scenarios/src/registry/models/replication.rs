@@ -126,7 +126,7 @@ impl Model<'_> {
 
     /// Checks that converged replicas send only one summary every half second.
     async fn expect_quiet(&self) -> Checked {
-        self.replicas.iter().for_each(|it| it.heal());
+        self.replicas.iter().for_each(|replica| replica.heal());
         self.expect_agreement(REPAIRED).await?;
         let [first, _, last] = &self.replicas;
         last.take_sent(first.id);
@@ -215,8 +215,8 @@ impl Model<'_> {
         let [first, _, last] = &self.replicas;
         self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
         let metadata = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX / 2));
-        let named = |it: u32| {
-            Registration::new(NAMES, it.to_string(), self.holder).metadata(metadata.clone())
+        let named = |index: u32| {
+            Registration::new(NAMES, index.to_string(), self.holder).metadata(metadata.clone())
         };
         first
             .handle
@@ -318,7 +318,7 @@ impl Model<'_> {
         self.expect_agreement(PUSHED).await?;
         self.replicas
             .iter()
-            .try_for_each(|it| expect_eq!("names in it", it.handle.list("new")?.len(), 3))
+            .try_for_each(|replica| expect_eq!("names in it", replica.handle.list("new")?.len(), 3))
     }
 
     /// Checks that a drained replica releases its names and rejects all writes.

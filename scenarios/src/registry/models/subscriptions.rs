@@ -43,7 +43,10 @@ fn notices(subscription: &mut RegistrySubscription) -> String {
         Notice::Resync { snapshot, missed } => {
             format!("resync of {} after {missed}", snapshot.entries.len())
         }
-        Notice::Changes(changes) => changes.iter().map(|it| &*it.entry().key.name).collect(),
+        Notice::Changes(changes) => changes
+            .iter()
+            .map(|change| &*change.entry().key.name)
+            .collect(),
     });
     Vec::from_iter(all).join(", ")
 }
@@ -123,9 +126,9 @@ impl Model<'_> {
                 .tied_to(self.holder)
         };
         let mut both = [tied()?, tied()?.tied_to(self.context.id())?];
-        let mut waiting = both.each_mut().map(|it| {
-            it.try_next();
-            Polled::start(it.next())
+        let mut waiting = both.each_mut().map(|subscription| {
+            subscription.try_next();
+            Polled::start(subscription.next())
         });
         self.context.node().kill(self.holder);
         self.context.sleep(ms(5)).await;
@@ -169,8 +172,8 @@ impl Model<'_> {
     async fn limit(&self) -> Checked {
         let counts = || {
             let mut all = self.registry.operation_stats().into_iter();
-            all.find(|it| it.operation == RegistryOperation::Register)
-                .map(|it| (it.count, it.refused))
+            all.find(|stats| stats.operation == RegistryOperation::Register)
+                .map(|stats| (stats.count, stats.refused))
         };
         let before = counts();
         self.register("abcdefg").await?;
@@ -192,12 +195,12 @@ impl Model<'_> {
         expect_eq!(
             "calls, refused",
             counts(),
-            before.map(|it| (it.0 + 9, it.1 + 1)),
+            before.map(|(count, refused)| (count + 9, refused + 1)),
         )?;
         let stats = self.registry.stats();
         expect_eq!(
             "names",
-            stats.scopes.iter().map(|it| it.names).sum(),
+            stats.scopes.iter().map(|scope| scope.names).sum(),
             ENTRIES_MAX,
         )?;
         expect_eq!(
@@ -205,7 +208,7 @@ impl Model<'_> {
             stats
                 .partitions
                 .iter()
-                .map(|it| it.registered - it.removed)
+                .map(|scope| scope.registered - scope.removed)
                 .sum(),
             ENTRIES_MAX as u64,
         )
@@ -292,7 +295,7 @@ impl Model<'_> {
         expect_eq!(
             "a field",
             values,
-            [None, Some(1_i64), Some(2), Some(2), None].map(|it| it.map(Into::into)),
+            [None, Some(1_i64), Some(2), Some(2), None].map(|value| value.map(Into::into)),
         )
     }
 }

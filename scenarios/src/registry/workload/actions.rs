@@ -210,7 +210,7 @@ impl Client {
             let entries = self.registry().list(scope)?;
             let certain = entries
                 .iter()
-                .filter(|it| !is_replicated || it.process.node == self.id().node);
+                .filter(|entry| !is_replicated || entry.process.node == self.id().node);
             Ok::<_, RegistryError>(certain.count())
         };
         let before = (count(TEST), count(TESTS), count(SERVICES));

@@ -140,7 +140,7 @@ async fn stop_sharing(world: &World, node: NodeId) {
     let shared = fixture.shared_kind(node);
     let is_local = || {
         let registry = fixture.registry(node);
-        registry.is_some_and(|it| Some(it.backend_kind()) != shared)
+        registry.is_some_and(|registry| Some(registry.backend_kind()) != shared)
     };
     await_removal(
         world,
@@ -160,7 +160,7 @@ async fn await_removal(world: &World, node: NodeId, invariant: &str, is_gone: im
     let sees = |other| {
         fixture
             .registry(other)
-            .is_some_and(|it| has_entries_of(&it, node))
+            .is_some_and(|registry| has_entries_of(&registry, node))
     };
     while is_gone() && others().any(sees) {
         if world.time() > limit {

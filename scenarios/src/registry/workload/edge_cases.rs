@@ -118,7 +118,11 @@ impl EdgeCases<'_> {
         let is_valid = matches!(result, Err(RegistryError::Unsupported { .. }));
         self.ensure(is_valid, "a group has no one holder", result);
         let (names, all) = (registry.names(SERVICES), registry.list(SERVICES));
-        let expected = all.map(|all| all.iter().map(|it| it.key.name.clone()).collect::<Vec<_>>());
+        let expected = all.map(|all| {
+            all.iter()
+                .map(|entry| entry.key.name.clone())
+                .collect::<Vec<_>>()
+        });
         self.ensure(names == expected, "the names are those of the list", names);
         let scopes = registry.scopes();
         let is_valid = scopes.contains(&(SERVICES.into(), Keys::Unique)) && scopes.is_sorted();

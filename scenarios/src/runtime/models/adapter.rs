@@ -114,7 +114,8 @@ fn file_name(rng: &mut Rng) -> Checked {
         rng.one_of(choice)
     });
     let name = segments.join("/");
-    let is_valid = name.len() <= FileName::LEN_MAX && segments.iter().all(|it| good.contains(it));
+    let is_valid =
+        name.len() <= FileName::LEN_MAX && segments.iter().all(|segment| good.contains(segment));
     expect_eq!(
         &format!("a file name is valid: {name}"),
         FileName::new(name).is_ok(),

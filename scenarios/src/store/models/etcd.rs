@@ -102,7 +102,7 @@ impl Model<'_> {
         )?;
         expect_eq!(
             "attempts",
-            NODES.map(|it| self.client.take_sent(it)),
+            NODES.map(|node| self.client.take_sent(node)),
             [0, 5, 5],
         )
     }
@@ -137,7 +137,7 @@ impl Model<'_> {
         )?;
         expect_matches!(
             "attempts",
-            NODES.map(|it| self.client.take_sent(it)),
+            NODES.map(|node| self.client.take_sent(node)),
             [0, 5..15, 5..15]
         )?;
         expect_matches!(
@@ -250,7 +250,11 @@ impl Model<'_> {
                 expect_not_ready(&system, "went back").await?;
             }
             let lock = system.lock(KEY, ms(1_000)).await;
-            expect_matches!("a token after a restore", lock.map(|it| it.token()), Err(_))?;
+            expect_matches!(
+                "a token after a restore",
+                lock.map(|guard| guard.token()),
+                Err(_)
+            )?;
             expect_not_ready(&system, "went back").await?;
         }
         Ok(())
@@ -411,7 +415,7 @@ impl Model<'_> {
         expect_matches!(
             "has one lease, requests",
             (
-                used.iter().all(|it| it.1 == lease),
+                used.iter().all(|(_, id)| *id == lease),
                 self.client.take_sent(NODES[1])
             ),
             (true, 1) | (false, 2..=3)
@@ -423,7 +427,7 @@ async fn expect_not_ready(system: &System, reason: &str) -> Checked {
     expect_matches!(
         "readiness",
         system.ready().await,
-        ready if !ready.ok && ready.reasons.iter().any(|it| it.contains(reason))
+        ready if !ready.ok && ready.reasons.iter().any(|text| text.contains(reason))
     )
 }
 

@@ -132,11 +132,15 @@ impl<'a> Model<'a> {
         let deadline = self.world.time() + TIMEOUT;
         loop {
             self.world.sleep(ms(50)).await;
-            let all = Vec::from_iter(self.members.iter().filter_map(|it| it.handle.status()));
-            let agrees = |it: &RaftStatus| {
-                (it.leader, it.applied_index, it.cluster)
+            let all = Vec::from_iter(
+                self.members
+                    .iter()
+                    .filter_map(|member| member.handle.status()),
+            );
+            let agrees = |status: &RaftStatus| {
+                (status.leader, status.applied_index, status.cluster)
                     == (all[0].leader, all[0].last_index, all[0].cluster)
-                    && (it.voters.len(), &it.changing_to) == (NODES.len(), &None)
+                    && (status.voters.len(), &status.changing_to) == (NODES.len(), &None)
             };
             if all.len() == NODES.len()
                 && all.iter().all(agrees)
@@ -308,7 +312,7 @@ impl<'a> Model<'a> {
     async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
         let index = rng.between(0, 2) as usize;
         let [leader, member, other] =
-            [0, index, (index + 1) % 3].map(|it| self.members[it].clone());
+            [0, index, (index + 1) % 3].map(|index| self.members[index].clone());
         match action {
             "write" => self.write_many(&member).await,
             "transfer" => {

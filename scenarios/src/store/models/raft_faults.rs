@@ -147,8 +147,8 @@ async fn cut_follower(
             status
                 .replicated
                 .iter()
-                .filter(|it| *it.1 < status.last_index)
-                .map(|it| *it.0),
+                .filter(|(_, index)| **index < status.last_index)
+                .map(|(node, _)| *node),
         ),
         vec![third.id],
     )?;
@@ -423,6 +423,6 @@ async fn batch(model: &mut Model<'_>, leader: &Member) -> Checked {
     expect_eq!(
         "the last entry",
         leader.status()?.last_index,
-        before.map(|it| it + 2),
+        before.map(|index| index + 2),
     )
 }

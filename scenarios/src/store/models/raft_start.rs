@@ -50,7 +50,7 @@ fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
 fn expect_not_bootstrapped(raft: &RaftStore) -> Checked {
     expect_eq!(
         "the last entry before the founding",
-        raft.status().map(|it| it.last_index),
+        raft.status().map(|status| status.last_index),
         Some(None),
     )
 }

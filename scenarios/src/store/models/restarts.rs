@@ -145,7 +145,7 @@ async fn watch(store: &Store) -> Checked {
     let revision = store.put("key", "").await?;
     expect_eq!(
         "a change",
-        near.output().transpose()?.map(|it| it.revision),
+        near.output().transpose()?.map(|change| change.revision),
         Some(revision),
     )?;
     expect_eq!("a change of another key", far.output(), None)

@@ -80,11 +80,11 @@ impl Model {
         let last = |key| {
             self.versions
                 .iter()
-                .rfind(|it| it.key == key && it.revision <= revision)
+                .rfind(|version| version.key == key && version.revision <= revision)
         };
         KEYS.into_iter()
             .filter_map(last)
-            .filter(|it| it.len.is_some())
+            .filter(|version| version.len.is_some())
             .copied()
             .collect()
     }
@@ -96,15 +96,17 @@ impl Model {
             let kept = || {
                 self.versions
                     .iter()
-                    .filter(|it| it.revision >= self.compacted)
+                    .filter(|version| version.revision >= self.compacted)
             };
             let (then, now) = (self.live(self.compacted), self.live(self.revision));
-            let older = then.iter().filter(|it| it.revision < self.compacted);
+            let older = then
+                .iter()
+                .filter(|version| version.revision < self.compacted);
             let bytes = kept().chain(older).map(Version::bytes).sum::<usize>()
                 - now.iter().map(Version::bytes).sum::<usize>();
             let is_valid = kept().count() <= self.limits.history_len_max
                 && bytes <= self.limits.history_bytes_max;
-            match SortedSet::from_iter(kept().map(|it| it.revision))
+            match SortedSet::from_iter(kept().map(|version| version.revision))
                 .into_iter()
                 .nth(1)
             {
@@ -147,8 +149,8 @@ impl Model {
         let others = self
             .live(self.revision)
             .into_iter()
-            .filter(|it| it.key != key);
-        let bytes = others.map(|it| it.bytes()).sum::<usize>() + key.len() + len;
+            .filter(|version| version.key != key);
+        let bytes = others.map(|version| version.bytes()).sum::<usize>() + key.len() + len;
         let bytes_max = self.limits.bytes_max;
         if bytes > bytes_max {
             return Err(Refusal::Full { bytes, bytes_max });
@@ -229,8 +231,11 @@ impl Model {
     /// Applies a put whose stamp is new, duplicate or already forgotten.
     fn stamped(&mut self, rng: &mut Rng) -> Checked {
         let id = SessionId(self.opened.saturating_sub(rng.between(0, 3)));
-        let session = self.sessions.extract_if(.., |it| it.id == id).next();
-        let serial = session.as_ref().map_or(0, |it| it.forgotten) + rng.between(0, 4);
+        let session = self
+            .sessions
+            .extract_if(.., |session| session.id == id)
+            .next();
+        let serial = session.as_ref().map_or(0, |session| session.forgotten) + rng.between(0, 4);
         let answered = rng.one_of(&[0, 0, serial.saturating_sub(1), serial]);
         let stamp = Stamp {
             session: id,
@@ -239,7 +244,7 @@ impl Model {
         };
         let known = session
             .as_ref()
-            .and_then(|it| it.responses.get(&serial).cloned());
+            .and_then(|session| session.responses.get(&serial).cloned());
         expect_eq!("a kept answer", &self.machine.answer(stamp), &known)?;
         let command = Command::Transact(Transaction::of([Operation::put("a", "")]));
         let result = self
@@ -358,22 +363,22 @@ impl Model {
             .entries;
         let found = entries
             .into_iter()
-            .map(|it| (it.key, it.mod_revision.0, it.lease));
+            .map(|entry| (entry.key, entry.mod_revision.0, entry.lease));
         let live = self
             .live(at)
             .into_iter()
-            .map(|it| (it.key.into(), it.revision, it.lease));
+            .map(|version| (version.key.into(), version.revision, version.lease));
         expect_eq!("entries", Vec::from_iter(found), live.collect())?;
         let key = rng.one_of(&KEYS);
         let found = machine.next_changes(&KeyRange::key(key), Revision(at));
         let next = self
             .versions
             .iter()
-            .find(|it| it.key == key && it.revision >= at);
+            .find(|version| version.key == key && version.revision >= at);
         expect_eq!(
             "the next change",
-            found.map(|it| it.revision.0),
-            next.map(|it| it.revision),
+            found.map(|change| change.revision.0),
+            next.map(|version| version.revision),
         )
     }
 }

@@ -109,15 +109,17 @@ impl Round {
     fn is_tolerable(&self, plan: &Plan) -> bool {
         let starts = [self.lag.start(), self.restart.start()];
         let episodes = plan.episodes.iter();
-        let mut ours = episodes.filter(|it| starts.contains(&it.start));
-        let restarts = ours.clone().any(|it| {
-            it.fault == CRASH && it.start == starts[1] && it.target.nodes() == [self.damaged]
+        let mut ours = episodes.filter(|episode| starts.contains(&episode.start));
+        let restarts = ours.clone().any(|episode| {
+            episode.fault == CRASH
+                && episode.start == starts[1]
+                && episode.target.nodes() == [self.damaged]
         });
         let tolerated = tolerated_damage(self.busy.is_some());
         restarts
-            && ours.all(|it| match it.fault.extended() {
+            && ours.all(|episode| match episode.fault.extended() {
                 Some(ExtendedFault::Corrupt(how)) if !tolerated.contains(&how) => false,
-                Some(_) => it.target.nodes() == [self.damaged],
+                Some(_) => episode.target.nodes() == [self.damaged],
                 None => true,
             })
     }
@@ -204,7 +206,9 @@ async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
     replicas.converge().await?;
     let rounds = (1..=ROUNDS).map(|number| Round::new(world.plan(), number));
-    let rounds: Vec<_> = rounds.filter(|it| it.is_tolerable(world.plan())).collect();
+    let rounds: Vec<_> = rounds
+        .filter(|round| round.is_tolerable(world.plan()))
+        .collect();
     for round in rounds {
         round.run(&world).await?;
         world.sleep(Duration::from_millis(10)).await;

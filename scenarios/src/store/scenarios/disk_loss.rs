@@ -98,7 +98,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     world.sleep(STEP).await;
     script.cues[1].fire(&world);
     world.sleep(PARTITION_TIME).await;
-    let clusters = VOTERS.map(|node| replicas.status(node).ok().and_then(|it| it.cluster));
+    let clusters = VOTERS.map(|node| replicas.status(node).ok().and_then(|status| status.cluster));
     if SortedSet::from_iter(clusters.into_iter().flatten()).len() > 1 {
         return Err("the empty voters bootstrapped a second cluster".into());
     }

@@ -147,7 +147,7 @@ async fn expect_progress(replicas: &Replicas<'_>) -> Result<(), TestError> {
     }
     let is_receiving = || async {
         let problem = replicas.status(FOLLOWER)?.problem;
-        let progress = problem.filter(|it| it.contains("is receiving a snapshot"));
+        let progress = problem.filter(|problem| problem.contains("is receiving a snapshot"));
         progress.ok_or_else(|| format!("{FOLLOWER} has reported no progress of a snapshot"))
     };
     replicas.eventually(is_receiving).await.map(drop)
@@ -171,7 +171,11 @@ async fn overwrite(replicas: &Replicas<'_>) -> Result<(), TestError> {
         let mut used = 0;
         for file in node.runtime().list("").await? {
             // The store may have removed the file since it was listed.
-            used += node.runtime().read(&file).await.map_or(0, |it| it.len());
+            used += node
+                .runtime()
+                .read(&file)
+                .await
+                .map_or(0, |bytes| bytes.len());
         }
         if used > DISK_MAX {
             return Err(format!("{id} uses {used} bytes for a value of {VALUE_LEN}").into());

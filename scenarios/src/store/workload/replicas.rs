@@ -191,10 +191,12 @@ impl Replicas<'_> {
         let mut earlier: Option<Reading> = None;
         for node in (1..=self.0.plan().topology.nodes).map(NodeId) {
             let reading = self.read(node).await?;
-            let found = |key| reading.entries.binary_search_by(|it| it.key.cmp(key));
+            let found = |key| reading.entries.binary_search_by(|entry| entry.key.cmp(key));
             for (key, (revision, value)) in &acknowledged {
                 let entry = found(key).ok().map(|index| &reading.entries[index]);
-                if !entry.is_some_and(|it| it.mod_revision == *revision && it.value == *value) {
+                if !entry
+                    .is_some_and(|entry| entry.mod_revision == *revision && entry.value == *value)
+                {
                     return Err(format!("{node} lacks the acknowledged write of {key}").into());
                 }
             }

@@ -63,7 +63,7 @@ impl Graph {
         let mut declared = Vec::from_iter(0..NAMES.len());
         let needs = declared
             .iter()
-            .map(|it| (0..*it).filter(|_| rng.chance(0.35)).collect())
+            .map(|service| (0..*service).filter(|_| rng.chance(0.35)).collect())
             .collect();
         declared.sort_by_cached_key(|_| rng.between(0, 99));
         let late = rng.between(0, 5) as usize;
@@ -76,7 +76,10 @@ impl Graph {
     }
 
     fn depends(&self, service: usize, on: usize) -> bool {
-        service == on || self.needs[service].iter().any(|it| self.depends(*it, on))
+        service == on
+            || self.needs[service]
+                .iter()
+                .any(|needed| self.depends(*needed, on))
     }
 
     /// Returns the expected start order: by phase, and within a phase the first declared
@@ -84,9 +87,16 @@ impl Graph {
     fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         loop {
-            let waiting = self.declared.iter().filter(|it| !order.contains(*it));
-            let ready = waiting.filter(|it| self.needs[**it].iter().all(|it| order.contains(it)));
-            match ready.min_by_key(|it| **it >= self.late) {
+            let waiting = self
+                .declared
+                .iter()
+                .filter(|service| !order.contains(*service));
+            let ready = waiting.filter(|service| {
+                self.needs[**service]
+                    .iter()
+                    .all(|needed| order.contains(needed))
+            });
+            match ready.min_by_key(|service| **service >= self.late) {
                 Some(next) => order.push(*next),
                 None => return order,
             }
@@ -118,7 +128,7 @@ impl Graph {
                 }
             });
             let check = HealthCheck::new(CHECK_INTERVAL, move |_, _| std::future::ready(works()));
-            let needs = self.needs[service].iter().map(|it| NAMES[*it]);
+            let needs = self.needs[service].iter().map(|needed| NAMES[*needed]);
             spec = spec.service(
                 ServiceSpec::new(
                     PHASES[usize::from(service >= self.late)],
@@ -133,7 +143,10 @@ impl Graph {
 }
 
 fn names(services: impl IntoIterator<Item = usize>) -> Vec<Label> {
-    services.into_iter().map(|it| NAMES[it].into()).collect()
+    services
+        .into_iter()
+        .map(|service| NAMES[service].into())
+        .collect()
 }
 
 async fn run(world: World, context: Context) -> Checked {
@@ -179,7 +192,7 @@ async fn run(world: World, context: Context) -> Checked {
                     _ => {
                         restart(&context, &graph, &boot, service, action == "crash").await?;
                         let restarted = (0..NAMES.len())
-                            .filter(|it| graph.depends(*it, service))
+                            .filter(|other| graph.depends(*other, service))
                             .count();
                         expect_counts(
                             &world,
@@ -205,14 +218,14 @@ async fn run(world: World, context: Context) -> Checked {
 /// Checks that a cycle error lists each service of the cycle once and ends with the first
 /// one.
 fn cycle(graph: &mut Graph, service: usize) -> Checked {
-    let needed = (0..service).find(|it| graph.depends(service, *it));
+    let needed = (0..service).find(|other| graph.depends(service, *other));
     graph.needs[needed.unwrap_or(service)].push(service);
     let Err(PlanError::Cycle { path }) = graph.spec().plan() else {
         return Err(format!("no cycle is found in {:?}", graph.needs).into());
     };
     let path = Vec::from_iter(
         path.iter()
-            .filter_map(|name| NAMES.iter().position(|it| **it == **name)),
+            .filter_map(|name| NAMES.iter().position(|known| **known == **name)),
     );
     let is_path = path
         .windows(2)
@@ -239,7 +252,7 @@ async fn restart(
     let dependents = graph
         .order()
         .into_iter()
-        .filter(|it| *it != service && graph.depends(*it, service));
+        .filter(|other| *other != service && graph.depends(*other, service));
     expect_eq!(
         "dependents",
         boot.plan().dependents(name),
@@ -264,7 +277,7 @@ async fn restart(
     for planned in boot.plan().services() {
         let other = NAMES
             .iter()
-            .position(|it| **it == *planned.name)
+            .position(|name| **name == *planned.name)
             .ok_or("an unknown service")?;
         expect_eq!(
             "dependencies",
@@ -272,7 +285,7 @@ async fn restart(
             &names(graph.needs[other].clone()),
         )?;
         let status = boot.service(&planned.name)?;
-        let age = status.running_for.map(|it| it.as_millis());
+        let age = status.running_for.map(|age| age.as_millis());
         expect_matches!(
             "depends, starts, ms since the start",
             (graph.depends(other, service), status.starts, age),

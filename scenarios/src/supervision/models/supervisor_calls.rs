@@ -204,7 +204,7 @@ async fn tree(context: &Context) -> Checked {
         "│  └─ a ",
         "└─ pool ",
     ];
-    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(prefixes).all(|(line, it)| line.starts_with(it)))?;
+    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(prefixes).all(|(line, prefix)| line.starts_with(prefix)))?;
     expect_eq!(
         "its first line",
         lines[0],

@@ -305,7 +305,13 @@ async fn task_limit(context: &Context, rng: &mut Rng) -> Checked {
     let limit = rng.between(1, 4) as usize;
     let options = TaskSupervisorOptions::default().max_children(limit);
     let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
-    let start = || tasks.start_child(context, "task", |it| async move { it.sleep(ms(10)).await });
+    let start = || {
+        tasks.start_child(
+            context,
+            "task",
+            |task| async move { task.sleep(ms(10)).await },
+        )
+    };
     for _ in 0..2 {
         for _ in 0..limit {
             start()?;

@@ -99,7 +99,7 @@ impl Model<'_> {
             let result = stream
                 .next()
                 .await
-                .map(|it| it.map_err(|error| error.input));
+                .map(|result| result.map_err(|error| error.input));
             expect_eq!(
                 "stream item",
                 result,
@@ -137,7 +137,7 @@ impl Model<'_> {
         let late = rng.one_of(&[LateTasks::Keep, LateTasks::Ignore, LateTasks::Kill]);
         let spawn = |seconds| {
             self.tasks
-                .spawn_async_nolink(self.context, "task", move |it| work(it, seconds))
+                .spawn_async_nolink(self.context, "task", move |task| work(task, seconds))
         };
         let tasks = self
             .inputs
@@ -165,7 +165,7 @@ impl Model<'_> {
         self.context.sleep(ms(5)).await;
         let running = SECONDS
             .iter()
-            .filter(|it| **it > end && late != LateTasks::Kill);
+            .filter(|seconds| **seconds > end && late != LateTasks::Kill);
         expect_eq!(
             "tasks still running",
             self.tasks.task_count(),

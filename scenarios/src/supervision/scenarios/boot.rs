@@ -379,7 +379,11 @@ fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
     let started = boot.supervisor().map(|top| top.id().incarnation);
     if world.is_up(node) && started == world.incarnation(node) {
         let status = boot.status();
-        if let Some(service) = status.services.iter().find(|it| !is_explained(it)) {
+        if let Some(service) = status
+            .services
+            .iter()
+            .find(|service| !is_explained(service))
+        {
             world.note(format!("failed: a status explains itself: {service:?}"));
         }
         let status = serde_json::to_value(status).and_then(serde_json::from_value);
@@ -393,7 +397,7 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     let starts = |names: &[Label]| -> Vec<_> {
         let services = names.iter().map(|name| boot.service(name));
         services
-            .map(|service| service.map_or(0, |it| it.starts))
+            .map(|service| service.map_or(0, |status| status.starts))
             .collect()
     };
     let mut names = boot.plan().dependents(name);

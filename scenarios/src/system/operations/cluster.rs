@@ -129,7 +129,7 @@ pub(super) async fn monitor(caller: &mut Caller) -> Outcome {
         .lock()
         .accounts
         .get(&name)
-        .and_then(|it| it.process);
+        .and_then(|account| account.process);
     let process = account.unwrap_or_else(|| caller.context.id());
     if caller.nodes.contains(&process.node)
         && let Ok(Down::Unreachable) = caller

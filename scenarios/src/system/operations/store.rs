@@ -137,7 +137,9 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
 pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
     let revisions = |entries: Vec<Entry>| -> SortedMap<_, _> {
         let entries = entries.into_iter();
-        entries.map(|it| (it.key, it.mod_revision)).collect()
+        entries
+            .map(|entry| (entry.key, entry.mod_revision))
+            .collect()
     };
     let store = caller.store()?;
     let first = store.read(Read::new(KeyRange::all())).await?;
