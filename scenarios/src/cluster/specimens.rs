@@ -69,7 +69,8 @@ async fn receive(
     };
     let mut seen = SortedSet::new();
     while let Some(message) = inbox.receive().await {
-        let (id, receiver) = (u64::from(message.payload[0]), context.id());
+        let id = u64::from(message.payload[0]);
+        let receiver = context.id();
         if bug == Bug::KeepsTask && seen.insert(0) {
             let task = |_| std::future::pending::<()>();
             let process = context.spawn_child(ProcessSpec::new("task"), task)?;

@@ -250,7 +250,8 @@ pub(crate) fn rolling_restarts(plan: &Plan) -> Vec<Episode> {
     ];
     let mut episodes = generate(&Swarm::of(&kinds).intensity(3.0), plan);
     // Shorter than any timeout.
-    let (shortest, longest) = (Duration::from_millis(5), Duration::from_millis(100));
+    let shortest = Duration::from_millis(5);
+    let longest = Duration::from_millis(100);
     let disks = Swarm::of(&[]).slow_disks(1.0).lengths(shortest, longest);
     episodes.extend(generate_exactly(&disks, plan));
     episodes

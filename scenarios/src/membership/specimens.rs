@@ -161,10 +161,8 @@ impl Table {
         let member = Member { node, incarnation };
         let last_seen = self.runtime.now();
         let peer = self.peers.get(&node);
-        let (before, was_up) = (
-            peer.map(|peer| peer.incarnation),
-            peer.is_some_and(|peer| peer.up),
-        );
+        let before = peer.map(|peer| peer.incarnation);
+        let was_up = peer.is_some_and(|peer| peer.up);
         let is_old = before.is_some_and(|before| incarnation < before);
         if is_old {
             return;

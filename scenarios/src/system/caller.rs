@@ -78,10 +78,8 @@ async fn perform(context: Context, system: System, call: Call) {
         return;
     };
     let mut caller = Caller::new(context, system, &call);
-    let (runtime, node) = (
-        caller.context.runtime().clone(),
-        caller.system.node().clone(),
-    );
+    let runtime = caller.context.runtime().clone();
+    let node = caller.system.node().clone();
     let process = caller.context.id();
     // The number of polls after which the call is cancelled.
     let is_cancelled = call.may_give_up && caller.rng.chance(0.25);

@@ -207,7 +207,8 @@ async fn await_suspects(world: &World) {
         };
         world.until(PROPAGATION, have_started).await;
         for child in &waiting {
-            let (child, detail) = (child.to_string(), "the child is pending on all nodes");
+            let child = child.to_string();
+            let detail = "the child is pending on all nodes";
             world.note(Excuse::Suspicion.complaint("views_agree", &child, detail));
         }
     }
@@ -280,7 +281,8 @@ fn compare_views(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
         let children = SortedMap::from_iter(children.map(|child| (child.name, child.location)));
         let first = first.get_or_insert_with(|| children.clone());
         for name in children.keys().chain(first.keys()) {
-            let (location, expected) = (children.get(name), first.get(name));
+            let location = children.get(name);
+            let expected = first.get(name);
             let is_stranded = match location {
                 Some(ChildLocation::Node(host)) => !nodes.contains(host),
                 other => other == Some(&ChildLocation::Pending),

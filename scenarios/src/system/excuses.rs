@@ -334,11 +334,10 @@ mod tests {
 
     #[test]
     fn complaint_needs_a_fault_of_its_class_that_is_recent() {
-        let (crash, stop) = (
-            Fault::Crash { wipe_disk: false },
-            ExtendedFault::Stop.into(),
-        );
-        let (before, soon) = (Duration::ZERO, RECOVERY);
+        let crash = Fault::Crash { wipe_disk: false };
+        let stop = ExtendedFault::Stop.into();
+        let before = Duration::ZERO;
+        let soon = RECOVERY;
         let late = RECOVERY + Duration::from_secs(3);
         for (excuse, fault, time, expected) in [
             (Excuse::Disturbance, crash, before, false),

@@ -92,7 +92,8 @@ impl Task for Shape {
 
 /// Behaves as the shape says, as the body of a process that must exit with any error.
 pub(super) async fn run_shape(context: Context, shape: Shape) -> Result<(), TestError> {
-    let (runtime, process) = (simulator(&context).clone(), context.id());
+    let runtime = simulator(&context).clone();
+    let process = context.id();
     let result = behave(context, shape).await;
     result.inspect_err(|error| runtime.note(format!("{process}{RETURNS}{error}")))
 }
@@ -216,8 +217,10 @@ pub(super) fn check_order(context: &Context, stamp: Stamp) {
 
 /// Checks the state with which an instance of an account starts.
 fn open_account(context: &Context, child: &Child<Request, u64>) {
-    let (runtime, ledger) = (simulator(context), ledger(context));
-    let (subject, state) = (format!("account {}", child.name), child.state);
+    let runtime = simulator(context);
+    let ledger = ledger(context);
+    let subject = format!("account {}", child.name);
+    let state = child.state;
     let mut notes = Vec::new();
     {
         let mut ledger = ledger.lock();
@@ -231,7 +234,8 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
         };
         let last = last.map_or_else(|| "no process".to_owned(), |last| last.to_string());
         let mut complain = |excuse: Excuse, invariant, before: u64| {
-            let (process, token) = (context.id(), child.token);
+            let process = context.id();
+            let token = child.token;
             let detail =
                 format!("{process} starts with {state} and {token}, after {before} in {last}");
             notes.push(excuse.complaint(invariant, &subject, detail));
@@ -303,7 +307,8 @@ pub(super) async fn account(
     mut child: Child<Request, u64>,
 ) -> Result<u64, TestError> {
     open_account(&context, &child);
-    let (cluster, ledger) = (context.system()?.cluster()?.clone(), ledger(&context));
+    let cluster = context.system()?.cluster()?.clone();
+    let ledger = ledger(&context);
     let name = child.name.to_string();
     loop {
         let next = timeout(

@@ -134,10 +134,8 @@ pub(super) fn plan(plan: &mut Plan) {
     }
     plan.limits.safety = driver::length_max(plan);
     if rng.chance(0.5) {
-        let (fault, time) = (
-            ExtendedFault::FaultPoints,
-            Duration::ZERO..plan.limits.safety,
-        );
+        let fault = ExtendedFault::FaultPoints;
+        let time = Duration::ZERO..plan.limits.safety;
         let points = Episode::during(fault.into(), Target::All, time);
         plan.episodes.push(points);
     }
@@ -234,7 +232,8 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
 
 /// Starts the node's system, which waits for a quorum of the store, and watches it.
 async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let (settings, nodes) = (Settings::of(plan), plan.topology.nodes);
+    let settings = Settings::of(plan);
+    let nodes = plan.topology.nodes;
     let mut builder = settings.builder(node.runtime()).id(node.runtime().node().0);
     if nodes > 1 || settings.engine == Engine::Raft {
         builder = builder.nodes(1..=nodes);
@@ -243,10 +242,8 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
         let store = start_etcd(node, nodes).await?;
         builder = builder.store_from(move |_| store.clone());
     }
-    let (runtime, subject) = (
-        node.runtime(),
-        format!("the start of {}", node.runtime().node()),
-    );
+    let runtime = node.runtime();
+    let subject = format!("the start of {}", runtime.node());
     let system = loop {
         runtime.note(excuses::beginning(&subject));
         match SystemBuilder::start_on(builder.clone(), node).await {

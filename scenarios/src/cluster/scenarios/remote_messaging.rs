@@ -180,7 +180,8 @@ impl Client {
 
     /// Runs a task. Some never finish, and some of those are abandoned before the timeout.
     async fn run(&mut self, node: NodeId) -> Result<(), RemoteError> {
-        let (number, cancel_after) = (self.rng.below(1_000), self.up_to(1_500));
+        let number = self.rng.below(1_000);
+        let cancel_after = self.up_to(1_500);
         let duration = match self.rng.chance(0.4) {
             true => Duration::from_secs(3_600),
             false => self.up_to(50),

@@ -105,8 +105,10 @@ fn starts() -> impl Checker {
 
 async fn client(context: Context, length: Duration) -> Result<(), TestError> {
     let cluster = context.system()?.cluster()?.clone();
-    let (runtime, mut last) = (context.runtime(), SortedMap::new());
-    let (mut rng, until) = (runtime.stream("client"), runtime.now() + length);
+    let runtime = context.runtime();
+    let mut last = SortedMap::new();
+    let mut rng = runtime.stream("client");
+    let until = runtime.now() + length;
     let name = format!("{POISON}-{}", context.id());
     // The client tolerates the errors that faults cause.
     drop(cluster.start_child(POISON, name, TIMEOUT, ()).await);

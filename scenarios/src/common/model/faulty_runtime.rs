@@ -133,7 +133,8 @@ impl Network for FaultyRuntime {
     }
 
     fn send(&self, to: NodeId, port: Port, payload: Vec<u8>) -> Result<(), SendError> {
-        let (len, len_max) = (payload.len(), self.payload_len_max());
+        let len = payload.len();
+        let len_max = self.payload_len_max();
         let mut faults = self.faults();
         *faults.sent.entry(to).or_default() += 1;
         if let Some(send_error) = faults.send_error {

@@ -239,7 +239,8 @@ impl Engine for FaultyStore {
                 Some(revision) => self.inner.watch_from(from.range, revision).await?,
                 None => self.inner.watch(from.range).await?,
             };
-            let (state, breaks) = (self.state.clone(), self.state.lock().breaks);
+            let state = self.state.clone();
+            let breaks = self.state.lock().breaks;
             Ok(Watch::new(FaultyWatch {
                 inner,
                 state,

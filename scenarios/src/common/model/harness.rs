@@ -187,7 +187,8 @@ pub(crate) fn promptly<T>(
 pub(crate) fn mismatch(what: &str, expression: &str, found: &dyn Debug, expected: &str) -> Checked {
     // `stringify!` breaks long expressions into lines.
     let one_line = |code: &str| code.lines().map(str::trim).collect::<Vec<_>>().join(" ");
-    let (expression, expected) = (one_line(expression).replace(" .", "."), one_line(expected));
+    let expression = one_line(expression).replace(" .", ".");
+    let expected = one_line(expected);
     let text = format!("{what}: `{expression}` was {found:?}, expected {expected}");
     Err(FailedCheck(text, Location::caller()).into())
 }
@@ -223,7 +224,8 @@ pub(crate) use expect_eq;
 macro_rules! expect_matches {
     ($what:expr, $found:expr, $($pattern:tt)+) => {{
         let found = $found;
-        let (what, expected) = ($what, stringify!($($pattern)+));
+        let what = $what;
+        let expected = stringify!($($pattern)+);
         match &found {
             $($pattern)+ => $crate::common::model::Checked::Ok(()),
             _ => $crate::common::model::mismatch(what, stringify!($found), &found, expected),

@@ -76,7 +76,8 @@ impl Model {
         calls: Vec<impl Future<Output = Result<T, BarrierError>> + Send>,
         rng: &mut Rng,
     ) -> Checked<Vec<T>> {
-        let (mut started, mut ended) = (Vec::new(), Vec::new());
+        let mut started = Vec::new();
+        let mut ended = Vec::new();
         for call in calls {
             expect_eq!("participants who passed early", ended.len(), 0)?;
             self.store.arm_random_fault(rng);
@@ -233,10 +234,8 @@ impl Model {
     }
 
     async fn agree(&mut self, rng: &mut Rng) -> Checked {
-        let (round, value) = (
-            rng.between(0, 2),
-            Value::from(rng.between(0, 99).to_string()),
-        );
+        let round = rng.between(0, 2);
+        let value = Value::from(rng.between(0, 99).to_string());
         let consensus = Consensus::new(&self.coordinator, round.to_string());
         let known = consensus
             .learn(SETTLED)

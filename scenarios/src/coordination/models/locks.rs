@@ -202,7 +202,8 @@ impl Model {
         is_queued: bool,
         rng: &mut Rng,
     ) -> Checked {
-        let (recipe, session) = (self.recipe, self.sessions[client].clone());
+        let recipe = self.recipe;
+        let session = self.sessions[client].clone();
         let permits = match recipe {
             Recipe::Mutex | Recipe::MultiLock | Recipe::Election => CAPACITY,
             Recipe::ReadWrite => rng.one_of(&[1, CAPACITY]),
@@ -400,10 +401,8 @@ impl Model {
         let mut taken = 0;
         for entry in &self.queue {
             taken += entry.permits;
-            let (what, holds) = (
-                format!("the first in line hold: client {}", entry.client),
-                entry.guard.as_ref(),
-            );
+            let what = format!("the first in line hold: client {}", entry.client);
+            let holds = entry.guard.as_ref();
             expect_eq!(
                 &what,
                 holds.map(Guard::is_held),

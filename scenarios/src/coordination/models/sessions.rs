@@ -226,10 +226,8 @@ impl Model<'_> {
 
     /// Checks that records of an unknown version are rejected until they are overwritten.
     async fn corrupt(&self) -> Checked {
-        let (counter, barrier) = (
-            Counter::new(&self.coordinator, NAME),
-            DoubleBarrier::new(&self.own, NAME, 2),
-        );
+        let counter = Counter::new(&self.coordinator, NAME);
+        let barrier = DoubleBarrier::new(&self.own, NAME, 2);
         counter.add(1, SETTLED).await?;
         let _waiting = Polled::start(barrier.enter(LONG));
         let all = self
@@ -317,10 +315,8 @@ impl Model<'_> {
     /// whether they may still take effect.
     async fn no_response(&self, is_sent: bool) -> Checked {
         let guard = Mutex::new(&self.own, NAME).try_lock().await?;
-        let (counter, consensus) = (
-            Counter::new(&self.coordinator, NAME),
-            Consensus::new(&self.coordinator, NAME),
-        );
+        let counter = Counter::new(&self.coordinator, NAME);
+        let consensus = Consensus::new(&self.coordinator, NAME);
         let huge = vec![0; self.store.inner.limits().value_len_max + 1];
         expect_matches!(
             "a huge proposal",

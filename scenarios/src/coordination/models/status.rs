@@ -28,12 +28,14 @@ async fn run(world: World, context: Context) -> Checked {
     let system = System::builder().store().start_on(context.node()).await?;
     let mut requests = Vec::new();
     for (name, mut rng) in operations(&world) {
-        let (session, permits) = (system.session().await?, rng.between(1, CAPACITY));
+        let session = system.session().await?;
+        let permits = rng.between(1, CAPACITY);
         let semaphore = Semaphore::new(&session, name, CAPACITY);
         let request = Polled::start(async move { semaphore.acquire(permits, LONG).await });
         requests.push((name, permits, session.id(), request));
         world.sleep(ms(50)).await;
-        let (mut expected, mut taken) = ([Vec::new(), Vec::new()], 0);
+        let mut expected = [Vec::new(), Vec::new()];
+        let mut taken = 0;
         for (_, permits, session, _) in requests.iter().filter(|(other, ..)| *other == name) {
             taken += permits;
             expected[usize::from(taken > CAPACITY)].push((

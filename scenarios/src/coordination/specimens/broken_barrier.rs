@@ -92,7 +92,8 @@ impl BrokenBarrier<'_> {
                 None => true,
             };
             if !is_held {
-                let (barrier, session) = (GATE.into(), self.session.id());
+                let barrier = GATE.into();
+                let session = self.session.id();
                 self.emit(BarrierEvent::Passed {
                     barrier,
                     session,
@@ -116,7 +117,8 @@ impl BrokenBarrier<'_> {
         let Some(held) = held.ok().filter(|held| held.succeeded) else {
             return;
         };
-        let (generation, session) = (held.revision, self.session.id());
+        let generation = held.revision;
+        let session = self.session.id();
         self.emit(BarrierEvent::Held {
             barrier: GATE.into(),
             session,

@@ -112,7 +112,8 @@ impl BrokenDoubleBarrier<'_> {
     async fn enter(&self, within: Duration) -> Option<Revision> {
         let deadline = self.runtime.now() + within;
         let generation = self.current().await?;
-        let (barrier, session) = (Label::from(ROUND), self.session.id());
+        let barrier = Label::from(ROUND);
+        let session = self.session.id();
         let key = format!("{}{}", participants_prefix(generation), session.0);
         let same = Compare::create_revision(GENERATION, generation);
         let arrive = Transaction::when([same]).then([Operation::put_leased(key, "", session)]);
@@ -154,7 +155,8 @@ impl BrokenDoubleBarrier<'_> {
     }
 
     async fn leave(&self, generation: Revision) {
-        let (barrier, session) = (ROUND, self.session.id());
+        let barrier = ROUND;
+        let session = self.session.id();
         self.runtime.note(Leaving { barrier, session }.to_string());
         // If the delete fails, the key is removed with the session.
         let key = format!("{}{}", participants_prefix(generation), session.0);

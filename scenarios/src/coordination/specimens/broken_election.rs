@@ -69,7 +69,8 @@ fn emit(runtime: &SimRuntime, event: ElectionEvent) {
 impl Participant<'_> {
     /// Observes the election for a while, using `observer` as the observer ID.
     async fn watch(&self, observer: u64, rng: &mut EntropyStream) {
-        let (mut first, mut reported) = (None, None);
+        let mut first = None;
+        let mut reported = None;
         for _ in 0..rng.below(16) {
             let result = timeout(self.runtime, READ_TIMEOUT, self.read()).await;
             let past = first.filter(|_| self.bug == ElectionBug::ReportsStaleLeader);
@@ -106,7 +107,8 @@ impl Participant<'_> {
 
     /// Campaigns for a limited time and, if elected, leads for a while.
     async fn campaign(&self, rng: &mut EntropyStream) {
-        let (started_at, within) = (self.runtime.now(), millis(rng, 2_000));
+        let started_at = self.runtime.now();
+        let within = millis(rng, 2_000);
         let created = loop {
             if self.runtime.now().since(started_at) > within || !self.session.is_alive() {
                 return;
@@ -122,7 +124,8 @@ impl Participant<'_> {
         };
         let term = FencingToken(Revision(term));
         let waited = self.runtime.now().since(started_at);
-        let (election, session) = (Label::from(NAME), self.session.id());
+        let election = Label::from(NAME);
+        let session = self.session.id();
         emit(
             self.runtime,
             ElectionEvent::Elected {

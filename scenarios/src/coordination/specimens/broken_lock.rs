@@ -108,7 +108,9 @@ impl Request {
     async fn acquire(self, within: Duration) -> Option<Box<dyn BrokenGuard>> {
         let started_at = self.runtime.now();
         let deadline = started_at + within;
-        let (lock, kind, session) = (Label::from(self.name), KIND, self.session.id());
+        let lock = Label::from(self.name);
+        let kind = KIND;
+        let session = self.session.id();
         self.emit(LockEvent::Requested {
             lock: lock.clone(),
             kind,

@@ -129,7 +129,8 @@ impl Participant<'_> {
             // Leave without waiting for the others.
             return false;
         }
-        let (barrier, session) = (ROUND, self.session.id());
+        let barrier = ROUND;
+        let session = self.session.id();
         self.runtime.note(Leaving { barrier, session }.to_string());
         self.call(within, inside.leave(within)).await.is_some()
     }

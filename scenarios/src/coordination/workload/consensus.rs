@@ -159,7 +159,8 @@ pub(crate) async fn use_consensus(
         let instance = round(calls.next().saturating_sub(rng.below(LATE_MAX)));
         let value = format!("{node}/{name}/{}", rng.below(1_000_000));
         let within = millis(&mut rng, 1_500);
-        let (learns, is_cancelled) = (rng.below(4) == 0, rng.below(10) == 0);
+        let learns = rng.below(4) == 0;
+        let is_cancelled = rng.below(10) == 0;
         // Either cancel the call while it is in flight, or require it to complete in time.
         let cancel_after = if is_cancelled {
             millis(&mut rng, 40)
@@ -178,7 +179,8 @@ pub(crate) async fn use_consensus(
         let result = timeout(runtime, cancel_after, pending).await;
         let ended = result.is_ok();
         if !learns && implementation.is_library() && cancel_after > Duration::ZERO {
-            let (instance, decided) = (instance.as_str(), result == Ok(true));
+            let instance = instance.as_str();
+            let decided = result == Ok(true);
             runtime.note(ProposalAnswer { instance, decided }.to_string());
         }
         if !ended && !is_cancelled && implementation.is_library() {

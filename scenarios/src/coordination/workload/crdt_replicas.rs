@@ -67,10 +67,8 @@ impl Replica {
 
     fn merge(&mut self, other: &Self) -> Result<(), String> {
         let order = self.clock.compare(&other.clock);
-        let (less, more) = (
-            self.seen.is_subset(&other.seen),
-            other.seen.is_subset(&self.seen),
-        );
+        let less = self.seen.is_subset(&other.seen);
+        let more = other.seen.is_subset(&self.seen);
         let expected = match (less, more) {
             (true, true) => Causality::Equal,
             (true, false) => Causality::Before,

@@ -200,7 +200,8 @@ fn record_result<T>(
         // Some other errors occur before a request is made.
         Err(_) => return,
     };
-    let (name, session) = (request.name(), session.id());
+    let name = request.name();
+    let session = session.id();
     let note = RequestAnswer {
         name,
         session,

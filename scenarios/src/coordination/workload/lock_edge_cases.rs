@@ -52,7 +52,8 @@ impl LockEdgeCases<'_> {
 
     /// Requests a lock that the session already holds.
     async fn deadlocks(&self) {
-        let (session, name) = (self.session, self.name());
+        let session = self.session;
+        let name = self.name();
         let mutex = Mutex::new(session, &name);
         if let Ok(guard) = mutex.lock(WITHIN).await {
             for again in [mutex.lock(WITHIN).await, mutex.try_lock().await] {
@@ -77,7 +78,8 @@ impl LockEdgeCases<'_> {
 
     /// Makes requests that can never be granted.
     async fn impossible(&self) {
-        let (session, name) = (self.session, self.name());
+        let session = self.session;
+        let name = self.name();
         let permits = Semaphore::new(session, &name, 2);
         for count in [0, 3] {
             let result = permits.acquire(count, WITHIN).await;
@@ -185,10 +187,8 @@ impl LockEdgeCases<'_> {
         if result.is_ok() {
             return Some(result);
         }
-        let (store, read) = (
-            self.coordinator.store(),
-            Read::new(KeyRange::all()).limit(0),
-        );
+        let store = self.coordinator.store();
+        let read = Read::new(KeyRange::all()).limit(0);
         let newest = store.read(read.clone()).await.ok()?.revision;
         let own = store.read(read.consistency(Consistency::Local)).await;
         if own.ok()?.revision < newest {

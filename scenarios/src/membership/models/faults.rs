@@ -94,7 +94,8 @@ async fn join(cluster: &mut Cluster<'_>) -> Checked {
 /// a slow subscriber is resynchronized.
 async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(2).await?;
-    let (world, own) = (cluster.world, last.handle.own());
+    let world = cluster.world;
+    let own = last.handle.own();
     let [mut changes, mut exact, mut slow] =
         [9, 3, 2].map(|capacity| first.handle.subscribe_with(capacity));
     changes.next().await;
@@ -233,7 +234,8 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
         let host = Host::new(cluster.world, earlier.id)?;
         host.faults().is_duplicate = true;
         let later = cluster.start_on(host, seeded.clone()).await?;
-        let (own, newer) = (earlier.handle.own(), later.handle.own());
+        let own = earlier.handle.own();
+        let newer = later.handle.own();
         cluster.world.sleep(ms(1_000)).await;
         expect_eq!(
             "the member of two",

@@ -76,7 +76,8 @@ fn replicated(feed: &ManualFeed, starts: &Arc<AtomicUsize>) -> Checked<BackendSp
         .sync_timing(ms(2_000), ms(500))
         .index(TIER);
     config.apply_batch_max = 7;
-    let (feed, starts) = (feed.clone(), starts.clone());
+    let feed = feed.clone();
+    let starts = starts.clone();
     Ok(Replicated::spec(config, move || {
         starts.fetch_add(1, Ordering::Relaxed);
         feed.reader()
@@ -115,11 +116,9 @@ struct Model {
 impl Model {
     /// Returns a random query and its expected result.
     fn query(&self, scope: &str, rng: &mut Rng) -> (Query, Vec<Row>) {
-        let (prefix, tier, holder) = (
-            rng.between(1, 9).to_string(),
-            rng.between(0, 2) as i64,
-            rng.one_of(&self.holders),
-        );
+        let prefix = rng.between(1, 9).to_string();
+        let tier = rng.between(0, 2) as i64;
+        let holder = rng.one_of(&self.holders);
         let kind = rng.between(0, 7);
         let query = match kind {
             0 => Query::all().prefix(prefix.clone()),
@@ -163,10 +162,12 @@ impl Model {
     }
 
     async fn register(&mut self, scope: &'static str, count: u64, rng: &mut Rng) -> Checked {
-        let (holder, first) = (rng.one_of(&self.holders), rng.between(0, 5 * count));
+        let holder = rng.one_of(&self.holders);
+        let first = rng.between(0, 5 * count);
         let mut wanted = Vec::new();
         for number in first..first + count {
-            let (name, tier) = (number.to_string(), rng.between(0, 2) as i64);
+            let name = number.to_string();
+            let tier = rng.between(0, 2) as i64;
             let registration =
                 Registration::new(scope, name.clone(), holder).metadata(metadata(tier));
             if self.tiers.contains_key(&(scope, name.clone(), holder)) {
@@ -208,8 +209,11 @@ impl Model {
                 Err(RegistryError::NotRegistered { .. })
             );
         };
-        let (scope, name, process) = (key.0, &*key.1, key.2);
-        let (before, after) = (self.tiers[&key], (self.tiers[&key] + 1) % 3);
+        let scope = key.0;
+        let name = &*key.1;
+        let process = key.2;
+        let before = self.tiers[&key];
+        let after = (self.tiers[&key] + 1) % 3;
         if removes {
             self.registry
                 .unregister(Removal::new(scope, name).of(process))
@@ -242,7 +246,8 @@ impl Model {
     }
 
     async fn invalid(&self) -> Checked {
-        let (registry, holder) = (&self.registry, self.holders[0]);
+        let registry = &self.registry;
+        let holder = self.holders[0];
         let long = "x".repeat(RegistryKey::LEN_MAX + 1);
         RegistryKey::new(NAMES, &long[1..]).check()?;
         for (scope, name) in [("", "a"), (NAMES, ""), (NAMES, "a/"), (NAMES, &long)] {
@@ -354,7 +359,8 @@ impl Model {
     }
 
     async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
-        let (scope, index) = (rng.one_of(&[NAMES, GROUPS]), rng.between(0, 2) as usize);
+        let scope = rng.one_of(&[NAMES, GROUPS]);
+        let index = rng.between(0, 2) as usize;
         let process = self.holders[index];
         match action {
             "register" => self.register(scope, 1, rng).await?,
@@ -414,7 +420,8 @@ impl Model {
     }
 
     fn compare(&self, registry: &Registry, rng: &mut Rng) -> Checked {
-        let (scope, holder) = (rng.one_of(&[NAMES, GROUPS]), rng.one_of(&self.holders));
+        let scope = rng.one_of(&[NAMES, GROUPS]);
+        let holder = rng.one_of(&self.holders);
         let (query, mut found) = self.query(scope, rng);
         expect_eq!(
             "entries",

@@ -257,9 +257,8 @@ impl Model<'_> {
         let other = Replica::start(self.world, 1, config.backend_spec()?, config).await?;
         other.register("b").await?;
         other.registry.put_meta("field", true).await?;
-        let (options, shared) = (SwitchOptions::within(LONG), || {
-            backend(&self.store, self.on_loss)
-        });
+        let options = SwitchOptions::within(LONG);
+        let shared = || backend(&self.store, self.on_loss);
         expect_matches!(
             "a switch",
             other.registry.switch_to(shared()?, options).await,
@@ -312,10 +311,8 @@ async fn run(world: World, context: Context) -> Checked {
     let Some((action, mut rng)) = operations(&world).next() else {
         return Ok(());
     };
-    let (store, on_loss) = (
-        FaultyStore::new(&world, context.node())?,
-        rng.one_of(&[OnLoss::Exit, OnLoss::Tell]),
-    );
+    let store = FaultyStore::new(&world, context.node())?;
+    let on_loss = rng.one_of(&[OnLoss::Exit, OnLoss::Tell]);
     let mut config = RegistryConfig::new();
     if action == "fail_over" {
         config =

@@ -83,10 +83,8 @@ impl Model<'_> {
     async fn change(&self, count: u64, rng: &mut Rng) -> Checked {
         let registry = &self.replicas[0].handle;
         for _ in 0..count {
-            let (name, metadata) = (
-                rng.between(0, 40).to_string(),
-                Metadata::new().with("n", rng.between(0, 1 << 40) as i64),
-            );
+            let name = rng.between(0, 40).to_string();
+            let metadata = Metadata::new().with("n", rng.between(0, 1 << 40) as i64);
             match registry.whereis(NAMES, &name)? {
                 None => drop(
                     registry
@@ -139,7 +137,8 @@ impl Model<'_> {
     async fn meta(&self, rng: &mut Rng) -> Checked {
         let mut value = None;
         for number in 0..5_i64 {
-            let (writer, is_lost) = (&self.replicas[rng.between(0, 2) as usize], rng.chance(0.5));
+            let writer = &self.replicas[rng.between(0, 2) as usize];
+            let is_lost = rng.chance(0.5);
             writer
                 .faults()
                 .cut
@@ -168,7 +167,8 @@ impl Model<'_> {
         self.change(rng.one_of(&[5, 50]), rng).await?;
         self.expect_agreement(PUSHED).await?;
         first.cut(last);
-        let (count, is_relayed) = (rng.one_of(&[1, 16, 17, 40]), rng.chance(0.3));
+        let count = rng.one_of(&[1, 16, 17, 40]);
+        let is_relayed = rng.chance(0.3);
         self.change(count, rng).await?;
         if !is_relayed {
             first.heal();
@@ -249,7 +249,8 @@ impl Model<'_> {
     async fn switch(&self, rng: &mut Rng) -> Checked {
         self.change(1, rng).await?;
         self.expect_agreement(PUSHED).await?;
-        let (registry, options) = (&self.replicas[2].handle, SwitchOptions::within(LONG));
+        let registry = &self.replicas[2].handle;
+        let options = SwitchOptions::within(LONG);
         let local = || {
             RegistryConfig::new()
                 .backend(BackendConfig::memory())
@@ -281,7 +282,8 @@ impl Model<'_> {
     /// loser is terminated.
     async fn conflict(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
-        let (rival, priority) = (holder(last)?, rng.one_of(&[-1, 1]));
+        let rival = holder(last)?;
+        let priority = rng.one_of(&[-1, 1]);
         first
             .handle
             .register(Registration::new(NAMES, "a", self.holder))

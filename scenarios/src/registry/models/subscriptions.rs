@@ -73,10 +73,9 @@ impl Model<'_> {
     /// Checks that a duplicate filter counts once, and that removing a filter discards the
     /// notices queued only for it.
     async fn filters(&self, rng: &mut Rng) -> Checked {
-        let (all, one) = (
-            Query::all(),
-            [Query::all().name("a"), Query::all().prefix("a")][rng.between(0, 1) as usize].clone(),
-        );
+        let all = Query::all();
+        let one =
+            [Query::all().name("a"), Query::all().prefix("a")][rng.between(0, 1) as usize].clone();
         let mut subscription = self.registry.watch(NAMES, all.clone())?;
         subscription.add(NAMES, one.clone())?;
         subscription.add(NAMES, one)?;
@@ -216,7 +215,8 @@ impl Model<'_> {
 
     /// Checks that only the holder can modify its name.
     async fn owner(&self) -> Checked {
-        let (registry, by) = (self.registry, Some(self.context.id()));
+        let registry = self.registry;
+        let by = Some(self.context.id());
         self.register("a").await?;
         for error in [
             registry

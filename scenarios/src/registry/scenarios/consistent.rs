@@ -109,7 +109,8 @@ fn names() -> Vec<Label> {
 /// Records that names held by earlier incarnations of this node may be released at any
 /// later time.
 fn record_releases(runtime: &SimRuntime) {
-    let (recorder, node) = (HistoryRecorder::of_node(runtime, HISTORY), runtime.node());
+    let recorder = HistoryRecorder::of_node(runtime, HISTORY);
+    let node = runtime.node();
     for before in 1..runtime.incarnation().0 {
         for name in names() {
             let change: Value = (holder(node, Incarnation(before)), Value::Null).into();

@@ -216,11 +216,13 @@ fn partition(plan: &Plan, rng: &mut Rng, at: Duration, length: Duration) -> Vec<
     let mut episodes = Vec::new();
     for (index, left) in groups.iter().enumerate() {
         for right in &groups[index + 1..] {
-            let (left, right) = (left.clone(), right.clone());
+            let left = left.clone();
+            let right = right.clone();
             episodes.push(Episode {
                 fault: Fault::Cut { in_flight },
                 target: if one_way {
-                    let (from, to) = (left, right);
+                    let from = left;
+                    let to = right;
                     Target::OneWay { from, to }
                 } else {
                     Target::Between { left, right }

@@ -113,7 +113,8 @@ impl BrokenBackend {
     }
 
     fn insert_unchecked(&self, wanted: Registration) -> Outcome<Registered> {
-        let (inner, host_filter) = (self.inner.clone(), self.host_filter.clone());
+        let inner = self.inner.clone();
+        let host_filter = self.host_filter.clone();
         Answer::Later(Box::pin(async move {
             // The bug: the earlier check is not repeated after yielding.
             yield_now().await;
@@ -171,7 +172,8 @@ impl BrokenBackend {
     /// Returns the error for registering a name that has a stale row.
     fn stale_conflict(&self, key: &RegistryKey) -> Option<RegistryError> {
         let stale = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
-        let (key, holder) = (key.clone(), stale.process);
+        let key = key.clone();
+        let holder = stale.process;
         Some(RegistryError::AlreadyRegistered { key, holder })
     }
 

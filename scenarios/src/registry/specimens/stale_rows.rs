@@ -63,7 +63,8 @@ impl StaleRows {
     /// rows.
     pub(super) fn pass(&self, changes: &[RegistryChange]) -> Vec<RegistryChange> {
         let mut rows = self.rows.lock();
-        let (mut passed, mut removals) = (Vec::new(), 0);
+        let mut passed = Vec::new();
+        let mut removals = 0;
         for change in changes {
             let key = &change.entry().key;
             if let Some(stale) = rows.get(key).cloned() {

@@ -18,7 +18,9 @@ use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 impl Client {
     /// Registers a name.
     pub(super) async fn register(&self, command: Command) {
-        let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
+        let scope = command.scope();
+        let name = command.name();
+        let wanted = command.metadata();
         let before = self.entry(scope, &name).map(|entry| entry.process);
         let registration = Registration::new(scope, &name, self.id())
             .metadata(wanted.clone())
@@ -57,7 +59,8 @@ impl Client {
 
     /// Unregisters a name if this client holds it.
     pub(super) async fn unregister(&self, command: Command) {
-        let (scope, name) = (command.scope(), command.name());
+        let scope = command.scope();
+        let name = command.name();
         let before = self.entry(scope, &name).map(|entry| entry.process);
         let mine = before == Some(self.id());
         let removal = Removal::new(scope, &name).of(self.id());
@@ -138,7 +141,8 @@ impl Client {
     pub(super) async fn register_many(&self, command: Command) {
         let count = 8 + command.variant() % 25;
         let wanted = (0..count).map(|index| {
-            let (node, local) = (self.id().node, self.id().local);
+            let node = self.id().node;
+            let local = self.id().local;
             let name = format!("hoard/{node}.{local}/{index}");
             Registration::new(SERVICES, name, self.id()).metadata(command.metadata())
         });
@@ -177,7 +181,8 @@ impl Client {
 
     /// Unregisters a name regardless of its holder, with this client as the caller.
     pub(super) async fn unregister_any(&self, command: Command) {
-        let (scope, name) = (command.scope(), command.name());
+        let scope = command.scope();
+        let name = command.name();
         let Some(before) = self.entry(scope, &name) else {
             return;
         };
@@ -310,7 +315,9 @@ impl Client {
     /// Replaces the metadata of a name, with or without requiring this client to be the
     /// holder.
     pub(super) async fn update(&self, command: Command) {
-        let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
+        let scope = command.scope();
+        let name = command.name();
+        let wanted = command.metadata();
         let before = self.entry(scope, &name);
         let revision = MetadataUpdate::Replace(wanted.clone());
         let mut update = Update::new(scope, &name, revision);
@@ -332,7 +339,9 @@ impl Client {
     /// Runs a compare-and-set on a name's metadata, expecting either the current value or
     /// one that it never had.
     pub(super) async fn compare_and_set(&self, command: Command) {
-        let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
+        let scope = command.scope();
+        let name = command.name();
+        let wanted = command.metadata();
         let Some(before) = self.entry(scope, &name) else {
             return;
         };
@@ -366,7 +375,8 @@ impl Client {
 
     /// Increments a counter in a name's metadata, regardless of its holder.
     pub(super) async fn increment(&self, command: Command) {
-        let (scope, name) = (command.scope(), command.name());
+        let scope = command.scope();
+        let name = command.name();
         let before = self.entry(scope, &name);
         let add = |metadata: &Metadata| metadata.clone().with(COUNT, count(metadata) + 1);
         let by = before.as_ref().map(|entry| entry.process);
@@ -509,7 +519,8 @@ impl Client {
     pub(super) fn dispatch(&self, command: Command) {
         let group = command.group();
         let members = self.reader.members(&group);
-        let (action, value) = (Action::Receive, 0);
+        let action = Action::Receive;
+        let value = 0;
         let deliveries = match self
             .registry()
             .dispatch(GROUPS, &group, &Command { action, value })

@@ -46,7 +46,8 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
     fixture.set_unhealthy(id, false);
     let base = setup.clone();
     let switches: Switches = Arc::new(move |value| {
-        let (mut setup, fixture) = (base.clone(), fixture.clone());
+        let mut setup = base.clone();
+        let fixture = fixture.clone();
         match value % 4 {
             0 | 1 => BackendSpec::new(move |node, host| UnhealthyBackend {
                 inner: setup.backend(node, host),

@@ -40,7 +40,8 @@ impl EdgeCases<'_> {
 
     /// Makes invalid requests, and checks that they are rejected without effect.
     pub(super) async fn invalid_requests(&self, command: Command) {
-        let (me, registry) = (self.id(), self.registry());
+        let me = self.id();
+        let registry = self.registry();
         let before = registry.held_by(me);
         let own = |name: &str| Registration::new(SERVICES, name, me);
         let long = "x".repeat(RegistryKey::LEN_MAX + 1);
@@ -117,7 +118,8 @@ impl EdgeCases<'_> {
         let result = registry.whereis(GROUPS, "g0");
         let is_valid = matches!(result, Err(RegistryError::Unsupported { .. }));
         self.ensure(is_valid, "a group has no one holder", result);
-        let (names, all) = (registry.names(SERVICES), registry.list(SERVICES));
+        let names = registry.names(SERVICES);
+        let all = registry.list(SERVICES);
         let expected = all.map(|all| {
             all.iter()
                 .map(|entry| entry.key.name.clone())
@@ -151,7 +153,8 @@ impl EdgeCases<'_> {
 
     /// Waits for a name that is registered or may be registered soon.
     pub(super) async fn wait_for(&self, command: Command) {
-        let (scope, name) = (command.scope(), command.name());
+        let scope = command.scope();
+        let name = command.name();
         let before = self.entry(scope, &name);
         let limit = Duration::from_millis(command.variant() % 200);
         let found = self.registry().await_registered(scope, &name, limit).await;

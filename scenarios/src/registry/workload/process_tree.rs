@@ -77,8 +77,10 @@ impl ProcessTree {
         plan: &Plan,
         open: Constructor,
     ) -> Result<(), String> {
-        let (seed, runtime) = (plan.seed, node.runtime());
-        let (id, shape) = (runtime.node(), self.shape(seed));
+        let seed = plan.seed;
+        let runtime = node.runtime();
+        let id = runtime.node();
+        let shape = self.shape(seed);
         if self.late_node == Some(id) && runtime.incarnation() == Incarnation(1) {
             runtime.sleep(shape.delay).await;
         }
@@ -88,7 +90,8 @@ impl ProcessTree {
         let spec = || one_for_one(10_000);
         let mut clients = spec();
         for index in 0..shape.clients {
-            let (registry, owner_only) = (registry.clone(), setup.owner_only);
+            let registry = registry.clone();
+            let owner_only = setup.owner_only;
             let body = move |context| run_client(context, registry.clone(), index, owner_only);
             let spec = ChildSpec::worker(child("player", index), body);
             clients = clients.child(spec.restart(Restart::Permanent));
@@ -139,7 +142,8 @@ impl ProcessTree {
 /// change.
 pub(crate) async fn perform(world: &World, operation: &Operation, clients: u64) {
     let fixture = world.shared_state::<Fixture>();
-    let (node, value) = (operation.node, operation.value);
+    let node = operation.node;
+    let value = operation.value;
     let command = |action| Command { action, value };
     let everywhere = world.plan().topology.ids();
     let race = |node| {

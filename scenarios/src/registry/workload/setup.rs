@@ -133,7 +133,8 @@ impl Setup {
 
     /// Creates the local backend that the setup selects.
     pub(crate) fn backend(&self, node: &Node<SimRuntime>, host: SharedHost) -> Local {
-        let (runtime, options) = (node.runtime(), self.options());
+        let runtime = node.runtime();
+        let options = self.options();
         match self.partitions {
             1 => Local::memory(host, runtime, options),
             partitions => Local::partitioned(host, runtime, options, partitions),

@@ -42,7 +42,8 @@ fn run(world: &World) -> Checked {
 }
 
 fn inbox(rng: &mut Rng) -> Checked {
-    let (capacity, count) = (rng.between(1, 3) as u8, rng.between(0, 4) as u8);
+    let capacity = rng.between(1, 3) as u8;
+    let count = rng.between(0, 4) as u8;
     let message = |number| Message {
         from: NodeId(1),
         payload: vec![number],
@@ -82,7 +83,8 @@ fn inbox(rng: &mut Rng) -> Checked {
 /// Checks a task that is aborted, or dropped by its executor.
 fn task(rng: &mut Rng) -> Checked {
     let (task, handle) = supervised_task(pending());
-    let (mut task, is_seen) = (Polled::start(task), handle.end_is_seen());
+    let mut task = Polled::start(task);
+    let is_seen = handle.end_is_seen();
     let watcher = rng.chance(0.3).then(|| Polled::start(handle.ended()));
     expect_eq!("a task that runs", (handle.end(), is_seen()), (None, false))?;
     if rng.chance(0.5) {
@@ -105,10 +107,8 @@ fn task(rng: &mut Rng) -> Checked {
 
 fn file_name(rng: &mut Rng) -> Checked {
     let long = "x".repeat(FileName::LEN_MAX - 2);
-    let (good, bad) = (
-        ["a", "A9", "._-", "...", &long],
-        ["", ".", "..", "a b", "é"],
-    );
+    let good = ["a", "A9", "._-", "...", &long];
+    let bad = ["", ".", "..", "a b", "é"];
     let segments = [0.8, 0.8].map(|chance| {
         let choice = if rng.chance(chance) { &good } else { &bad };
         rng.one_of(choice)

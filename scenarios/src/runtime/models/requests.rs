@@ -121,7 +121,8 @@ impl<'a> Model<'a> {
                 )
             }
             "late" => {
-                let (limit, started_at) = (ms(700), self.world.time());
+                let limit = ms(700);
+                let started_at = self.world.time();
                 let response = self.requester.request(peer, REQUESTS, vec![1], limit).await;
                 expect_eq!(
                     "a request timeout",
@@ -172,7 +173,8 @@ impl<'a> Model<'a> {
 /// Checks that a request fails when its port closes or its peer is unreachable, but not
 /// when the send queue is full.
 async fn lose_network(world: &World, closes: bool) -> Checked {
-    let (host, peer) = (Host::new(world, CLIENT)?, SERVERS[0]);
+    let host = Host::new(world, CLIENT)?;
+    let peer = SERVERS[0];
     host.faults().inboxes = Some(Vec::new());
     let limits = RequestLimits::default().probe_interval(ms(100));
     let requester = Requester::open(host.node.runtime(), RESPONSES, limits)?;

@@ -324,7 +324,8 @@ impl Model<'_> {
 
     /// Checks that invalid requests are rejected before they are sent.
     async fn invalid(&self) -> Checked {
-        let (store, long) = (&self.store, "x".repeat(self.store.limits().key_len_max + 1));
+        let store = &self.store;
+        let long = "x".repeat(self.store.limits().key_len_max + 1);
         for range in [
             KeyRange::key(""),
             KeyRange::key(&*long),

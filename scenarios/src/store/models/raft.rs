@@ -173,7 +173,8 @@ impl<'a> Model<'a> {
         }
         self.converge().await?;
         expect_eq!("the term", by.status()?.term, term)?;
-        let (runtime, mut bytes) = (by.node.runtime(), 0);
+        let runtime = by.node.runtime();
+        let mut bytes = 0;
         for file in runtime.list(STORE).await? {
             bytes += runtime.read(&file).await?.len();
         }
@@ -185,7 +186,8 @@ impl<'a> Model<'a> {
             node: follower.id,
             leader: Some(leader.id),
         };
-        let (raft, node) = (&follower.handle, NodeId(9));
+        let raft = &follower.handle;
+        let node = NodeId(9);
         for changed in [
             raft.change_voters([node], SOON).await,
             raft.add_learner(node, SOON).await,
@@ -264,10 +266,8 @@ impl<'a> Model<'a> {
     /// Removes the third member from the voters, adds it as a learner, and promotes it
     /// again.
     async fn change_voters(&self, leader: &Member) -> Checked {
-        let (pair, third) = (
-            BTreeSet::from([leader.id, self.members[1].id]),
-            self.members[2].id,
-        );
+        let pair = BTreeSet::from([leader.id, self.members[1].id]);
+        let third = self.members[2].id;
         promptly(
             self.world,
             "a change of voters",

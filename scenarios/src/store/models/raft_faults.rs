@@ -264,7 +264,8 @@ async fn lease(
     [leader, second, third]: &[Member; 3],
     rng: &mut Rng,
 ) -> Checked {
-    let (world, store) = (model.world, third.handle.store());
+    let world = model.world;
+    let store = third.handle.store();
     let lease = store.grant(ms(2_000)).await?.lease;
     store
         .transact(Transaction::of([Operation::put_leased(
@@ -312,7 +313,8 @@ async fn lease(
 async fn transfer(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     third.cut(leader);
     third.cut(second);
-    let (raft, limit) = (&leader.handle, ms(300));
+    let raft = &leader.handle;
+    let limit = ms(300);
     let mut first = Polled::start(raft.transfer_lead(third.id, limit));
     expect_eq!(
         "a second transfer",
@@ -408,7 +410,8 @@ async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
 /// Checks that concurrent writes are batched into log entries up to the size limit, and
 /// that a cancelled write is skipped.
 async fn batch(model: &mut Model<'_>, leader: &Member) -> Checked {
-    let (store, before) = (leader.handle.store(), leader.status()?.last_index);
+    let store = leader.handle.store();
+    let before = leader.status()?.last_index;
     drop(Polled::start(store.put(KEY, "abandoned")));
     let mut writes = [(); 4].map(|()| Polled::start(store.put(KEY, vec![0; 50_000])));
     model.world.sleep(SOON).await;

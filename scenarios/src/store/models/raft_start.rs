@@ -113,7 +113,8 @@ async fn run(world: World) -> Checked {
             )?;
         }
         "minority" | "other_voters" => {
-            let (first, differs) = (voter(1)?, action == "other_voters");
+            let first = voter(1)?;
+            let differs = action == "other_voters";
             if differs {
                 start(&world, 2, RaftOptions::new([NODES[0], NODES[1]]))?;
             }

@@ -89,10 +89,8 @@ async fn expect_stopped(world: &World, store: &Store, within_ms: u64) -> Checked
 /// Checks that requests of every kind made while the store is down succeed after it
 /// restarts.
 async fn restart(world: &World, top: &SupervisorRef, store: &Store, rng: &mut Rng) -> Checked {
-    let (lease, other) = (
-        store.grant(LONG).await?.lease,
-        store.grant(LONG).await?.lease,
-    );
+    let lease = store.grant(LONG).await?.lease;
+    let other = store.grant(LONG).await?.lease;
     let revision = store.put("key", "").await?;
     top.terminate_child("store").await?;
     let request = |kind| async move {
@@ -141,7 +139,8 @@ async fn watch(store: &Store) -> Checked {
         rejected,
         Some(WatchError::TooMany { limit: WATCHES_MAX }),
     )?;
-    let (mut near, mut far) = (Polled::start(near.next()), Polled::start(far.next()));
+    let mut near = Polled::start(near.next());
+    let mut far = Polled::start(far.next());
     let revision = store.put("key", "").await?;
     expect_eq!(
         "a change",

@@ -98,7 +98,8 @@ impl Model {
                     .iter()
                     .filter(|version| version.revision >= self.compacted)
             };
-            let (then, now) = (self.live(self.compacted), self.live(self.revision));
+            let then = self.live(self.compacted);
+            let now = self.live(self.revision);
             let older = then
                 .iter()
                 .filter(|version| version.revision < self.compacted);
@@ -302,9 +303,11 @@ impl Model {
         let lease = known.unwrap_or(LeaseId(rng.between(1, 6)));
         match action {
             "put" => {
-                let (len, lease) = (rng.between(0, 9) as usize, rng.chance(0.5).then_some(lease));
+                let len = rng.between(0, 9) as usize;
+                let lease = rng.chance(0.5).then_some(lease);
                 let expected = self.put(key, len, lease);
-                let (key, value) = (key.into(), vec![0; len].into());
+                let key = key.into();
+                let value = vec![0; len].into();
                 self.apply(transact(Operation::Put { key, value, lease }), expected)
             }
             "delete" => {

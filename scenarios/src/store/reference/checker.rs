@@ -357,7 +357,8 @@ impl StoreResponses {
                 let steps = if success { then } else { otherwise };
                 let expected = apply(rows, steps, revision, bounds);
                 if *succeeded != success || *done != expected.done {
-                    let (found, wanted) = ((succeeded, done), (success, &expected.done));
+                    let found = (succeeded, done);
+                    let wanted = (success, &expected.done);
                     let detail = format!(
                         "{call} {:?} returned {found:?}, expected {wanted:?}",
                         invocation.request
@@ -439,7 +440,8 @@ impl StoreResponses {
 
     fn on_watch_event(&mut self, event: WatchEvent, now: u64, findings: &mut Findings) {
         self.newest = self.newest.max(event.revision);
-        let (revision, changes) = (event.revision, &event.changes);
+        let revision = event.revision;
+        let changes = &event.changes;
         if event.keys == Keys::Prefix(String::new()) {
             if revision != event.from {
                 let detail = format!(

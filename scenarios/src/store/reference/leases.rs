@@ -99,7 +99,8 @@ impl Leases {
             Response::Granted {
                 lease, ttl_ms: ttl, ..
             } => {
-                let (is_alive, living) = (self.is_alive(*lease, now), self.living(now));
+                let is_alive = self.is_alive(*lease, now);
+                let living = self.living(now);
                 let known = Lease {
                     ttl_ms: *ttl,
                     granted: now,

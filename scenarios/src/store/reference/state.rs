@@ -80,7 +80,8 @@ pub(super) struct Changed {
 /// Applies the steps of a transaction. `revision` is the store's revision afterwards.
 pub(super) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
     let mut rows = before.clone();
-    let (mut done, mut changes) = (Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut changes = Vec::new();
     for step in steps {
         done.push(match step {
             Step::Put { key, value, lease } => {
@@ -102,7 +103,8 @@ pub(super) fn apply(before: &Rows, steps: &[Step], revision: u64, bounds: &Bound
                 let gone: Vec<Row> = in_range(&rows, keys).cloned().collect();
                 for row in &gone {
                     rows.remove(&row.key);
-                    let (key, before) = (row.key.clone(), Some(row.clone()));
+                    let key = row.key.clone();
+                    let before = Some(row.clone());
                     changes.push(Change::Deleted { key, before });
                 }
                 Done::Deleted(gone.len())

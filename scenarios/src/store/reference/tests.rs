@@ -102,7 +102,8 @@ impl History {
     }
 
     fn violations(self) -> Vec<String> {
-        let (mut checker, mut findings) = (StoreResponses::default(), Findings::new());
+        let mut checker = StoreResponses::default();
+        let mut findings = Findings::new();
         for (index, (ms, note)) in self.0.into_iter().enumerate() {
             let text = note.to_string().into();
             let record = Record {
@@ -169,7 +170,8 @@ fn change_without_a_request_is_detected() {
 fn read_of_a_compacted_revision_is_detected() {
     let mut history = one();
     for revision in 3..8 {
-        let (old, new) = (revision - 1, revision);
+        let old = revision - 1;
+        let new = revision;
         let old = row("x", old, old - 1, None);
         history = history.put(&new.to_string(), row("x", new, new - 1, None), Some(old));
     }
@@ -182,7 +184,8 @@ fn read_of_a_compacted_revision_is_detected() {
 #[test]
 fn wrong_ttl_or_early_expiry_is_detected() {
     let granted = |ttl_ms| {
-        let (lease, wanted) = (None, 1_000);
+        let lease = None;
+        let wanted = 1_000;
         let grant = Call::Grant {
             lease,
             ttl_ms: wanted,

@@ -39,7 +39,8 @@ struct StoreHarness {
 
 impl StoreHarness {
     async fn start(node: Node<SimRuntime>, engine: Engine) -> Result<Self, TestError> {
-        let (runtime, limits) = (node.runtime(), || Limits::default().history_len_max(150));
+        let runtime = node.runtime();
+        let limits = || Limits::default().history_len_max(150);
         let (child, mut store) = if engine == Engine::Raft {
             let options = RaftOptions::new([NODE])
                 .limits(limits())
@@ -125,11 +126,10 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let (cases, seed) = (cases::<StoreHarness>(), world.plan().seed as usize);
-    let (engine, case) = (
-        ENGINES[seed % ENGINES.len()],
-        &cases[seed / ENGINES.len() % cases.len()],
-    );
+    let cases = cases::<StoreHarness>();
+    let seed = world.plan().seed as usize;
+    let engine = ENGINES[seed % ENGINES.len()];
+    let case = &cases[seed / ENGINES.len() % cases.len()];
     let harness = StoreHarness::start(world.node(NODE).ok_or("n1 is down")?, engine).await?;
     let result = case.run(Arc::new(harness)).await;
     result.map_err(|broken| {

@@ -68,11 +68,14 @@ impl Round {
         let lag = Cue::new(plan, &format!("round {number} starts"));
         let restart = Cue::new(plan, &format!("round {number} restarts a node"));
         let mut time = |low, high| Duration::from_millis(rng.between(low, high));
-        let (lag_time, down_time, absence) = (time(100, 900), time(20, 300), time(900, 1_500));
+        let lag_time = time(100, 900);
+        let down_time = time(20, 300);
+        let absence = time(900, 1_500);
         let mut episodes = vec![restart.starts(CRASH, damaged, down_time)];
         let busy = (number >= FIRST_BUSY_ROUND).then(|| {
             let slow = Cue::new(plan, &format!("round {number} slows a disk"));
-            let (min, max) = (SLOW_SYNC / 2, SLOW_SYNC);
+            let min = SLOW_SYNC / 2;
+            let max = SLOW_SYNC;
             let delay = Fault::Delay(Delay::Uniform { min, max });
             episodes.push(slow.starts_on(delay, Target::disk(damaged), Duration::from_secs(1)));
             (rng.one_of(&[damaged, intact]), slow)

@@ -86,7 +86,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let (replicas, script) = (Replicas(&world), Script::new(world.plan()));
+    let replicas = Replicas(&world);
+    let script = Script::new(world.plan());
     // With other faults, the empty voters may have no evidence that a cluster exists.
     if script.loses_quorum && script.episodes != world.plan().episodes {
         return Ok(());

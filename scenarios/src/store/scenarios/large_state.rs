@@ -74,13 +74,15 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 fn plan(plan: &mut Plan) {
     plan.limits.safety = SAFETY;
-    let (mut rng, cue) = (Rng::new(plan.seed, "large"), loaded(plan));
+    let mut rng = Rng::new(plan.seed, "large");
+    let cue = loaded(plan);
     let mut slow_disk = |target, low, high| {
         let bytes_per_second = rng.between(low, high);
         let fault = ExtendedFault::DiskThroughput { bytes_per_second };
         cue.starts_on(fault.into(), target, SAFETY)
     };
-    let (follower, down_time) = (Target::Node(FOLLOWER), Duration::from_millis(100));
+    let follower = Target::Node(FOLLOWER);
+    let down_time = Duration::from_millis(100);
     plan.episodes = match Case::of(plan) {
         Case::Join => {
             let mut slow_network = ten_megabits(plan);
@@ -111,7 +113,8 @@ fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let (replicas, case) = (Replicas(&world), Case::of(world.plan()));
+    let replicas = Replicas(&world);
+    let case = Case::of(world.plan());
     replicas.converge().await?;
     replicas.lead(LEADER).await?;
     let before = replicas.converge().await?;

@@ -171,7 +171,8 @@ impl Client<'_> {
             0..=3 => Keys::One(self.one_of(&KEYS).to_owned()),
             4 | 5 => Keys::Prefix(self.one_of(&PREFIXES).to_owned()),
             6 => {
-                let (first, end) = (self.one_of(&KEYS), self.one_of(&KEYS));
+                let first = self.one_of(&KEYS);
+                let end = self.one_of(&KEYS);
                 Keys::Between(first.to_owned(), end.to_owned())
             }
             _ => Keys::Since(self.one_of(&KEYS).to_owned()),
@@ -273,7 +274,8 @@ impl Client<'_> {
             0..=7 => Call::Read(self.search(false)),
             8..=19 => {
                 let tests = (0..self.below(3)).map(|_| self.test()).collect();
-                let (then, otherwise) = (self.steps('t'), self.steps('o'));
+                let then = self.steps('t');
+                let otherwise = self.steps('o');
                 Call::Change {
                     tests,
                     then,
@@ -334,7 +336,8 @@ impl Client<'_> {
 
     /// Briefly watches a key range, starting at a current or past revision.
     async fn watch_briefly(&mut self) {
-        let (keys, from) = (self.keys(), self.revision().max(2));
+        let keys = self.keys();
+        let from = self.revision().max(2);
         let call = self.invoke(Call::Watch(keys.clone(), from));
         let watch = self.store.watch_from(execute::range(&keys), Revision(from));
         let mut watch = match watch.await {
@@ -365,7 +368,8 @@ impl Client<'_> {
     /// Keeps a lease alive for a while, then closes or orphans it.
     async fn keep_lease_alive(&mut self) {
         let ttl_ms = 300 + self.below(1_000);
-        let (lease, ttl) = (None, Duration::from_millis(ttl_ms));
+        let lease = None;
+        let ttl = Duration::from_millis(ttl_ms);
         let call = self.invoke(Call::Grant { lease, ttl_ms });
         let keep = match KeepAlive::grant(&self.store, self.runtime.clone(), ttl).await {
             Ok(keep) => keep,
@@ -463,7 +467,8 @@ pub(crate) async fn lease_lifecycle_works(runtime: SimRuntime, store: Store) -> 
     // Delete all keys first, because the store may be full.
     let all = Keys::Prefix(String::new());
     client.perform(Call::write(vec![Step::Delete(all)])).await;
-    let (lease, ttl_ms) = (None, 200);
+    let lease = None;
+    let ttl_ms = 200;
     let Some(Response::Granted { lease, .. }) = client.perform(Call::Grant { lease, ttl_ms }).await
     else {
         return false;

@@ -52,7 +52,8 @@ impl<'a> ClusterAdmin<'a> {
         let Some((leader, replica, status)) = self.leader() else {
             return;
         };
-        let (node, mut voters) = (operation.node, status.voters.clone());
+        let node = operation.node;
+        let mut voters = status.voters.clone();
         match operation.action.as_str() {
             "follow" => drop(self.add_learner(&replica, node).await),
             "lead" => {

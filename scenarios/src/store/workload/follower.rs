@@ -31,7 +31,8 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
             while let Ok(changes) = watch.next().await {
                 for change in changes.changes {
                     if let Change::Put { entry, .. } = change {
-                        let (register, version) = (entry.key, entry.version);
+                        let register = entry.key;
+                        let version = entry.version;
                         let watch = format!("{}/{number}", context.id());
                         runtime.note(format!("{FOLLOWED} {watch} {register} {version}"));
                     }

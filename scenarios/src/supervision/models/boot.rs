@@ -167,7 +167,8 @@ async fn run(world: World, context: Context) -> Checked {
             "fail_start" => {
                 graph.broken.store(service, Ordering::Relaxed);
                 let error = Boot::start(node, "boot", graph.spec()).await.err();
-                let (service, reason) = (NAMES[service].into(), ExitReason::failed("broken"));
+                let service = NAMES[service].into();
+                let reason = ExitReason::failed("broken");
                 expect_eq!(
                     "a failed boot",
                     error,

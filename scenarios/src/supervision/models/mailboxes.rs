@@ -62,7 +62,8 @@ impl Model {
                 address.try_send(message)
             }
         });
-        let (found, mut expected) = (sending.output(), Some(Ok(())));
+        let found = sending.output();
+        let mut expected = Some(Ok(()));
         match self.policy {
             _ if self.closed => expected = Some(Err(DeliveryError::Closed(message))),
             _ if self.messages.len() < self.capacity => self.messages.push_back(message),

@@ -228,7 +228,8 @@ async fn busy(context: &Context) -> Checked {
     )
     .await?;
     let mut terminating = Polled::start(top.terminate_child("a"));
-    let (limit, mut waiting) = (ms(5), Vec::new());
+    let limit = ms(5);
+    let mut waiting = Vec::new();
     let short_timeout = top.clone().with_limit(limit);
     expect_eq!(
         "a call that waits too long",
@@ -322,10 +323,8 @@ async fn pool(world: &World, context: &Context) -> Checked {
     pool.reconfigure(spec().backoff(BACKOFF).flags()).await?;
     expect_emitted(world, 1, "supervisor.reconfigured");
     drop(Polled::start(pool.start_child(idle("abandoned"))));
-    let (first, second) = (
-        pool.start_child(slow("a")).await?.process,
-        pool.start_child(slow("b")).await?.process,
-    );
+    let first = pool.start_child(slow("a")).await?.process;
+    let second = pool.start_child(slow("b")).await?.process;
     context.node().kill(first);
     context.sleep(ms(5)).await;
     pool.terminate_child(first).await?;
@@ -366,7 +365,8 @@ async fn stop_self(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     .await?;
     let pool = top.child_dynamic_supervisor("pool").await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
-    let (handles, variant) = ((top.clone(), pool.clone(), address), rng.between(0, 3));
+    let handles = (top.clone(), pool.clone(), address);
+    let variant = rng.between(0, 3);
     let child = ChildSpec::worker("child", move |context: Context| {
         let (top, pool, address) = handles.clone();
         async move {

@@ -97,7 +97,8 @@ async fn backoff_delays(world: &World, context: &Context, rng: &mut Rng) -> Chec
     });
     let top = supervise(context.node(), child.backoff(backoff)).await?;
     starts.receive().await;
-    let (mut ceiling, mut shortened) = (backoff.base, SortedSet::new());
+    let mut ceiling = backoff.base;
+    let mut shortened = SortedSet::new();
     for count in 2..10 {
         kill(context.node(), &top, "child").await?;
         let killed = world.time();
@@ -118,7 +119,8 @@ async fn backoff_delays(world: &World, context: &Context, rng: &mut Rng) -> Chec
             Err(DeleteChildError::Restarting),
         )?;
         promptly(world, "a restart", ceiling, starts.receive()).await?;
-        let (delay, min) = (world.time() - killed + ms(1), ceiling.mul_f64(1.0 - jitter));
+        let delay = world.time() - killed + ms(1);
+        let min = ceiling.mul_f64(1.0 - jitter);
         expect_matches!("delay, least", (delay, min), (delay, min) if delay >= min)?;
         shortened.insert(delay < ceiling);
         expect_eq!("starts", top.which_child("child").await?.starts, count)?;
@@ -231,9 +233,11 @@ async fn peers(world: &World, context: &Context) -> Checked {
 async fn call_parent(world: &World, context: &Context, rng: &mut Rng) -> Checked {
     let top = supervise(context.node(), idle("first")).await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::Reject);
-    let (parent, is_ready) = (top.clone(), rng.chance(0.5));
+    let parent = top.clone();
+    let is_ready = rng.chance(0.5);
     let caller = ChildSpec::worker("caller", move |context: Context| {
-        let (parent, address) = (parent.clone(), address.clone());
+        let parent = parent.clone();
+        let address = address.clone();
         async move {
             if is_ready {
                 context.ready();
@@ -377,7 +381,8 @@ async fn task_shutdown(world: &World, context: &Context, rng: &mut Rng) -> Check
     let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
     let task = tasks.spawn_async_nolink(context, "deaf", ignore_exit)?;
     context.sleep(ms(5)).await;
-    let (process, started_at) = (task.id(), world.time());
+    let process = task.id();
+    let started_at = world.time();
     match rng.between(0, 2) {
         0 => drop(task.shutdown(policy).await),
         1 => drop(task),

@@ -45,7 +45,8 @@ struct Model<'a> {
 
 impl Model<'_> {
     async fn stream(&self, rng: &mut Rng) -> Checked {
-        let (mut free_at, is_ordered) = (vec![0; rng.between(1, 4) as usize], rng.chance(0.5));
+        let mut free_at = vec![0; rng.between(1, 4) as usize];
+        let is_ordered = rng.chance(0.5);
         let mut expected = self.inputs.map(|seconds| {
             free_at.compact_sort();
             free_at[0] += seconds;
@@ -60,7 +61,8 @@ impl Model<'_> {
         let mut stream = self
             .tasks
             .stream(self.context, self.inputs, options, work)?;
-        let (started_at, mut due) = (self.world.time(), 0);
+        let started_at = self.world.time();
+        let mut due = 0;
         for (end, seconds) in expected {
             due = end.max(due);
             let result = stream.next().await.transpose()?;
@@ -144,7 +146,8 @@ impl Model<'_> {
             .into_iter()
             .map(spawn)
             .collect::<Result<_, _>>()?;
-        let (started_at, end) = (self.world.time(), SECONDS[count - 1].min(5));
+        let started_at = self.world.time();
+        let end = SECONDS[count - 1].min(5);
         let waited = wait_many(tasks, WaitMany::new(ms(5_000)).count(count).late(late)).await;
         expect_eq!(
             "seconds waited",

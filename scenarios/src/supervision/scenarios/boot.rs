@@ -404,7 +404,8 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     names.insert(0, name.into());
     // A service that declines to start is not restarted.
     names.retain(|name| &**name != WARMUP);
-    let (state, before) = (boot.status().state, starts(&names));
+    let state = boot.status().state;
+    let before = starts(&names);
     // The call may fail because a restart is already in progress, which is a valid result.
     let result = boot.restart_service(name, Duration::from_secs(2)).await;
     let after = starts(&names);

@@ -77,7 +77,8 @@ async fn run(
 ) -> Outcome {
     let mut rng = context.runtime().stream("owner");
     for _ in 0..ACTIONS {
-        let (tasks, coordinator) = (tasks.clone(), coordinator.clone());
+        let tasks = tasks.clone();
+        let coordinator = coordinator.clone();
         let spec = ProcessSpec::new("action").trap_exit(rng.chance(0.5));
         let started = context.spawn_child(spec, |context| {
             let rng = context
@@ -202,7 +203,8 @@ impl Action {
     async fn stream(&mut self) -> Outcome {
         let on_timeout = [OnTimeout::Kill, OnTimeout::Exit][self.rng.below(2) as usize];
         let options = StreamOptions::new(3).timeout(self.short_delay(), on_timeout);
-        let (context, step) = (&self.context, |context, _: u32| work(context));
+        let context = &self.context;
+        let step = |context, _: u32| work(context);
         let stream = if self.rng.chance(0.3) {
             self.tasks.stream(context, 0..6, options, step)
         } else {

@@ -310,7 +310,8 @@ impl Actor {
             context.sleep(Duration::from_millis(5)).await;
             drop(last);
         });
-        let (runtime, limit) = (self.context.runtime(), Duration::from_millis(100));
+        let runtime = self.context.runtime();
+        let limit = Duration::from_millis(100);
         let first = timeout(runtime, limit, mailbox.receive()).await;
         let end = timeout(runtime, limit, mailbox.receive()).await;
         if !sent || first != Ok(Some(value)) || end != Ok(None) {

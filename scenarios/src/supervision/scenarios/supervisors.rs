@@ -223,7 +223,8 @@ impl Child {
     }
 
     fn spec(&self) -> ChildSpec<SimRuntime> {
-        let (id, stop) = (self.id, self.stop);
+        let id = self.id;
+        let stop = self.stop;
         let acknowledged = self.rules.acknowledged;
         let mut spec = ChildSpec::worker(id, move |context| {
             run_child(context, id, stop, acknowledged.is_some())
@@ -335,7 +336,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     if plan.seed.is_multiple_of(8) {
         invalid_specs::check_rejected(&node).await?;
     }
-    let (group, pool) = (Group::of(plan.seed), pool_flags(plan.seed));
+    let group = Group::of(plan.seed);
+    let pool = pool_flags(plan.seed);
     let supervisor = |id: &str| {
         let rules = ChildRules {
             supervisor: true,

@@ -189,7 +189,8 @@ impl Caller {
         let caller = self.context.id();
         let work = move |task| run_task(task, selector, caller);
         let spec = TaskSpec::new("job").shutdown(ShutdownPolicy::Timeout(Duration::from_millis(9)));
-        let (context, tasks) = (&self.context, &self.tasks);
+        let context = &self.context;
+        let tasks = &self.tasks;
         let started = if linked {
             tasks.spawn_async(context, spec, work)
         } else {
@@ -259,7 +260,8 @@ impl Caller {
 
     /// Waits for several tasks at once.
     async fn wait_for_many(&mut self, selector: u64) -> Result<(), ExitReason> {
-        let (mut tasks, mut selectors) = (Vec::new(), Vec::new());
+        let mut tasks = Vec::new();
+        let mut selectors = Vec::new();
         for step in 0..4 {
             let selector = selector.wrapping_add(step * 3);
             if let Some(task) = self.spawn(selector, false)? {
@@ -310,7 +312,8 @@ impl Caller {
 
     /// Runs a stream of tasks and consumes some of its results.
     async fn run_stream(&mut self, selector: u64) -> Result<(), ExitReason> {
-        let (max, ordered) = (1 + self.rng.below(4) as usize, self.rng.chance(0.5));
+        let max = 1 + self.rng.below(4) as usize;
+        let ordered = self.rng.chance(0.5);
         let options = StreamOptions::new(max)
             .name("step")
             .ordered(ordered)

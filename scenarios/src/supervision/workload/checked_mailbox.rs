@@ -107,7 +107,8 @@ impl Model {
 
     fn expect<T: PartialEq + Copy + Debug>(&mut self, what: &str, found: T, expected: T) {
         if found != expected {
-            let (policy, queue) = (self.policy, &self.queue);
+            let policy = self.policy;
+            let queue = &self.queue;
             let text = format!("{what}: {found:?}, not {expected:?} ({policy:?}, {queue:?})");
             self.mismatches.push(text);
         }
@@ -467,7 +468,8 @@ impl<T> Drop for CheckedDurableMailbox<T> {
 impl<T: Send + 'static> CheckedDurableMailbox<T> {
     pub(crate) fn new(runtime: &SimRuntime, capacity: usize, policy: FullPolicy) -> Self {
         let model = Shared::new(capacity, policy);
-        let (expected, runtime) = (model.clone(), runtime.clone());
+        let expected = model.clone();
+        let runtime = runtime.clone();
         let durable = DurableMailbox::new(capacity, policy).on_undelivered(move |envelopes| {
             let left = envelopes
                 .iter()

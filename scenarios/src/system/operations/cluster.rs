@@ -43,7 +43,8 @@ async fn healthy(caller: &Caller, child_type: &str, name: &str) -> Result<Addres
         caller.complain(Excuse::Nothing, "a_healthy_child_is_not_given_up", detail);
     }
     if matches!(location, None | Some(ChildLocation::GivenUp(_))) {
-        let (child_type, name) = (child_type.to_owned(), name.to_owned());
+        let child_type = child_type.to_owned();
+        let name = name.to_owned();
         match Cluster::start_child(cluster, child_type, name, caller.limit, 0_u64).await {
             Ok(()) | Err(ChildError::AlreadyStarted(_)) => {}
             Err(error) => return Err(error.into()),
@@ -159,7 +160,9 @@ pub(super) async fn forward(caller: &mut Caller) -> Outcome {
 pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     let number = caller.rng.between(0, last_receiver(caller));
     let address = receiver(caller, number).await?;
-    let (call, limit, is_concurrent) = (caller.id, caller.limit, caller.rng.chance(0.3));
+    let call = caller.id;
+    let limit = caller.limit;
+    let is_concurrent = caller.rng.chance(0.3);
     let len = caller.rng.one_of(&[0, 0, 100, 20_000]);
     let mut messages = (0..).map(|number| {
         let stamp = Stamp {
@@ -208,7 +211,8 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
-    let (name, limit) = (caller.own_name(), caller.limit);
+    let name = caller.own_name();
+    let limit = caller.limit;
     let address = healthy(caller, ACCOUNTS, &name).await?;
     let process = ClusterAddress::process(&address, limit).await?;
     let cluster = caller.system.cluster()?;
@@ -271,7 +275,8 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
 
 /// Starts, provokes or stops a misbehaving child. It must not affect the healthy ones.
 pub(super) async fn rogue(caller: &mut Caller) -> Outcome {
-    let (name, shape) = (caller.shared_name("rogue"), Shape::draw(&mut caller.rng));
+    let name = caller.shared_name("rogue");
+    let shape = Shape::draw(&mut caller.rng);
     let cluster = caller.system.cluster()?;
     drop(cluster.start_child(ROGUES, &*name, SHORT, shape).await);
     let address: Address = cluster.address(ROGUES, &*name);
@@ -288,7 +293,8 @@ pub(super) async fn rogue(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn task(caller: &mut Caller) -> Outcome {
-    let (node, shape) = (caller.any_node(), Shape::draw(&mut caller.rng));
+    let node = caller.any_node();
+    let shape = Shape::draw(&mut caller.rng);
     let ends = [Ending::Returns, Ending::Fails, Ending::Panics].contains(&shape.ending);
     let limit = if ends { caller.limit } else { SHORT };
     let result = Cluster::run(caller.system.cluster()?, node, limit, shape).await;

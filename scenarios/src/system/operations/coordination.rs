@@ -113,7 +113,8 @@ pub(super) async fn multi_lock(caller: &mut Caller) -> Outcome {
 
 /// Ends a session, which every holder under it must notice.
 pub(super) async fn lose_session(caller: &mut Caller) -> Outcome {
-    let (session, name) = (session(caller).await?, caller.own_name());
+    let session = session(caller).await?;
+    let name = caller.own_name();
     let lock = Mutex::new(&session, &*name).lock(caller.limit).await?;
     let election = Election::new(&session, &*name);
     let leadership = election.campaign("", caller.limit).await?;
@@ -130,7 +131,8 @@ pub(super) async fn lose_session(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn election(caller: &mut Caller) -> Outcome {
-    let (session, name) = (session(caller).await?, caller.own_name());
+    let session = session(caller).await?;
+    let name = caller.own_name();
     let election = Election::new(&session, caller.shared_name("election"));
     let leadership = Election::campaign(&election, "", caller.limit).await?;
     Leadership::proclaim(&leadership, &*name).await?;
@@ -148,7 +150,8 @@ pub(super) async fn election(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn counter(caller: &mut Caller) -> Outcome {
-    let (coordinator, limit) = (caller.system.coordinator()?, caller.limit);
+    let coordinator = caller.system.coordinator()?;
+    let limit = caller.limit;
     let shared = Counter::new(coordinator, "shared");
     let confirmed = {
         let (begun, confirmed) = &mut caller.ledger.lock().increments;
@@ -191,7 +194,8 @@ pub(super) async fn barrier(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn double_barrier(caller: &mut Caller) -> Outcome {
-    let (name, limit) = (caller.own_name(), caller.limit);
+    let name = caller.own_name();
+    let limit = caller.limit;
     let first = DoubleBarrier::new(&session(caller).await?, &*name, 2);
     let second = DoubleBarrier::new(&session(caller).await?, &*name, 2);
     let entering = try_join(DoubleBarrier::enter(&first, limit), second.enter(limit));

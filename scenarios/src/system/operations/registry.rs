@@ -16,9 +16,11 @@ fn registry(caller: &Caller) -> Result<Registry, TestError> {
 }
 
 pub(super) async fn register(caller: &mut Caller) -> Outcome {
-    let (registry, name) = (registry(caller)?, caller.own_name());
+    let registry = registry(caller)?;
+    let name = caller.own_name();
     Context::register(&caller.context, NAMES, &*name).await?;
-    let (node, task) = (caller.any_node(), LookUp(name.clone()));
+    let node = caller.any_node();
+    let task = LookUp(name.clone());
     let holder = caller
         .system
         .cluster()?
@@ -35,7 +37,9 @@ pub(super) async fn register(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn register_many(caller: &mut Caller) -> Outcome {
-    let (registry, prefix, process) = (registry(caller)?, caller.own_name(), caller.context.id());
+    let registry = registry(caller)?;
+    let prefix = caller.own_name();
+    let process = caller.context.id();
     let names = (0..caller.rng.one_of(&[1, 3, 10])).map(|index| format!("{prefix}/{index}"));
     let registrations = names.map(|name| Registration::new(NAMES, name, process));
     let registered = Registry::register_all(&registry, registrations.collect()).await?;
@@ -52,7 +56,8 @@ pub(super) async fn register_many(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn watch(caller: &mut Caller) -> Outcome {
-    let (registry, name) = (registry(caller)?, caller.own_name());
+    let registry = registry(caller)?;
+    let name = caller.own_name();
     let mut subscription = registry.watch(NAMES, Query::all().name(&*name))?;
     caller.within(subscription.next()).await?;
     Registry::register(
@@ -67,7 +72,8 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn lock(caller: &mut Caller) -> Outcome {
-    let (registry, name) = (registry(caller)?, caller.shared_name("advisory"));
+    let registry = registry(caller)?;
+    let name = caller.shared_name("advisory");
     let _guard = Registry::lock(&registry, NAMES, &*name, caller.limit).await?;
     Registry::put_meta(&registry, &*name, true).await?;
     caller.linger().await;
@@ -76,7 +82,8 @@ pub(super) async fn lock(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn scope(caller: &mut Caller) -> Outcome {
-    let (registry, scope) = (registry(caller)?, caller.own_name());
+    let registry = registry(caller)?;
+    let scope = caller.own_name();
     let keys = caller.rng.one_of(&[Keys::Unique, Keys::Duplicate]);
     Registry::open_scope(&registry, &*scope, keys).await?;
     let registration = Registration::new(&*scope, "name", caller.context.id());
@@ -90,16 +97,16 @@ pub(super) async fn scope(caller: &mut Caller) -> Outcome {
 
 /// Sends messages to the caller itself, by name and by address.
 pub(super) async fn via(caller: &mut Caller) -> Outcome {
-    let (registry, name, limit) = (registry(caller)?, caller.own_name(), caller.limit);
+    let registry = registry(caller)?;
+    let name = caller.own_name();
+    let limit = caller.limit;
     let (address, mut mailbox) = caller
         .context
         .mailbox::<Option<Reply<()>>>(1, FullPolicy::Wait);
     let registration = Registration::new(NAMES, &*name, caller.context.id());
     registry.register(registration.address(&address)).await?;
-    let (via, clock) = (
-        registry.via::<Option<Reply<()>>>(NAMES, name),
-        caller.context.runtime(),
-    );
+    let via = registry.via::<Option<Reply<()>>>(NAMES, name);
+    let clock = caller.context.runtime();
     let send = async {
         Via::send_within(&via, limit, None)
             .await

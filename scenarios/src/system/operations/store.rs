@@ -15,7 +15,8 @@ use super::{Outcome, unless};
 use crate::system::caller::{AMPLE, Caller};
 
 pub(super) async fn put(caller: &mut Caller) -> Outcome {
-    let (store, key) = (caller.store()?, caller.shared_name("key"));
+    let store = caller.store()?;
+    let key = caller.shared_name("key");
     let value = vec![caller.id as u8; caller.rng.one_of(&[0, 10, 10, 1_000, 70_000])];
     let known = caller.known_revision();
     let revision = Store::put(&store, &*key, value.clone()).await?;
@@ -45,7 +46,8 @@ pub(super) async fn read(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn transact(caller: &mut Caller) -> Outcome {
-    let (store, key) = (caller.store()?, caller.own_name());
+    let store = caller.store()?;
+    let key = caller.own_name();
     for expected in [true, false] {
         let create = Transaction::when([Compare::missing(&*key)]).then([Operation::put(&*key, "")]);
         let known = caller.known_revision();
@@ -59,7 +61,8 @@ pub(super) async fn transact(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn lease(caller: &mut Caller) -> Outcome {
-    let (store, key) = (caller.store()?, caller.own_name());
+    let store = caller.store()?;
+    let key = caller.own_name();
     let granted = if caller.rng.chance(0.5) {
         Store::grant(&store, AMPLE).await?
     } else {
@@ -80,7 +83,8 @@ pub(super) async fn lease(caller: &mut Caller) -> Outcome {
 
 /// Renews a lease at random times. No fault may end it before its TTL has passed.
 pub(super) async fn lease_lasts(caller: &mut Caller) -> Outcome {
-    let (store, clock) = (caller.store()?, caller.context.runtime().clone());
+    let store = caller.store()?;
+    let clock = caller.context.runtime().clone();
     let ttl = caller.system.config().session_ttl;
     let mut renewed = clock.now();
     let lease = store.grant(ttl).await?.lease;
@@ -101,7 +105,8 @@ pub(super) async fn lease_lasts(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn keep_alive(caller: &mut Caller) -> Outcome {
-    let (ttl, clock) = (caller.system.config().session_ttl, caller.context.runtime());
+    let ttl = caller.system.config().session_ttl;
+    let clock = caller.context.runtime();
     let kept = KeepAlive::grant(&caller.store()?, clock.clone(), ttl).await?;
     let handle = kept.handle();
     let hold = async {
@@ -114,7 +119,8 @@ pub(super) async fn keep_alive(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn watch(caller: &mut Caller) -> Outcome {
-    let (store, key) = (caller.store()?, caller.own_name());
+    let store = caller.store()?;
+    let key = caller.own_name();
     let mut live = Store::watch(&store, KeyRange::key(&*key)).await?;
     let mut revisions = Vec::new();
     for _ in 0..caller.rng.between(1, 3) {

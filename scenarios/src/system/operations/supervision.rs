@@ -61,7 +61,8 @@ async fn dismiss(caller: &Caller) -> Outcome {
 }
 
 pub(super) async fn tree(caller: &mut Caller) -> Outcome {
-    let (name, spec) = (caller.own_name(), supervisor(&mut caller.rng));
+    let name = caller.own_name();
+    let spec = supervisor(&mut caller.rng);
     adopt(caller, ChildSpec::supervisor(&*name, spec)).await?;
     let root = caller.system.supervisor()?.clone();
     let Ok(own) = SupervisorRef::child_supervisor(&root, &name).await else {
@@ -92,7 +93,8 @@ pub(super) async fn tree(caller: &mut Caller) -> Outcome {
 }
 
 pub(super) async fn dynamic_children(caller: &mut Caller) -> Outcome {
-    let (name, spec) = (caller.own_name(), DynamicSupervisorSpec::new());
+    let name = caller.own_name();
+    let spec = DynamicSupervisorSpec::new();
     let flags = spec.clone().max_children(1).flags();
     adopt(caller, ChildSpec::dynamic_supervisor(&*name, spec)).await?;
     let own = SupervisorRef::child_dynamic_supervisor(caller.system.supervisor()?, &name).await?;
