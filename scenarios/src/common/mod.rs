@@ -1,11 +1,13 @@
 //! Code that several domains share.
 //!
+//! - `action` maps typed actions to their names in plans.
 //! - `rng` and `fault_profiles` generate plans, and `uniform` disables their per-seed mix.
 //! - `mutex` guards shared state.
 //! - `handles` and `tree` let a driver reach the nodes' components and supervisors.
 //! - `panics` has the scenario builder, which detects unintended panics.
 //! - `model` is the harness of the model-based scenarios.
 
+mod action;
 pub(crate) mod fault_profiles;
 mod handles;
 pub(crate) mod model;
@@ -26,6 +28,7 @@ use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::{CaughtBy, Specimen};
 
+pub(crate) use action::{PlanAction, actions};
 pub(crate) use handles::Handles;
 pub(crate) use mutex::Mutex;
 pub(crate) use rng::{Rng, generate_latency};

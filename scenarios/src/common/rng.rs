@@ -63,6 +63,19 @@ impl Rng {
         count: u64,
         until: Duration,
         nodes: u32,
+        actions: &[impl Copy + Into<&'static str>],
+        values: u64,
+    ) -> Vec<Operation> {
+        let names: Vec<&str> = actions.iter().copied().map(Into::into).collect();
+        self.named_operations(count, until, nodes, &names, values)
+    }
+
+    /// Implements [`Self::operations`] once for all types of actions.
+    fn named_operations(
+        &mut self,
+        count: u64,
+        until: Duration,
+        nodes: u32,
         actions: &[&str],
         values: u64,
     ) -> Vec<Operation> {

@@ -15,27 +15,43 @@ use steadfast_sim::{Scenario, World};
 use super::puppet::{MESSAGES_MAX, Model, Puppet, STEPS_MAX, Script, Stage, Step};
 use crate::common::model::{
     Checked, Fault, FaultyStore, Host, Polled, Workload, builder, expect_emitted, expect_eq,
-    expect_matches, ms, operations, promptly, unknown,
+    expect_matches, ms, promptly,
 };
-use crate::common::{Mutex, Rng};
+use crate::common::{Mutex, Rng, actions};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Call = "call",
+        StoreFault = "store_fault",
+        StaleSave = "stale_save",
+        FillMailbox = "queue",
+        MessageItself = "spin",
+        Restart = "restart",
+        RestartNode = "restart_node",
+        Passivate = "idle",
+        SlowStart = "slow_start",
+        ExceedRestartLimit = "give_up",
+        FullStore = "full_store",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 25,
     actions: &[
-        "call",
-        "call",
-        "call",
-        "store_fault",
-        "stale_save",
-        "queue",
-        "spin",
-        "restart",
-        "restart_node",
-        "idle",
-        "slow_start",
-        "give_up",
-        "full_store",
+        Action::Call,
+        Action::Call,
+        Action::Call,
+        Action::StoreFault,
+        Action::StaleSave,
+        Action::FillMailbox,
+        Action::MessageItself,
+        Action::Restart,
+        Action::RestartNode,
+        Action::Passivate,
+        Action::SlowStart,
+        Action::ExceedRestartLimit,
+        Action::FullStore,
     ],
 };
 
@@ -197,7 +213,7 @@ impl Client {
     }
 
     /// Fills the mailbox while the handler is busy, and may then fail the handler.
-    async fn queue(&mut self, rng: &mut Rng) -> Checked {
+    async fn fill_mailbox(&mut self, rng: &mut Rng) -> Checked {
         self.call(vec![]).await?;
         let first = vec![Step::Sleep(200), rng.one_of(&[Step::Push(1), Step::Fail])];
         let address = self.running.address.clone();
@@ -228,7 +244,7 @@ impl Client {
     }
 
     /// Calls an actor that always has a message to itself.
-    async fn spin(&mut self) -> Checked {
+    async fn message_itself(&mut self) -> Checked {
         self.call(vec![]).await?;
         self.running.address.send(vec![Step::Spin(300)]).await?;
         let world = self.world.clone();
@@ -278,7 +294,7 @@ impl Client {
     }
 
     /// Waits for the passivation, which a pending timer postpones.
-    async fn idle(&mut self, rng: &mut Rng) -> Checked {
+    async fn passivate(&mut self, rng: &mut Rng) -> Checked {
         if rng.chance(0.5) {
             self.call(vec![Step::SendAfter(3_500)]).await?;
             self.world.sleep(ms(3_500)).await;
@@ -305,7 +321,7 @@ impl Client {
     }
 
     /// Exceeds the restart limit. The next attempt succeeds.
-    async fn give_up(&mut self) -> Checked {
+    async fn exceed_restart_limit(&mut self) -> Checked {
         self.call(vec![]).await?;
         self.set_hooks(&vec![vec![Step::Fail]; 3], &[]);
         self.call(vec![Step::Fail]).await?;
@@ -358,21 +374,20 @@ impl Client {
         Ok(entry.map(|entry| entry.mod_revision))
     }
 
-    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+    async fn perform(&mut self, action: Action, rng: &mut Rng) -> Checked {
         match action {
-            "call" => self.random_call(rng).await,
-            "queue" => self.queue(rng).await,
-            "spin" => self.spin().await,
-            "restart" => self.restart(rng).await,
-            "restart_node" => self.restart_node().await,
+            Action::Call => self.random_call(rng).await,
+            Action::FillMailbox => self.fill_mailbox(rng).await,
+            Action::MessageItself => self.message_itself().await,
+            Action::Restart => self.restart(rng).await,
+            Action::RestartNode => self.restart_node().await,
             _ if self.model.is_local => Ok(()),
-            "store_fault" => self.store_fault(rng).await,
-            "stale_save" => self.stale_save().await,
-            "idle" => self.idle(rng).await,
-            "slow_start" => self.slow_start().await,
-            "give_up" => self.give_up().await,
-            "full_store" => self.full_store(rng).await,
-            other => unknown(other),
+            Action::StoreFault => self.store_fault(rng).await,
+            Action::StaleSave => self.stale_save().await,
+            Action::Passivate => self.passivate(rng).await,
+            Action::SlowStart => self.slow_start().await,
+            Action::ExceedRestartLimit => self.exceed_restart_limit().await,
+            Action::FullStore => self.full_store(rng).await,
         }
     }
 }
@@ -393,7 +408,7 @@ async fn run(world: World, context: Context) -> Checked {
         model,
     };
     world.sleep(ms(100)).await;
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let stored_at = client.stored_at().await?;
         client.perform(action, &mut rng).await?;
         if rng.chance(0.3) {

@@ -17,16 +17,42 @@ use steadfast_sim::{Scenario, World};
 
 use crate::common::model::{
     Checked, Host, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
-    operations, promptly, unknown,
+    promptly,
 };
-use crate::common::{Mutex, Rng};
+use crate::common::{Mutex, Rng, actions};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Start = "start",
+        Stop = "stop",
+        Return = "return",
+        Restart = "restart",
+        Move = "move",
+        Stream = "stream",
+        Fail = "fail",
+        Drain = "drain",
+        Undrain = "undrain",
+        ToggleNode = "node",
+        Isolate = "isolate",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 20,
     actions: &[
-        "start", "start", "stop", "return", "restart", "move", "stream", "fail", "drain",
-        "undrain", "node", "isolate",
+        Action::Start,
+        Action::Start,
+        Action::Stop,
+        Action::Return,
+        Action::Restart,
+        Action::Move,
+        Action::Stream,
+        Action::Fail,
+        Action::Drain,
+        Action::Undrain,
+        Action::ToggleNode,
+        Action::Isolate,
     ],
 };
 
@@ -429,36 +455,35 @@ impl Client {
         Ok(self.nodes[node].1.cluster()?.clone())
     }
 
-    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+    async fn perform(&mut self, action: Action, rng: &mut Rng) -> Checked {
         let cluster = self.any_cluster(rng)?;
         let name = rng.one_of(&[NAMES.as_slice(), &[SINGLETON]].concat());
         let existing = rng.one_of(&Vec::from_iter(self.model.cells.keys().copied()));
         let node = rng.one_of(&NODES);
         self.world.note(format!("with {name}, {existing}, {node}"));
         match action {
-            "start" => self.start(&cluster, name, rng.between(1, 99)).await,
-            "stop" => self.stop(&cluster, name).await,
-            "return" if existing == SINGLETON => Ok(()),
-            "return" => {
+            Action::Start => self.start(&cluster, name, rng.between(1, 99)).await,
+            Action::Stop => self.stop(&cluster, name).await,
+            Action::Return if existing == SINGLETON => Ok(()),
+            Action::Return => {
                 self.model.cells.remove(existing);
                 let address = cluster.address(CELLS, existing);
                 Ok(address.call(LIMIT, Command::Return).await.map(drop)?)
             }
-            "restart" => self.restart(&cluster, name, None).await,
-            "move" => self.restart(&cluster, name, Some(node)).await,
-            "stream" => self.stream(&cluster, existing, rng).await,
-            "fail" => self.fail(&cluster, existing, rng).await,
-            "drain" => self.drain(&cluster, node).await,
-            "undrain" => {
+            Action::Restart => self.restart(&cluster, name, None).await,
+            Action::Move => self.restart(&cluster, name, Some(node)).await,
+            Action::Stream => self.stream(&cluster, existing, rng).await,
+            Action::Fail => self.fail(&cluster, existing, rng).await,
+            Action::Drain => self.drain(&cluster, node).await,
+            Action::Undrain => {
                 self.model.drained.remove(&node);
                 self.model.rebalance();
                 Ok(cluster.undrain(node, LIMIT).await?)
             }
-            "node" => self.toggle_node(node).await,
+            Action::ToggleNode => self.toggle_node(node).await,
             // An isolation takes as long as all other operations together, so a run has at most one.
-            "isolate" if self.nodes.len() < 3 || self.world.time() > ISOLATION * 2 => Ok(()),
-            "isolate" => self.isolate(node).await,
-            other => unknown(other),
+            Action::Isolate if self.nodes.len() < 3 || self.world.time() > ISOLATION * 2 => Ok(()),
+            Action::Isolate => self.isolate(node).await,
         }
     }
 }
@@ -485,7 +510,7 @@ async fn run(world: World, context: Context) -> Checked {
     }
     world.sleep(SETTLED).await;
     client.compare_starts()?;
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         client.perform(action, &mut rng).await?;
         world.sleep(SETTLED).await;
         client.compare(&client.any_cluster(&mut rng)?).await?;

@@ -14,7 +14,7 @@ use steadfast_sim::{ScenarioBuilder, TestError, World};
 use super::attribution::Attributed;
 use super::expected_events::{ExpectedEvents, OPERATION};
 use super::host::{Host, HostOrphans};
-use crate::common::{Rng, panics};
+use crate::common::{PlanAction, Rng, panics};
 
 pub(crate) type Checked<T = ()> = Result<T, TestError>;
 
@@ -27,24 +27,47 @@ pub(crate) const fn ms(milliseconds: u64) -> Duration {
 
 /// The parameters from which plans are generated. Only the order of operations matters, not
 /// their times.
-pub(crate) struct Workload {
+#[derive(Clone, Copy)]
+pub(crate) struct Workload<A: 'static> {
     pub(crate) nodes: u32,
     pub(crate) operations: u64,
-    pub(crate) actions: &'static [&'static str],
+    /// The actions to choose from. Repeating an action makes it more likely.
+    pub(crate) actions: &'static [A],
+}
+
+impl<A: PlanAction + Send> Workload<A> {
+    /// Like [`operations`], but decodes the actions. Fails if the plan has an unknown one.
+    pub(crate) fn steps(self, world: &World) -> Checked<impl Iterator<Item = (A, Rng)> + Send> {
+        let mut actions = Vec::new();
+        for operation in &world.plan().operations {
+            let name = &operation.action;
+            actions.push(A::from_name(name).ok_or_else(|| format!("unknown action {name}"))?);
+        }
+        let arguments = operations(world).map(|(_, rng)| rng);
+        Ok(actions.into_iter().zip(arguments))
+    }
 }
 
 /// Returns a builder for a scenario whose client is a process on the first node.
 pub(crate) fn builder<F>(
     name: &'static str,
     description: &'static str,
-    workload: Workload,
+    workload: Workload<impl Copy + Into<&'static str>>,
     client: fn(World, Context) -> F,
 ) -> ScenarioBuilder
 where
     F: Future<Output = Checked> + Send + 'static,
 {
     let client = move |world, context| Box::pin(client(world, context)) as BoxFuture<'static, _>;
-    boxed_builder(name, description, workload, Arc::new(client))
+    let actions = workload.actions.iter().copied().map(Into::into).collect();
+    boxed_builder(
+        name,
+        description,
+        workload.nodes,
+        workload.operations,
+        actions,
+        Arc::new(client),
+    )
 }
 
 type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send + Sync>;
@@ -53,11 +76,9 @@ type Client = Arc<dyn Fn(World, Context) -> BoxFuture<'static, Checked> + Send +
 fn boxed_builder(
     name: &'static str,
     description: &'static str,
-    Workload {
-        nodes,
-        operations,
-        actions,
-    }: Workload,
+    nodes: u32,
+    operations: u64,
+    actions: Vec<&'static str>,
     client: Client,
 ) -> ScenarioBuilder {
     panics::builder(name, description)
@@ -71,7 +92,7 @@ fn boxed_builder(
             plan.topology.nodes = nodes;
             plan.limits.safety = LONG / 2;
             let mut rng = Rng::new(plan.seed, name);
-            plan.operations = rng.operations(operations, ms(1_000), nodes, actions, 1 << 20);
+            plan.operations = rng.operations(operations, ms(1_000), nodes, &actions, 1 << 20);
         })
         .drive(move |world| drive(world, client.clone()))
 }
@@ -132,10 +153,6 @@ pub(crate) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
     checkers.push(Box::new(orphans));
     checkers.push(Box::new(claims));
     checkers
-}
-
-pub(crate) fn unknown(action: &str) -> Checked {
-    Err(format!("unknown action {action}").into())
 }
 
 pub(crate) fn node(world: &World, id: NodeId) -> Checked<Node> {

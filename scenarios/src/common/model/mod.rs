@@ -22,7 +22,7 @@ pub(crate) use expected_events::{expect_counts, expect_emitted, expect_some};
 pub(crate) use faulty_store::{Fault, FaultyStore};
 pub(crate) use harness::{
     Checked, LONG, Workload, builder, compare, expect_eq, expect_matches, idle, kill, mismatch, ms,
-    node, operations, promptly, standard_except, supervise, unknown,
+    node, operations, promptly, standard_except, supervise,
 };
 pub(crate) use host::{Host, NODES, Service};
 pub(crate) use polled::Polled;

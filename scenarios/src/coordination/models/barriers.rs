@@ -13,28 +13,40 @@ use steadfast::process::Context;
 use steadfast::store::Value;
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_eq,
-    expect_matches, ms, operations, unknown,
+    expect_matches, ms,
 };
+use crate::common::{Rng, actions};
 
 const NAME: &str = "resource";
 /// Time within which all effects of a call are complete, including retries.
 const SETTLED: Duration = ms(500);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Barrier = "barrier",
+        DoubleBarrier = "double_barrier",
+        IncompleteBarrier = "incomplete",
+        UseCounter = "count",
+        Propose = "agree",
+        OpenSession = "session",
+        DeliverLate = "deliver_late",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 20,
     actions: &[
-        "barrier",
-        "double_barrier",
-        "incomplete",
-        "count",
-        "count",
-        "agree",
-        "session",
-        "deliver_late",
+        Action::Barrier,
+        Action::DoubleBarrier,
+        Action::IncompleteBarrier,
+        Action::UseCounter,
+        Action::UseCounter,
+        Action::Propose,
+        Action::OpenSession,
+        Action::DeliverLate,
     ],
 };
 
@@ -157,7 +169,7 @@ impl Model {
     }
 
     /// Checks a double barrier that too few participants reach.
-    async fn incomplete(&self, rng: &mut Rng) -> Checked {
+    async fn incomplete_barrier(&self, rng: &mut Rng) -> Checked {
         let barrier =
             |client: usize, count| DoubleBarrier::new(&self.sessions[client], NAME, count);
         let max = barrier(0, 1).expected_max();
@@ -199,7 +211,7 @@ impl Model {
         Ok(())
     }
 
-    async fn count(&mut self, rng: &mut Rng) -> Checked {
+    async fn use_counter(&mut self, rng: &mut Rng) -> Checked {
         let counter = Counter::new(&self.coordinator, NAME);
         let number = rng.one_of(&[-2, 0, 1, 5, i64::MAX, i64::MIN]);
         match rng.between(0, 3) {
@@ -233,7 +245,7 @@ impl Model {
         expect_eq!("the counter", counter.load(SETTLED).await?, self.count)
     }
 
-    async fn agree(&mut self, rng: &mut Rng) -> Checked {
+    async fn propose(&mut self, rng: &mut Rng) -> Checked {
         let round = rng.between(0, 2);
         let value = Value::from(rng.between(0, 99).to_string());
         let consensus = Consensus::new(&self.coordinator, round.to_string());
@@ -255,7 +267,7 @@ impl Model {
     }
 
     /// Checks that a session opens despite a lost response, and closes when it is dropped.
-    async fn session(&self) -> Checked {
+    async fn open_session(&self) -> Checked {
         if self
             .coordinator
             .session(SessionOptions::ttl(LONG))
@@ -291,17 +303,16 @@ async fn run(world: World, context: Context) -> Checked {
         count: 0,
         decisions: SortedMap::new(),
     };
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         model.store.arm_random_fault(&mut rng);
         match action {
-            "barrier" => model.barrier(&mut rng).await?,
-            "double_barrier" => model.double_barrier(&mut rng).await?,
-            "incomplete" => model.incomplete(&mut rng).await?,
-            "count" => model.count(&mut rng).await?,
-            "agree" => model.agree(&mut rng).await?,
-            "session" => model.session().await?,
-            "deliver_late" => model.store.deliver_late().await,
-            other => unknown(other)?,
+            Action::Barrier => model.barrier(&mut rng).await?,
+            Action::DoubleBarrier => model.double_barrier(&mut rng).await?,
+            Action::IncompleteBarrier => model.incomplete_barrier(&mut rng).await?,
+            Action::UseCounter => model.use_counter(&mut rng).await?,
+            Action::Propose => model.propose(&mut rng).await?,
+            Action::OpenSession => model.open_session().await?,
+            Action::DeliverLate => model.store.deliver_late().await,
         }
         world.sleep(SETTLED).await;
         model.store.heal()?;

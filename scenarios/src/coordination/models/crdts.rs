@@ -9,12 +9,20 @@ use steadfast::collections::SortedSet;
 use steadfast::coordination::{PnCounter, VectorClock};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::model::{Checked, Workload, builder, expect_eq, operations, unknown};
+use crate::common::actions;
+use crate::common::model::{Checked, Workload, builder, expect_eq};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Change = "change",
+        Merge = "merge",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 30,
-    actions: &["change", "merge"],
+    actions: &[Action::Change, Action::Merge],
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -35,7 +43,7 @@ struct Replica {
 
 fn run(world: &World) -> Checked {
     let mut replicas: [Replica; 3] = Default::default();
-    for (action, mut rng) in operations(world) {
+    for (action, mut rng) in WORKLOAD.steps(world)? {
         let other = replicas[rng.between(0, 2) as usize].clone();
         let id = rng.between(0, 2) as usize;
         let Replica {
@@ -44,17 +52,16 @@ fn run(world: &World) -> Checked {
             seen,
         } = &mut replicas[id];
         match action {
-            "change" => {
+            Action::Change => {
                 let by = rng.one_of(&[-3, -1, 0, 1, 5]);
                 counter.add(id, by)?;
                 seen.insert((id, clock.increment(id)?, by));
             }
-            "merge" => {
+            Action::Merge => {
                 clock.merge(&other.clock);
                 counter.merge(&other.counter);
                 seen.extend(&other.seen);
             }
-            other => unknown(other)?,
         }
         let of = |id| {
             seen.iter()

@@ -12,11 +12,10 @@ use steadfast::process::Context;
 use steadfast::store::{LeaseId, Operation, Value};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
-    Checked, FaultyStore, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms,
-    operations, promptly, unknown,
+    Checked, FaultyStore, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms, promptly,
 };
+use crate::common::{Rng, actions};
 
 const NAME: &str = "resource";
 const CLIENTS: usize = 4;
@@ -26,22 +25,37 @@ const TTL: Duration = Duration::from_secs(3);
 /// Time within which all effects of an operation are complete, including retries.
 const SETTLED: Duration = ms(500);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Acquire = "acquire",
+        TryAcquire = "try",
+        Abandon = "abandon",
+        Release = "release",
+        DropGuard = "drop",
+        EndSession = "end_session",
+        DowngradeOrProclaim = "change",
+        Resume = "resume",
+        Inspect = "inspect",
+        DeliverLate = "deliver_late",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 40,
     actions: &[
-        "acquire",
-        "acquire",
-        "acquire",
-        "try",
-        "abandon",
-        "release",
-        "drop",
-        "end_session",
-        "change",
-        "resume",
-        "inspect",
-        "deliver_late",
+        Action::Acquire,
+        Action::Acquire,
+        Action::Acquire,
+        Action::TryAcquire,
+        Action::Abandon,
+        Action::Release,
+        Action::DropGuard,
+        Action::EndSession,
+        Action::DowngradeOrProclaim,
+        Action::Resume,
+        Action::Inspect,
+        Action::DeliverLate,
     ],
 };
 
@@ -170,34 +184,35 @@ struct Model {
 }
 
 impl Model {
-    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+    async fn perform(&mut self, action: Action, rng: &mut Rng) -> Checked {
         let client = rng.between(0, CLIENTS as u64 - 1) as usize;
         let index = self.queue.iter().position(|entry| entry.client == client);
         match (action, index) {
-            ("acquire" | "try" | "abandon", _) => {
+            (Action::Acquire | Action::TryAcquire | Action::Abandon, _) => {
                 self.request(action, client, index.is_some(), rng).await?;
             }
-            ("release" | "drop", Some(index)) => {
+            (Action::Release | Action::DropGuard, Some(index)) => {
                 self.store.arm_random_fault(rng);
-                if let (Some(guard), "release") = (self.queue.remove(index).guard, action) {
+                if let Some(guard) = self.queue.remove(index).guard
+                    && action == Action::Release
+                {
                     guard.release().await?;
                     guard.expect_ended().await?;
                 }
             }
-            ("end_session", _) => self.end_session(client, index, rng).await?,
-            ("change", _) => self.change(rng).await?,
-            ("resume", None) => self.resume(client, rng).await?,
-            ("inspect", _) => self.inspect(rng).await?,
-            ("deliver_late", _) => self.store.deliver_late().await,
-            ("release" | "drop" | "resume", _) => {}
-            (other, _) => unknown(other)?,
+            (Action::EndSession, _) => self.end_session(client, index, rng).await?,
+            (Action::DowngradeOrProclaim, _) => self.downgrade_or_proclaim(rng).await?,
+            (Action::Resume, None) => self.resume(client, rng).await?,
+            (Action::Inspect, _) => self.inspect(rng).await?,
+            (Action::DeliverLate, _) => self.store.deliver_late().await,
+            (Action::Release | Action::DropGuard | Action::Resume, _) => {}
         }
         Ok(())
     }
 
     async fn request(
         &mut self,
-        action: &str,
+        action: Action,
         client: usize,
         is_queued: bool,
         rng: &mut Rng,
@@ -224,7 +239,7 @@ impl Model {
             );
         }
         self.store.arm_random_fault(rng);
-        if action == "try" {
+        if action == Action::TryAcquire {
             let taken: u64 = self.queue.iter().map(|entry| entry.permits).sum();
             let trying = recipe.acquire(session, permits, rng.chance(0.5).then_some(SETTLED));
             let result = promptly(&self.world, "a try", SETTLED * 2, trying).await?;
@@ -236,7 +251,7 @@ impl Model {
             );
         }
         let request = Polled::start(recipe.acquire(session, permits, Some(LONG)));
-        if action == "acquire" {
+        if action == Action::Acquire {
             let value = "".into();
             self.queue.push(Entry {
                 client,
@@ -281,7 +296,7 @@ impl Model {
     }
 
     /// Downgrades a writer to a reader, or makes a leader proclaim a value.
-    async fn change(&mut self, rng: &mut Rng) -> Checked {
+    async fn downgrade_or_proclaim(&mut self, rng: &mut Rng) -> Checked {
         let Some(first) = self.queue.first_mut() else {
             return Ok(());
         };
@@ -465,7 +480,7 @@ async fn run(world: World, context: Context) -> Checked {
         sessions,
         queue: Vec::new(),
     };
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         model.perform(action, &mut rng).await?;
         model.settle_and_compare().await?;
     }

@@ -13,34 +13,52 @@ use steadfast::store::{KeyRange, Read, Store, TransactError};
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Fault, FaultyStore, LONG, Polled, Workload, builder, expect_counts, expect_emitted,
-    expect_eq, expect_matches, ms, operations, promptly, supervise, unknown,
+    expect_eq, expect_matches, ms, promptly, supervise,
 };
+use crate::common::{Rng, actions};
 
 const NAME: &str = "resource";
 const TTL: Duration = ms(30_000);
 const SETTLED: Duration = ms(1_000);
 const REQUESTS_MAX: usize = 3;
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        CorruptRecord = "corrupt",
+        Close = "close",
+        Limits = "limits",
+        Expire = "lapse",
+        Revoke = "revoke",
+        Stop = "stop",
+        FullStore = "full",
+        Delete = "delete",
+        NoResponse = "no_answer",
+        LockEvents = "lock_events",
+        ElectionEvents = "election_events",
+        AbandonResume = "abandon_resume",
+        Proclaim = "proclaim",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 1,
     actions: &[
-        "corrupt",
-        "close",
-        "limits",
-        "lapse",
-        "revoke",
-        "stop",
-        "full",
-        "delete",
-        "no_answer",
-        "lock_events",
-        "election_events",
-        "abandon_resume",
-        "proclaim",
+        Action::CorruptRecord,
+        Action::Close,
+        Action::Limits,
+        Action::Expire,
+        Action::Revoke,
+        Action::Stop,
+        Action::FullStore,
+        Action::Delete,
+        Action::NoResponse,
+        Action::LockEvents,
+        Action::ElectionEvents,
+        Action::AbandonResume,
+        Action::Proclaim,
     ],
 };
 
@@ -116,7 +134,7 @@ impl Model<'_> {
 
     /// Checks that a session survives a short outage, and that in a long one it expires
     /// before its lease does.
-    async fn lapse(&self) -> Checked {
+    async fn expire(&self) -> Checked {
         let guard = Mutex::new(&self.own, NAME).try_lock().await?;
         self.store.fail_always(Fault::Outage);
         self.world.sleep(TTL * 2 / 3).await;
@@ -225,7 +243,7 @@ impl Model<'_> {
     }
 
     /// Checks that records of an unknown version are rejected until they are overwritten.
-    async fn corrupt(&self) -> Checked {
+    async fn corrupt_record(&self) -> Checked {
         let counter = Counter::new(&self.coordinator, NAME);
         let barrier = DoubleBarrier::new(&self.own, NAME, 2);
         counter.add(1, SETTLED).await?;
@@ -258,7 +276,7 @@ impl Model<'_> {
 
     /// An etcd cluster over its quota returns errors for writes, including some that it has
     /// applied. Checks that callers get the actual outcome.
-    async fn full(&self, is_applied: bool) -> Checked {
+    async fn full_store(&self, is_applied: bool) -> Checked {
         let barrier = DoubleBarrier::new(&self.other, NAME, 2);
         let _waiting = Polled::start(barrier.enter(LONG));
         self.store.fail_always(Fault::Full { is_applied });
@@ -531,24 +549,23 @@ async fn run(world: World, context: Context) -> Checked {
         coordinator,
     };
     expect_emitted(&world, 2, "coordination.session.opened");
-    let Some((action, mut rng)) = operations(&world).next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
     match action {
-        "limits" => model.limits().await?,
-        "lapse" => model.lapse().await?,
-        "revoke" => model.revoke(&mut rng).await?,
-        "stop" => model.stop(rng.chance(0.5)).await?,
-        "full" => model.full(rng.chance(0.5)).await?,
-        "delete" => model.delete(&mut rng).await?,
-        "no_answer" => model.no_response(rng.chance(0.5)).await?,
-        "lock_events" => model.lock_events().await?,
-        "election_events" => model.election_events().await?,
-        "abandon_resume" => model.abandon_resume(&mut rng).await?,
-        "proclaim" => model.proclaim().await?,
-        "close" => model.close().await?,
-        "corrupt" => model.corrupt().await?,
-        other => unknown(other)?,
+        Action::Limits => model.limits().await?,
+        Action::Expire => model.expire().await?,
+        Action::Revoke => model.revoke(&mut rng).await?,
+        Action::Stop => model.stop(rng.chance(0.5)).await?,
+        Action::FullStore => model.full_store(rng.chance(0.5)).await?,
+        Action::Delete => model.delete(&mut rng).await?,
+        Action::NoResponse => model.no_response(rng.chance(0.5)).await?,
+        Action::LockEvents => model.lock_events().await?,
+        Action::ElectionEvents => model.election_events().await?,
+        Action::AbandonResume => model.abandon_resume(&mut rng).await?,
+        Action::Proclaim => model.proclaim().await?,
+        Action::Close => model.close().await?,
+        Action::CorruptRecord => model.corrupt_record().await?,
     }
     model.store.heal()
 }

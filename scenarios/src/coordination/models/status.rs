@@ -13,7 +13,7 @@ use crate::common::model::{Checked, LONG, Polled, Workload, builder, expect_eq, 
 const CAPACITY: u64 = 3;
 
 /// Each operation requests permits from the semaphore named by its action.
-const WORKLOAD: Workload = Workload {
+const WORKLOAD: Workload<&str> = Workload {
     nodes: 1,
     operations: 6,
     actions: &["left", "right"],

@@ -7,26 +7,41 @@ use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
 use super::lifecycle::{Cluster, DRIVER, SETTLED, checkers};
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Polled, Workload, builder, expect_counts, expect_emitted,
-    expect_eq, expect_matches, expect_some, kill, ms, operations, promptly, unknown,
+    expect_eq, expect_matches, expect_some, kill, ms, promptly,
 };
+use crate::common::{Rng, actions};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Join = "join",
+        Partition = "partition",
+        Refute = "refute",
+        IndirectProbe = "indirect",
+        Forget = "forget",
+        FailSends = "refuse",
+        Duplicate = "duplicate",
+        LowerIncarnation = "step_back",
+        BadNetwork = "bad_network",
+        InterruptLeave = "interrupt_leave",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 2,
     actions: &[
-        "join",
-        "partition",
-        "refute",
-        "indirect",
-        "forget",
-        "refuse",
-        "duplicate",
-        "step_back",
-        "bad_network",
-        "interrupt_leave",
+        Action::Join,
+        Action::Partition,
+        Action::Refute,
+        Action::IndirectProbe,
+        Action::Forget,
+        Action::FailSends,
+        Action::Duplicate,
+        Action::LowerIncarnation,
+        Action::BadNetwork,
+        Action::InterruptLeave,
     ],
 };
 
@@ -44,20 +59,19 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn run(world: World) -> Checked {
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {
-            "join" => join(&mut cluster).await?,
-            "partition" => partition(&mut cluster).await?,
-            "refute" => refute(&mut cluster).await?,
-            "indirect" => indirect(&mut cluster).await?,
-            "forget" => forget(&mut cluster, rng.chance(0.5)).await?,
-            "refuse" => fail_sends(&mut cluster).await?,
-            "duplicate" => duplicate(&mut cluster).await?,
-            "step_back" => lower_incarnation(&mut cluster).await?,
-            "bad_network" => bad_network(&mut cluster).await?,
-            "interrupt_leave" => interrupt_leave(&mut cluster, &mut rng).await?,
-            other => unknown(other)?,
+            Action::Join => join(&mut cluster).await?,
+            Action::Partition => partition(&mut cluster).await?,
+            Action::Refute => refute(&mut cluster).await?,
+            Action::IndirectProbe => indirect_probe(&mut cluster).await?,
+            Action::Forget => forget(&mut cluster, rng.chance(0.5)).await?,
+            Action::FailSends => fail_sends(&mut cluster).await?,
+            Action::Duplicate => duplicate(&mut cluster).await?,
+            Action::LowerIncarnation => lower_incarnation(&mut cluster).await?,
+            Action::BadNetwork => bad_network(&mut cluster).await?,
+            Action::InterruptLeave => interrupt_leave(&mut cluster, &mut rng).await?,
         }
         cluster.stop().await?;
     }
@@ -160,7 +174,7 @@ async fn refute(cluster: &mut Cluster<'_>) -> Checked {
 }
 
 /// Checks that two members without a direct link probe each other through a third.
-async fn indirect(cluster: &mut Cluster<'_>) -> Checked {
+async fn indirect_probe(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(3).await?;
     first.cut(&last);
     cluster.expect_members(3, SETTLED).await?;

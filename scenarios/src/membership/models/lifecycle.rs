@@ -10,31 +10,47 @@ use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::check::{Checker, Membership as MembershipChecker};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Polled, Service, Workload, builder, expect_emitted, expect_eq,
-    expect_matches, kill, ms, node, operations, promptly, standard_except, unknown,
+    expect_matches, kill, ms, node, promptly, standard_except,
 };
+use crate::common::{Rng, actions};
 
 pub(super) const DRIVER: &str = "membership";
 /// Time within which a change reaches all members.
 pub(super) const SETTLED: Duration = Duration::from_secs(4);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        FullByGossip = "full_by_gossip",
+        Leave = "leave",
+        Stop = "stop",
+        KillDriver = "kill",
+        LeaveUnacknowledged = "leave_unheard",
+        ForeignCluster = "stranger",
+        Garbage = "garbage",
+        Full = "full",
+        UnreachableSeed = "alone",
+        RateLimit = "rate",
+        Config = "config",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 3,
     actions: &[
-        "full_by_gossip",
-        "leave",
-        "stop",
-        "kill",
-        "leave_unheard",
-        "stranger",
-        "garbage",
-        "full",
-        "alone",
-        "rate",
-        "config",
+        Action::FullByGossip,
+        Action::Leave,
+        Action::Stop,
+        Action::KillDriver,
+        Action::LeaveUnacknowledged,
+        Action::ForeignCluster,
+        Action::Garbage,
+        Action::Full,
+        Action::UnreachableSeed,
+        Action::RateLimit,
+        Action::Config,
     ],
 };
 
@@ -185,7 +201,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Checks that restarting the driver loses no member.
-    async fn kill(&mut self) -> Checked {
+    async fn kill_driver(&mut self) -> Checked {
         let (_, last) = self.form(3).await?;
         kill(&last.node, &last.top, DRIVER).await?;
         self.expect_members(3, ms(1)).await?;
@@ -306,7 +322,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Checks that a node whose seed never responds reports this once.
-    async fn alone(&mut self) -> Checked {
+    async fn unreachable_seed(&mut self) -> Checked {
         let config = self.config.clone().seeds([NODES[1]]);
         let own = self.start(NODES[0], config).await?.handle.own();
         self.expect_members(1, ms(60_000)).await?;
@@ -315,7 +331,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Checks that the send rate limit is enforced.
-    async fn rate(&mut self) -> Checked {
+    async fn rate_limit(&mut self) -> Checked {
         let per_second = 10;
         let config = self
             .config
@@ -377,20 +393,21 @@ impl<'a> Cluster<'a> {
 }
 
 async fn run(world: World) -> Checked {
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {
-            "leave" | "stop" => cluster.leave_and_rejoin(action == "leave").await?,
-            "kill" => cluster.kill().await?,
-            "leave_unheard" => cluster.leave_unacknowledged().await?,
-            "stranger" => cluster.foreign_cluster().await?,
-            "garbage" => cluster.garbage().await?,
-            "full" => cluster.full().await?,
-            "alone" => cluster.alone().await?,
-            "rate" => cluster.rate().await?,
-            "config" => cluster.config()?,
-            "full_by_gossip" => cluster.full_by_gossip().await?,
-            other => unknown(other)?,
+            Action::Leave | Action::Stop => {
+                cluster.leave_and_rejoin(action == Action::Leave).await?
+            }
+            Action::KillDriver => cluster.kill_driver().await?,
+            Action::LeaveUnacknowledged => cluster.leave_unacknowledged().await?,
+            Action::ForeignCluster => cluster.foreign_cluster().await?,
+            Action::Garbage => cluster.garbage().await?,
+            Action::Full => cluster.full().await?,
+            Action::UnreachableSeed => cluster.unreachable_seed().await?,
+            Action::RateLimit => cluster.rate_limit().await?,
+            Action::Config => cluster.config()?,
+            Action::FullByGossip => cluster.full_by_gossip().await?,
         }
         cluster.stop().await?;
     }

@@ -16,32 +16,48 @@ use steadfast::registry::{
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
-    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms, node, operations,
-    promptly, supervise, unknown,
+    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, ms, node, promptly,
+    supervise,
 };
+use crate::common::{PlanAction, Rng, actions};
 
 const NAMES: &str = "names";
 const GROUPS: &str = "groups";
 const TIER: &str = "tier";
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Register = "register",
+        RegisterAll = "register_all",
+        Unregister = "unregister",
+        UnregisterMatching = "unregister_matching",
+        Update = "update",
+        Exit = "exit",
+        CloseScope = "close_scope",
+        InvalidRequests = "invalid",
+        Lock = "lock",
+        SwitchBackend = "switch",
+        Connect = "connect",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 2,
     operations: 25,
     actions: &[
-        "register",
-        "register",
-        "register_all",
-        "unregister",
-        "unregister_matching",
-        "update",
-        "exit",
-        "close_scope",
-        "invalid",
-        "lock",
-        "switch",
-        "connect",
+        Action::Register,
+        Action::Register,
+        Action::RegisterAll,
+        Action::Unregister,
+        Action::UnregisterMatching,
+        Action::Update,
+        Action::Exit,
+        Action::CloseScope,
+        Action::InvalidRequests,
+        Action::Lock,
+        Action::SwitchBackend,
+        Action::Connect,
     ],
 };
 
@@ -245,7 +261,7 @@ impl Model {
         Ok(())
     }
 
-    async fn invalid(&self) -> Checked {
+    async fn invalid_requests(&self) -> Checked {
         let registry = &self.registry;
         let holder = self.holders[0];
         let long = "x".repeat(RegistryKey::LEN_MAX + 1);
@@ -321,7 +337,7 @@ impl Model {
         expect_matches!("a lock that is free", second.output(), Some(Ok(_)))
     }
 
-    async fn switch(&self, rng: &mut Rng) -> Checked {
+    async fn switch_backend(&self, rng: &mut Rng) -> Checked {
         let starts = Arc::default();
         let kind = rng.between(0, 4);
         let backend = match kind {
@@ -358,15 +374,17 @@ impl Model {
         self.feeds[1].tell(update(member(self.registry.node())));
     }
 
-    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+    async fn perform(&mut self, action: Action, rng: &mut Rng) -> Checked {
         let scope = rng.one_of(&[NAMES, GROUPS]);
         let index = rng.between(0, 2) as usize;
         let process = self.holders[index];
         match action {
-            "register" => self.register(scope, 1, rng).await?,
-            "register_all" => self.register(scope, 30, rng).await?,
-            "unregister" | "update" => self.change(action == "unregister", rng).await?,
-            "unregister_matching" => {
+            Action::Register => self.register(scope, 1, rng).await?,
+            Action::RegisterAll => self.register(scope, 30, rng).await?,
+            Action::Unregister | Action::Update => {
+                self.change(action == Action::Unregister, rng).await?
+            }
+            Action::UnregisterMatching => {
                 let (query, mut found) = self.query(scope, rng);
                 found.retain(|row| {
                     row.1 == process
@@ -381,7 +399,7 @@ impl Model {
                     .await?;
                 expect_eq!("removed entries", rows(&removed), found)?;
             }
-            "exit" => {
+            Action::Exit => {
                 self.context.node().kill(process);
                 drop(self.context.signal().await);
                 self.tiers.retain(|key, _| key.2 != process);
@@ -396,7 +414,7 @@ impl Model {
                     Some(RegistryError::NoProcess { process }),
                 )?;
             }
-            "close_scope" => {
+            Action::CloseScope => {
                 let count = self.tiers.extract_if(.., |key, _| key.0 == NAMES).count();
                 expect_eq!(
                     "entries of a closed scope",
@@ -410,11 +428,10 @@ impl Model {
                 )?;
                 self.registry.open_scope(NAMES, Keys::Unique).await?;
             }
-            "invalid" => self.invalid().await?,
-            "lock" => self.lock().await?,
-            "switch" => self.switch(rng).await?,
-            "connect" => self.connect(rng.chance(0.7)),
-            other => unknown(other)?,
+            Action::InvalidRequests => self.invalid_requests().await?,
+            Action::Lock => self.lock().await?,
+            Action::SwitchBackend => self.switch_backend(rng).await?,
+            Action::Connect => self.connect(rng.chance(0.7)),
         }
         Ok(())
     }
@@ -475,17 +492,19 @@ async fn run(world: World, context: Context) -> Checked {
         context,
     };
     model.connect(true);
-    for (action, mut rng) in operations(&world) {
-        promptly(&world, action, ms(1_000), model.perform(action, &mut rng)).await??;
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
+        promptly(
+            &world,
+            action.name(),
+            ms(1_000),
+            model.perform(action, &mut rng),
+        )
+        .await??;
         model.compare(&model.registry, &mut rng)?;
         // A snapshot may be slightly stale; the periodic repair delivers the rest.
-        world
-            .sleep(ms(if matches!(action, "connect" | "switch") {
-                6_000
-            } else {
-                200
-            }))
-            .await;
+        let needs_repair = matches!(action, Action::Connect | Action::SwitchBackend);
+        let delay = if needs_repair { ms(6_000) } else { ms(200) };
+        world.sleep(delay).await;
         if model.is_connected && model.registry.backend_kind() == model.replica.backend_kind() {
             model.compare(&model.replica, &mut rng)?;
         } else {

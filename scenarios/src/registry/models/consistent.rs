@@ -15,27 +15,39 @@ use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{SupervisorRef, Tree};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Fault, FaultyStore, LONG, NODES, Polled, Workload, builder, expect_counts,
-    expect_emitted, expect_eq, expect_matches, ms, node, operations, supervise, unknown,
+    expect_emitted, expect_eq, expect_matches, ms, node, supervise,
 };
+use crate::common::{Rng, actions};
 
 const NAMES: &str = "names";
 const TTL: Duration = ms(6_000);
 const SETTLED: Duration = ms(600);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Outage = "outage",
+        ExpireSession = "lapse",
+        KillDriver = "kill",
+        Exit = "exit",
+        Queue = "queue",
+        SwitchBackend = "switch",
+        FailOver = "fail_over",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 2,
     operations: 1,
     actions: &[
-        "outage",
-        "lapse",
-        "kill",
-        "exit",
-        "queue",
-        "switch",
-        "fail_over",
+        Action::Outage,
+        Action::ExpireSession,
+        Action::KillDriver,
+        Action::Exit,
+        Action::Queue,
+        Action::SwitchBackend,
+        Action::FailOver,
     ],
 };
 
@@ -158,7 +170,7 @@ impl Model<'_> {
         self.replica.expect_names("a")
     }
 
-    async fn lapse(&self) -> Checked {
+    async fn expire_session(&self) -> Checked {
         let Replica {
             registry, holder, ..
         } = &self.replica;
@@ -184,7 +196,7 @@ impl Model<'_> {
     }
 
     /// Checks that a restarted driver resumes the session.
-    async fn kill(&self) -> Checked {
+    async fn kill_driver(&self) -> Checked {
         self.world.sleep(TTL * 2).await;
         for worker in workers(&self.replica.top.tree().await?) {
             self.replica.registry.node().kill(worker);
@@ -252,7 +264,7 @@ impl Model<'_> {
 
     /// Checks that a node switching to the store gives up a conflicting name only if the
     /// switch options allow it.
-    async fn switch(&self) -> Checked {
+    async fn switch_backend(&self) -> Checked {
         let config = RegistryConfig::new();
         let other = Replica::start(self.world, 1, config.backend_spec()?, config).await?;
         other.register("b").await?;
@@ -308,13 +320,13 @@ impl Model<'_> {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    let Some((action, mut rng)) = operations(&world).next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
     let store = FaultyStore::new(&world, context.node())?;
     let on_loss = rng.one_of(&[OnLoss::Exit, OnLoss::Tell]);
     let mut config = RegistryConfig::new();
-    if action == "fail_over" {
+    if action == Action::FailOver {
         config =
             config.monitor(MonitorConfig::new().fail_over(FailOver::to(BackendConfig::memory())));
     }
@@ -326,14 +338,13 @@ async fn run(world: World, context: Context) -> Checked {
         replica,
     };
     match action {
-        "outage" => model.outage().await?,
-        "lapse" => model.lapse().await?,
-        "kill" => model.kill().await?,
-        "exit" => model.exit(&mut rng).await?,
-        "queue" => model.queue().await?,
-        "switch" => model.switch().await?,
-        "fail_over" => model.fail_over().await?,
-        other => unknown(other)?,
+        Action::Outage => model.outage().await?,
+        Action::ExpireSession => model.expire_session().await?,
+        Action::KillDriver => model.kill_driver().await?,
+        Action::Exit => model.exit(&mut rng).await?,
+        Action::Queue => model.queue().await?,
+        Action::SwitchBackend => model.switch_backend().await?,
+        Action::FailOver => model.fail_over().await?,
     }
     expect_eq!(
         "findings of an audit",

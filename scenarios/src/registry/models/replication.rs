@@ -16,11 +16,11 @@ use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
 
 use super::backends::{member, rows};
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_counts, expect_emitted,
-    expect_eq, expect_matches, ms, operations, unknown,
+    expect_eq, expect_matches, ms,
 };
+use crate::common::{Rng, actions};
 
 const NAMES: &str = "names";
 /// Time within which a pushed change arrives.
@@ -29,12 +29,38 @@ const PUSHED: Duration = ms(100);
 const REPAIRED: Duration = ms(6_000);
 const LAG_MAX: Duration = ms(2_000);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        RestartDriver = "restart",
+        Drain = "drain",
+        ConflictingScope = "clash",
+        Conflict = "conflict",
+        Meta = "meta",
+        Repair = "repair",
+        Lag = "lag",
+        Large = "large",
+        FailSends = "refuse",
+        SwitchBackend = "switch",
+        ForeignRegistry = "foreign",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 1,
     actions: &[
-        "restart", "drain", "clash", "conflict", "meta", "repair", "repair", "lag", "large",
-        "refuse", "switch", "foreign",
+        Action::RestartDriver,
+        Action::Drain,
+        Action::ConflictingScope,
+        Action::Conflict,
+        Action::Meta,
+        Action::Repair,
+        Action::Repair,
+        Action::Lag,
+        Action::Large,
+        Action::FailSends,
+        Action::SwitchBackend,
+        Action::ForeignRegistry,
     ],
 };
 
@@ -246,7 +272,7 @@ impl Model<'_> {
 
     /// Checks that a switch to a local backend drops remote entries only if the switch
     /// options allow it.
-    async fn switch(&self, rng: &mut Rng) -> Checked {
+    async fn switch_backend(&self, rng: &mut Rng) -> Checked {
         self.change(1, rng).await?;
         self.expect_agreement(PUSHED).await?;
         let registry = &self.replicas[2].handle;
@@ -357,7 +383,7 @@ impl Model<'_> {
     }
 
     /// Checks that a restarted driver detects nodes that went down while it was stopped.
-    async fn restart(&self, rng: &mut Rng) -> Checked {
+    async fn restart_driver(&self, rng: &mut Rng) -> Checked {
         let [first, _, last] = &self.replicas;
         self.change(1, rng).await?;
         last.top.terminate_child("registry").await?;
@@ -377,7 +403,7 @@ impl Model<'_> {
     }
 
     /// Checks that each replica reports a different registry on the same port once.
-    async fn foreign(&self) -> Checked {
+    async fn foreign_registry(&self) -> Checked {
         let peer = self.replicas[2].id;
         drop(self.replicas[2].top.stop(LONG).await?);
         start(Host::new(self.world, peer)?, "other", self.feeds[2].clone()).await?;
@@ -413,21 +439,20 @@ async fn run(world: World) -> Checked {
     expect_counts(&world, "registry", &[("started", 3), ("peer_synced", 6)]);
     // Wait until the snapshots made at startup are too old to be reused.
     world.sleep(ms(1_000)).await;
-    let Some((action, mut rng)) = operations(&world).next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
     match action {
-        "meta" => model.meta(&mut rng).await,
-        "repair" => model.repair(&mut rng).await,
-        "lag" => model.lag(&mut rng).await,
-        "large" => model.large(&mut rng).await,
-        "refuse" => model.fail_sends().await,
-        "switch" => model.switch(&mut rng).await,
-        "foreign" => model.foreign().await,
-        "conflict" => model.conflict(&mut rng).await,
-        "clash" => model.conflicting_scope().await,
-        "drain" => model.drain(&mut rng).await,
-        "restart" => model.restart(&mut rng).await,
-        other => unknown(other),
+        Action::Meta => model.meta(&mut rng).await,
+        Action::Repair => model.repair(&mut rng).await,
+        Action::Lag => model.lag(&mut rng).await,
+        Action::Large => model.large(&mut rng).await,
+        Action::FailSends => model.fail_sends().await,
+        Action::SwitchBackend => model.switch_backend(&mut rng).await,
+        Action::ForeignRegistry => model.foreign_registry().await,
+        Action::Conflict => model.conflict(&mut rng).await,
+        Action::ConflictingScope => model.conflicting_scope().await,
+        Action::Drain => model.drain(&mut rng).await,
+        Action::RestartDriver => model.restart_driver(&mut rng).await,
     }
 }

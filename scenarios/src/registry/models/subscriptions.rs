@@ -12,21 +12,43 @@ use steadfast::registry::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, ms,
-    operations, supervise, unknown,
+    supervise,
 };
+use crate::common::{Rng, actions};
 
 const NAMES: &str = "names";
 const WATCH_CAPACITY: usize = 3;
 const ENTRIES_MAX: usize = 8;
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        CloseScope = "close",
+        Filters = "filters",
+        Overflow = "overflow",
+        TieToProcess = "tie",
+        Wait = "wait",
+        Limit = "limit",
+        OwnerOnly = "owner",
+        ClearScope = "clear",
+        Meta = "meta",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 5,
     actions: &[
-        "close", "filters", "overflow", "tie", "wait", "limit", "owner", "clear", "meta",
+        Action::CloseScope,
+        Action::Filters,
+        Action::Overflow,
+        Action::TieToProcess,
+        Action::Wait,
+        Action::Limit,
+        Action::OwnerOnly,
+        Action::ClearScope,
+        Action::Meta,
     ],
 };
 
@@ -118,7 +140,7 @@ impl Model<'_> {
     }
 
     /// Checks that a subscription closes when the process that it was last tied to exits.
-    async fn tie(&self) -> Checked {
+    async fn tie_to_process(&self) -> Checked {
         let tied = || {
             self.registry
                 .watch(NAMES, Query::all())?
@@ -214,7 +236,7 @@ impl Model<'_> {
     }
 
     /// Checks that only the holder can modify its name.
-    async fn owner(&self) -> Checked {
+    async fn owner_only(&self) -> Checked {
         let registry = self.registry;
         let by = Some(self.context.id());
         self.register("a").await?;
@@ -249,7 +271,7 @@ impl Model<'_> {
     }
 
     /// Checks that holders receive an exit request and are killed after the timeout.
-    async fn clear(&self) -> Checked {
+    async fn clear_scope(&self) -> Checked {
         let cooperative = self
             .context
             .node()
@@ -269,7 +291,7 @@ impl Model<'_> {
     }
 
     /// Checks that the names of a closed scope are counted as removed.
-    async fn close(&self) -> Checked {
+    async fn close_scope(&self) -> Checked {
         self.register("ab").await?;
         self.registry.close_scope(NAMES).await?;
         for counts in self.registry.stats().partitions {
@@ -324,7 +346,7 @@ async fn start(context: &Context, rng: &mut Rng) -> Checked<Registry> {
 
 async fn run(world: World, context: Context) -> Checked {
     let registry = &start(&context, &mut Rng::new(world.plan().seed, "backend")).await?;
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let holder = context
             .node()
             .start(ProcessSpec::new("holder").trap_exit(true), |_| {
@@ -337,16 +359,15 @@ async fn run(world: World, context: Context) -> Checked {
             holder,
         };
         match action {
-            "filters" => model.filters(&mut rng).await?,
-            "overflow" => model.overflow().await?,
-            "tie" => model.tie().await?,
-            "wait" => model.wait().await?,
-            "limit" => model.limit().await?,
-            "owner" => model.owner().await?,
-            "clear" => model.clear().await?,
-            "meta" => model.meta().await?,
-            "close" => model.close().await?,
-            other => unknown(other)?,
+            Action::Filters => model.filters(&mut rng).await?,
+            Action::Overflow => model.overflow().await?,
+            Action::TieToProcess => model.tie_to_process().await?,
+            Action::Wait => model.wait().await?,
+            Action::Limit => model.limit().await?,
+            Action::OwnerOnly => model.owner_only().await?,
+            Action::ClearScope => model.clear_scope().await?,
+            Action::Meta => model.meta().await?,
+            Action::CloseScope => model.close_scope().await?,
         }
         context.node().kill(holder);
         context.sleep(ms(50)).await;

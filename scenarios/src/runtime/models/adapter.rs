@@ -10,13 +10,27 @@ use steadfast::runtime::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
-use crate::common::model::{Checked, Polled, Workload, builder, expect_eq, operations, unknown};
+use crate::common::model::{Checked, Polled, Workload, builder, expect_eq};
+use crate::common::{Rng, actions};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Inbox = "inbox",
+        Task = "task",
+        FileName = "file_name",
+        Shuffle = "shuffle",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 20,
-    actions: &["inbox", "task", "file_name", "shuffle"],
+    actions: &[
+        Action::Inbox,
+        Action::Task,
+        Action::FileName,
+        Action::Shuffle,
+    ],
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -32,13 +46,14 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 fn run(world: &World) -> Checked {
-    operations(world).try_for_each(|(action, mut rng)| match action {
-        "inbox" => inbox(&mut rng),
-        "task" => task(&mut rng),
-        "file_name" => file_name(&mut rng),
-        "shuffle" => shuffle(&mut rng),
-        other => unknown(other),
-    })
+    WORKLOAD
+        .steps(world)?
+        .try_for_each(|(action, mut rng)| match action {
+            Action::Inbox => inbox(&mut rng),
+            Action::Task => task(&mut rng),
+            Action::FileName => file_name(&mut rng),
+            Action::Shuffle => shuffle(&mut rng),
+        })
 }
 
 fn inbox(rng: &mut Rng) -> Checked {

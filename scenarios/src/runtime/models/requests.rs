@@ -8,9 +8,9 @@ use steadfast::runtime::{
 };
 use steadfast_sim::{Scenario, World};
 
+use crate::common::actions;
 use crate::common::model::{
-    Checked, Host, Polled, Workload, builder, expect_eq, expect_matches, ms, node, operations,
-    promptly, unknown,
+    Checked, Host, Polled, Workload, builder, expect_eq, expect_matches, ms, node, promptly,
 };
 
 const CLIENT: NodeId = NodeId(1);
@@ -23,19 +23,33 @@ const CAPTURED: Port = Port(3);
 
 const IN_FLIGHT_MAX: usize = 2;
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Respond = "answer",
+        Decline = "decline",
+        RespondLate = "late",
+        RespondTwice = "repeat",
+        WrongPeer = "wrong_peer",
+        Garbage = "garbage",
+        Overload = "overload",
+        Close = "close",
+        Probe = "probe",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 12,
     actions: &[
-        "answer",
-        "decline",
-        "late",
-        "repeat",
-        "wrong_peer",
-        "garbage",
-        "overload",
-        "close",
-        "probe",
+        Action::Respond,
+        Action::Decline,
+        Action::RespondLate,
+        Action::RespondTwice,
+        Action::WrongPeer,
+        Action::Garbage,
+        Action::Overload,
+        Action::Close,
+        Action::Probe,
     ],
 };
 
@@ -99,17 +113,18 @@ impl<'a> Model<'a> {
         )
     }
 
-    async fn perform(&mut self, action: &str) -> Checked {
+    async fn perform(&mut self, action: Action) -> Checked {
         let peer = SERVERS[0];
         match action {
-            "answer" | "decline" => {
+            Action::Respond | Action::Decline => {
                 let mut pending = self.request(REQUESTS);
                 let request = self.take(0).await?;
-                let expected = match action {
-                    "answer" => request.answer(&[2]).map(|()| Ok(vec![2]))?,
-                    _ => request
-                        .decline()
-                        .map(|()| Err(RequestError::Declined { peer }))?,
+                let expected = if action == Action::Respond {
+                    request.answer(&[2])?;
+                    Ok(vec![2])
+                } else {
+                    request.decline()?;
+                    Err(RequestError::Declined { peer })
                 };
                 self.world.sleep(ms(30)).await;
                 expect_eq!("a response", pending.output(), Some(expected))?;
@@ -120,7 +135,7 @@ impl<'a> Model<'a> {
                     self.counts.garbage,
                 )
             }
-            "late" => {
+            Action::RespondLate => {
                 let limit = ms(700);
                 let started_at = self.world.time();
                 let response = self.requester.request(peer, REQUESTS, vec![1], limit).await;
@@ -137,9 +152,9 @@ impl<'a> Model<'a> {
                 self.counts.late += 1;
                 Ok(self.take(0).await?.answer(&[])?)
             }
-            "repeat" => self.respond_twice([0, 0], 0).await,
-            "wrong_peer" => self.respond_twice([1, 0], 1).await,
-            "garbage" => {
+            Action::RespondTwice => self.respond_twice([0, 0], 0).await,
+            Action::WrongPeer => self.respond_twice([1, 0], 1).await,
+            Action::Garbage => {
                 self.client.send(peer, REQUESTS, vec![0; 20])?;
                 self.client.send(CLIENT, RESPONSES, vec![0; 3])?;
                 self.counts.garbage += 2;
@@ -153,7 +168,7 @@ impl<'a> Model<'a> {
                     Err(RequestError::TimedOut { .. })
                 )
             }
-            "overload" => {
+            Action::Overload => {
                 let _waiting = [(); IN_FLIGHT_MAX].map(|()| self.request(Port(9)));
                 let limit = IN_FLIGHT_MAX;
                 expect_eq!("requests in flight", self.requester.in_flight(), limit)?;
@@ -164,8 +179,9 @@ impl<'a> Model<'a> {
                     rejected
                 )
             }
-            "close" | "probe" => lose_network(self.world, action == "close").await,
-            other => unknown(other),
+            Action::Close | Action::Probe => {
+                lose_network(self.world, action == Action::Close).await
+            }
         }
     }
 }
@@ -214,7 +230,7 @@ async fn run(world: World) -> Checked {
             garbage: 0,
         },
     };
-    for (action, _) in operations(&world) {
+    for (action, _) in WORKLOAD.steps(&world)? {
         model.perform(action).await?;
         world.sleep(ms(30)).await;
         expect_eq!("counts", requester.counts(), model.counts)?;

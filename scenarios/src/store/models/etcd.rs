@@ -15,11 +15,11 @@ use steadfast::store::{
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
-    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_eq, expect_matches, ms,
-    operations, promptly, supervise, unknown,
+    Checked, Host, LONG, NODES, Polled, Workload, builder, expect_eq, expect_matches, ms, promptly,
+    supervise,
 };
+use crate::common::{Rng, actions};
 
 const MEMBER: Port = Port(2_379);
 const KEY: &str = "key";
@@ -30,22 +30,39 @@ const WATCH_TIMEOUT: Duration = ms(2_000);
 /// The interval at which the engine probes a member that serves watches.
 const PROBE_INTERVAL: Duration = ms(500);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Options = "options",
+        Disconnect = "disconnect",
+        InvalidRequests = "invalid",
+        FailOver = "fail_over",
+        Unreachable = "unreachable",
+        Watch = "watch",
+        Limits = "limits",
+        Leases = "leases",
+        Hang = "hang",
+        Restore = "restore",
+        SafeRestore = "safe_restore",
+        FullStore = "full",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 1,
     actions: &[
-        "options",
-        "disconnect",
-        "invalid",
-        "fail_over",
-        "unreachable",
-        "watch",
-        "limits",
-        "leases",
-        "hang",
-        "restore",
-        "safe_restore",
-        "full",
+        Action::Options,
+        Action::Disconnect,
+        Action::InvalidRequests,
+        Action::FailOver,
+        Action::Unreachable,
+        Action::Watch,
+        Action::Limits,
+        Action::Leases,
+        Action::Hang,
+        Action::Restore,
+        Action::SafeRestore,
+        Action::FullStore,
     ],
 };
 
@@ -289,7 +306,7 @@ impl Model<'_> {
 
     /// Checks that a node is not ready while the cluster is full, and that the probe writes
     /// nothing.
-    async fn full(&self, rng: &mut Rng) -> Checked {
+    async fn full_store(&self, rng: &mut Rng) -> Checked {
         let system = self.system(Port(2)).await?;
         self.restrictions.run_out_of_room();
         if rng.chance(0.5) {
@@ -323,7 +340,7 @@ impl Model<'_> {
     }
 
     /// Checks that invalid requests are rejected before they are sent.
-    async fn invalid(&self) -> Checked {
+    async fn invalid_requests(&self) -> Checked {
         let store = &self.store;
         let long = "x".repeat(self.store.limits().key_len_max + 1);
         for range in [
@@ -465,22 +482,21 @@ async fn run(world: World, context: Context) -> Checked {
         inner,
         restrictions,
     };
-    let Some((action, mut rng)) = operations(&world).next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
     match action {
-        "fail_over" => model.fail_over(&mut rng).await,
-        "unreachable" => model.unreachable().await,
-        "watch" => model.watch().await,
-        "limits" => model.limits().await,
-        "leases" => model.leases(&mut rng).await,
-        "invalid" => model.invalid().await,
-        "disconnect" => model.disconnect().await,
-        "hang" => model.hang(&mut rng).await,
-        "restore" => model.restore(&mut rng).await,
-        "safe_restore" => model.safe_restore(&mut rng).await,
-        "full" => model.full(&mut rng).await,
-        "options" => model.options().await,
-        other => unknown(other),
+        Action::FailOver => model.fail_over(&mut rng).await,
+        Action::Unreachable => model.unreachable().await,
+        Action::Watch => model.watch().await,
+        Action::Limits => model.limits().await,
+        Action::Leases => model.leases(&mut rng).await,
+        Action::InvalidRequests => model.invalid_requests().await,
+        Action::Disconnect => model.disconnect().await,
+        Action::Hang => model.hang(&mut rng).await,
+        Action::Restore => model.restore(&mut rng).await,
+        Action::SafeRestore => model.safe_restore(&mut rng).await,
+        Action::FullStore => model.full_store(&mut rng).await,
+        Action::Options => model.options().await,
     }
 }

@@ -14,11 +14,11 @@ use steadfast::store::{
 use steadfast_sim::check::{Checker, RaftLogs, RaftTerms};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, LONG, NODES, Service, Workload, builder, expect_eq, expect_matches, ms, node,
-    operations, promptly, standard_except, unknown,
+    promptly, standard_except,
 };
+use crate::common::{Rng, actions};
 
 pub(super) const STORE: &str = "store";
 pub(super) const KEY: &str = "key";
@@ -27,18 +27,31 @@ pub(super) const SOON: Duration = ms(150);
 /// Enough for several elections.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Write = "write",
+        TransferLeadership = "transfer",
+        CallFollower = "ask_follower",
+        Stop = "stop",
+        Wipe = "wipe",
+        Remove = "remove",
+        ChangeVoters = "voters",
+        Restore = "restore",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 4,
     actions: &[
-        "write",
-        "transfer",
-        "ask_follower",
-        "stop",
-        "wipe",
-        "remove",
-        "voters",
-        "restore",
+        Action::Write,
+        Action::TransferLeadership,
+        Action::CallFollower,
+        Action::Stop,
+        Action::Wipe,
+        Action::Remove,
+        Action::ChangeVoters,
+        Action::Restore,
     ],
 };
 
@@ -309,13 +322,13 @@ impl<'a> Model<'a> {
         restored.stop_and_wipe("restored").await
     }
 
-    async fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+    async fn perform(&mut self, action: Action, rng: &mut Rng) -> Checked {
         let index = rng.between(0, 2) as usize;
         let [leader, member, other] =
             [0, index, (index + 1) % 3].map(|index| self.members[index].clone());
         match action {
-            "write" => self.write_many(&member).await,
-            "transfer" => {
+            Action::Write => self.write_many(&member).await,
+            Action::TransferLeadership => {
                 promptly(
                     self.world,
                     "a transfer",
@@ -326,10 +339,10 @@ impl<'a> Model<'a> {
                 expect_eq!("the leader", member.status()?.leader, Some(member.id))?;
                 self.write(&other, 1, SOON).await
             }
-            "ask_follower" => self.call_follower(&leader, &self.members[1]).await,
-            "stop" => self.stop(&member, &other, rng.one_of(&[1, 12])).await,
-            "wipe" | "remove" => {
-                if action == "remove" {
+            Action::CallFollower => self.call_follower(&leader, &self.members[1]).await,
+            Action::Stop => self.stop(&member, &other, rng.one_of(&[1, 12])).await,
+            Action::Wipe | Action::Remove => {
+                if action == Action::Remove {
                     other.handle.remove_node(member.id, TIMEOUT).await?;
                     self.world.sleep(ms(1_000)).await;
                     self.write(&member, 1, TIMEOUT).await?;
@@ -357,9 +370,8 @@ impl<'a> Model<'a> {
                     .push(Member::start(self.world, id, options()).await?);
                 Ok(())
             }
-            "voters" => self.change_voters(&leader).await,
-            "restore" => self.restore(&member, rng).await,
-            other => unknown(other),
+            Action::ChangeVoters => self.change_voters(&leader).await,
+            Action::Restore => self.restore(&member, rng).await,
         }
     }
 }
@@ -367,7 +379,7 @@ impl<'a> Model<'a> {
 async fn run(world: World) -> Checked {
     RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
     let mut model = Model::start(&world, options()).await?;
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         model.perform(action, &mut rng).await?;
         model.converge_and_read().await?;
     }

@@ -11,33 +11,51 @@ use steadfast::store::{
 use steadfast_sim::{Scenario, World};
 
 use super::raft::{KEY, Member, Model, SOON, STORE, TIMEOUT, checkers};
-use crate::common::Rng;
 use crate::common::model::{
     Checked, Host, NODES, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches,
-    expect_some, ms, operations, promptly, unknown,
+    expect_some, ms, promptly,
 };
+use crate::common::{Rng, actions};
 
 const IN_FLIGHT_MAX: usize = 8;
 /// A node that is not an initial member.
 const FOURTH: NodeId = NodeId(4);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Batch = "batch",
+        IsolateLeader = "cut_leader",
+        IsolateLeaderOneWay = "deaf_leader",
+        IsolateFollower = "cut_follower",
+        FailSends = "refuse",
+        Stall = "stall",
+        Large = "large",
+        Stop = "stop",
+        Lease = "lease",
+        TransferLeadership = "transfer",
+        Learner = "learner",
+        NoLeader = "no_leader",
+        ForeignCluster = "foreign",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 4,
     operations: 1,
     actions: &[
-        "batch",
-        "cut_leader",
-        "deaf_leader",
-        "cut_follower",
-        "refuse",
-        "stall",
-        "large",
-        "stop",
-        "lease",
-        "transfer",
-        "learner",
-        "no_leader",
-        "foreign",
+        Action::Batch,
+        Action::IsolateLeader,
+        Action::IsolateLeaderOneWay,
+        Action::IsolateFollower,
+        Action::FailSends,
+        Action::Stall,
+        Action::Large,
+        Action::Stop,
+        Action::Lease,
+        Action::TransferLeadership,
+        Action::Learner,
+        Action::NoLeader,
+        Action::ForeignCluster,
     ],
 };
 
@@ -61,24 +79,25 @@ async fn run(world: World) -> Checked {
     for kind in ["opened", "voted", "led", "stored", "applied"] {
         expect_some(&world, &format!("store.{kind}"));
     }
-    let Some((action, mut rng)) = operations(&world).next() else {
+    let Some((action, mut rng)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
     let members = &[0, 1, 2].map(|index| model.members[index].clone());
     match action {
-        "cut_leader" | "deaf_leader" => lose_leader(model, members, action == "cut_leader").await?,
-        "cut_follower" => cut_follower(model, members, &mut rng).await?,
-        "refuse" => fail_sends(model, members).await?,
-        "stall" => stall(model, members, &mut rng).await?,
-        "large" => large(model, members).await?,
-        "stop" => stop(&world, members).await?,
-        "lease" => lease(model, members, &mut rng).await?,
-        "transfer" => transfer(&world, members).await?,
-        "learner" => learner(model, members).await?,
-        "no_leader" => no_leader(&world, members).await?,
-        "foreign" => foreign(&world, members).await?,
-        "batch" => batch(model, &members[0]).await?,
-        other => unknown(other)?,
+        Action::IsolateLeader | Action::IsolateLeaderOneWay => {
+            lose_leader(model, members, action == Action::IsolateLeader).await?
+        }
+        Action::IsolateFollower => isolate_follower(model, members, &mut rng).await?,
+        Action::FailSends => fail_sends(model, members).await?,
+        Action::Stall => stall(model, members, &mut rng).await?,
+        Action::Large => large(model, members).await?,
+        Action::Stop => stop(&world, members).await?,
+        Action::Lease => lease(model, members, &mut rng).await?,
+        Action::TransferLeadership => transfer_leadership(&world, members).await?,
+        Action::Learner => learner(model, members).await?,
+        Action::NoLeader => no_leader(&world, members).await?,
+        Action::ForeignCluster => foreign_cluster(&world, members).await?,
+        Action::Batch => batch(model, &members[0]).await?,
     }
     members.iter().for_each(|member| member.heal());
     model.converge_and_read().await
@@ -123,7 +142,7 @@ async fn lose_leader(
 
 /// Checks that a follower partitioned from the leader causes no election, either during the
 /// partition or when it heals.
-async fn cut_follower(
+async fn isolate_follower(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
     rng: &mut Rng,
@@ -310,7 +329,7 @@ async fn lease(
 
 /// Checks that a leadership transfer to an unreachable member blocks writes and other
 /// transfers until it times out.
-async fn transfer(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
+async fn transfer_leadership(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     third.cut(leader);
     third.cut(second);
     let raft = &leader.handle;
@@ -389,7 +408,7 @@ async fn no_leader(world: &World, [leader, second, third]: &[Member; 3]) -> Chec
 
 /// Checks that a member of another cluster accepts no data, and that both sides report the
 /// mismatch once.
-async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
+async fn foreign_cluster(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
     let options = RaftOptions::join([FOURTH]);
     RaftStore::bootstrap(Host::new(world, FOURTH)?.node.runtime(), &options).await?;
     let other = Member::start(world, FOURTH, options).await?;

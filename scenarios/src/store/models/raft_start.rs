@@ -9,24 +9,36 @@ use steadfast::runtime::{NodeId, Port};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::{Scenario, World};
 
+use crate::common::actions;
 use crate::common::model::{
     Checked, NODES, Workload, builder, expect_emitted, expect_eq, expect_matches, ms, node,
-    operations, promptly, unknown,
+    promptly,
 };
 
 /// A node waits two seconds for missing voters, and three before it reports that it cannot join.
 const WAITED: Duration = ms(3_500);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        AllVoters = "all",
+        Majority = "majority",
+        Minority = "minority",
+        MismatchedVoters = "other_voters",
+        NoCluster = "no_cluster",
+        Options = "options",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 3,
     operations: 1,
     actions: &[
-        "all",
-        "majority",
-        "minority",
-        "other_voters",
-        "no_cluster",
-        "options",
+        Action::AllVoters,
+        Action::Majority,
+        Action::Minority,
+        Action::MismatchedVoters,
+        Action::NoCluster,
+        Action::Options,
     ],
 };
 
@@ -83,12 +95,12 @@ async fn options(world: &World) -> Checked {
 }
 
 async fn run(world: World) -> Checked {
-    let Some((action, _)) = operations(&world).next() else {
+    let Some((action, _)) = WORKLOAD.steps(&world)?.next() else {
         return Ok(());
     };
     let voter = |id| start(&world, id, RaftOptions::new(NODES));
     match action {
-        "all" => {
+        Action::AllVoters => {
             let [first, ..] = [voter(1)?, voter(2)?, voter(3)?];
             promptly(
                 &world,
@@ -98,7 +110,7 @@ async fn run(world: World) -> Checked {
             )
             .await??;
         }
-        "majority" => {
+        Action::Majority => {
             let first = voter(1)?;
             world.sleep(ms(1_000)).await;
             voter(2)?;
@@ -112,9 +124,9 @@ async fn run(world: World) -> Checked {
                 Some(_)
             )?;
         }
-        "minority" | "other_voters" => {
+        Action::Minority | Action::MismatchedVoters => {
             let first = voter(1)?;
-            let differs = action == "other_voters";
+            let differs = action == Action::MismatchedVoters;
             if differs {
                 start(&world, 2, RaftOptions::new([NODES[0], NODES[1]]))?;
             }
@@ -126,14 +138,13 @@ async fn run(world: World) -> Checked {
                 "reported n1 was started with the voters",
             );
         }
-        "no_cluster" => {
+        Action::NoCluster => {
             let joining = start(&world, 1, RaftOptions::join(NODES))?;
             world.sleep(WAITED).await;
             expect_not_bootstrapped(&joining)?;
             expect_emitted(&world, 1, "reported n1 ");
         }
-        "options" => options(&world).await?,
-        other => unknown(other)?,
+        Action::Options => options(&world).await?,
     }
     Ok(())
 }

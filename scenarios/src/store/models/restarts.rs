@@ -11,18 +11,35 @@ use steadfast::store::{
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
-    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, kill, ms, operations,
-    promptly, supervise, unknown,
+    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, kill, ms, promptly,
+    supervise,
 };
+use crate::common::{Rng, actions};
 
 const WATCHES_MAX: usize = 2;
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Restart = "restart",
+        Stop = "stop",
+        Kill = "kill",
+        Watch = "watch",
+        ExpireLease = "expire",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 6,
-    actions: &["restart", "restart", "stop", "kill", "watch", "expire"],
+    actions: &[
+        Action::Restart,
+        Action::Restart,
+        Action::Stop,
+        Action::Kill,
+        Action::Watch,
+        Action::ExpireLease,
+    ],
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -42,10 +59,10 @@ async fn run(world: World, context: Context) -> Checked {
         (child, raft.store())
     };
     let top = supervise(context.node(), child).await?;
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         match action {
-            "restart" => restart(&world, &top, &store, &mut rng).await?,
-            "stop" => {
+            Action::Restart => restart(&world, &top, &store, &mut rng).await?,
+            Action::Stop => {
                 let mut watch = store.watch(KeyRange::all()).await?;
                 let mut next = Polled::start(watch.next());
                 top.terminate_child("store").await?;
@@ -53,13 +70,13 @@ async fn run(world: World, context: Context) -> Checked {
                 expect_stopped(&world, &store, 1_100).await?;
                 top.restart_child("store").await?;
             }
-            "kill" => {
+            Action::Kill => {
                 // Wait until the grace period of any earlier stop has expired.
                 world.sleep(ms(1_100)).await;
                 kill(context.node(), &top, "store").await?;
                 store.get("key").await?;
             }
-            "expire" => {
+            Action::ExpireLease => {
                 let lease = store.grant(ms(200)).await?.lease;
                 context.sleep(store.lease(lease).await?.remaining).await;
                 let renewed = store.keep_alive(lease).await;
@@ -69,8 +86,7 @@ async fn run(world: World, context: Context) -> Checked {
                     Err(LeaseError::NotFound { lease }),
                 )?;
             }
-            "watch" => watch(&store).await?,
-            other => unknown(other)?,
+            Action::Watch => watch(&store).await?,
         }
     }
     drop(top.stop(LONG).await?);

@@ -10,19 +10,42 @@ use steadfast::store::machine::{
 use steadfast::store::{KeyRange, LeaseId, Limits, Operation, Read, Revision, Transaction};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
-use crate::common::model::{
-    Checked, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
-};
+use crate::common::model::{Checked, Workload, builder, expect_eq, expect_matches, ms};
+use crate::common::{Rng, actions};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Put = "put",
+        Delete = "delete",
+        Grant = "grant",
+        Revoke = "revoke",
+        Expire = "expire",
+        Compact = "compact",
+        SkipRevisions = "skip",
+        OpenSession = "open",
+        Stamped = "stamped",
+        Snapshot = "snapshot",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 150,
     actions: &[
-        "put", "put", "delete", "grant", "revoke", "expire", "compact", "skip", "open", "stamped",
-        "stamped", "snapshot",
+        Action::Put,
+        Action::Put,
+        Action::Delete,
+        Action::Grant,
+        Action::Revoke,
+        Action::Expire,
+        Action::Compact,
+        Action::SkipRevisions,
+        Action::OpenSession,
+        Action::Stamped,
+        Action::Stamped,
+        Action::Snapshot,
     ],
 };
 
@@ -214,7 +237,7 @@ impl Model {
         self.apply(Command::Compact(requested), expected)
     }
 
-    fn open(&mut self) -> Checked {
+    fn open_session(&mut self) -> Checked {
         self.opened += 1;
         let id = SessionId(self.opened);
         if self.sessions.len() == self.limits.sessions_max {
@@ -296,13 +319,13 @@ impl Model {
         )
     }
 
-    fn perform(&mut self, action: &str, rng: &mut Rng) -> Checked {
+    fn perform(&mut self, action: Action, rng: &mut Rng) -> Checked {
         let transact = |operation| Command::Transact(Transaction::of([operation]));
         let key = rng.one_of(&KEYS);
         let known = self.leases.keys().nth(rng.between(0, 3) as usize).copied();
         let lease = known.unwrap_or(LeaseId(rng.between(1, 6)));
         match action {
-            "put" => {
+            Action::Put => {
                 let len = rng.between(0, 9) as usize;
                 let lease = rng.chance(0.5).then_some(lease);
                 let expected = self.put(key, len, lease);
@@ -310,16 +333,16 @@ impl Model {
                 let value = vec![0; len].into();
                 self.apply(transact(Operation::Put { key, value, lease }), expected)
             }
-            "delete" => {
+            Action::Delete => {
                 self.delete(|version| version.key >= key);
                 self.apply(transact(Operation::Delete(KeyRange::since(key))), Ok(()))
             }
-            "grant" => self.grant(rng.chance(0.6).then_some(lease)),
-            "revoke" => {
+            Action::Grant => self.grant(rng.chance(0.6).then_some(lease)),
+            Action::Revoke => {
                 let expected = self.end_lease(lease);
                 self.apply(Command::Revoke(lease), expected)
             }
-            "expire" => {
+            Action::Expire => {
                 // An expiry that was proposed before the lease was granted again has no
                 // effect.
                 let grants = self.grants.saturating_sub(rng.between(0, 2));
@@ -340,17 +363,16 @@ impl Model {
                     expected,
                 )
             }
-            "compact" => self.compact(rng.between(self.compacted, self.revision + 1)),
-            "skip" => {
+            Action::Compact => self.compact(rng.between(self.compacted, self.revision + 1)),
+            Action::SkipRevisions => {
                 self.machine.skip_revisions(3);
                 self.revision += 3;
                 self.compacted = self.revision;
                 Ok(())
             }
-            "open" => self.open(),
-            "stamped" => self.stamped(rng),
-            "snapshot" => self.snapshot(rng),
-            other => unknown(other),
+            Action::OpenSession => self.open_session(),
+            Action::Stamped => self.stamped(rng),
+            Action::Snapshot => self.snapshot(rng),
         }
     }
 
@@ -406,7 +428,7 @@ fn run(world: &World) -> Checked {
         sessions: Vec::new(),
         opened: 0,
     };
-    for (action, mut rng) in operations(world) {
+    for (action, mut rng) in WORKLOAD.steps(world)? {
         model.perform(action, &mut rng)?;
         model.compare(&mut rng)?;
     }

@@ -15,28 +15,39 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::supervision::{Backoff, ChildSpec};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
-    Checked, LONG, Workload, builder, expect_counts, expect_eq, expect_matches, ms, operations,
-    unknown,
+    Checked, LONG, Workload, builder, expect_counts, expect_eq, expect_matches, ms,
 };
+use crate::common::{Rng, actions};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const PHASES: [&str; 2] = ["early", "late"];
 const DELAY: Duration = ms(40);
 const CHECK_INTERVAL: Duration = ms(200);
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        DeclineStart = "ignore",
+        Restart = "restart",
+        Crash = "crash",
+        FailCheck = "fail_check",
+        FailStart = "fail_start",
+        Cycle = "cycle",
+        InvalidSpec = "invalid",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 3,
     actions: &[
-        "ignore",
-        "restart",
-        "crash",
-        "fail_check",
-        "fail_start",
-        "cycle",
-        "invalid",
+        Action::DeclineStart,
+        Action::Restart,
+        Action::Crash,
+        Action::FailCheck,
+        Action::FailStart,
+        Action::Cycle,
+        Action::InvalidSpec,
     ],
 };
 
@@ -151,12 +162,12 @@ fn names(services: impl IntoIterator<Item = usize>) -> Vec<Label> {
 
 async fn run(world: World, context: Context) -> Checked {
     let node = context.node();
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let mut graph = Graph::generate(&mut rng);
         let service = rng.between(0, 4) as usize;
         match action {
-            "cycle" => cycle(&mut graph, service)?,
-            "invalid" => {
+            Action::Cycle => cycle(&mut graph, service)?,
+            Action::InvalidSpec => {
                 let spec = graph.spec().intensity(1, Duration::ZERO);
                 expect_matches!(
                     "a period of zero",
@@ -164,7 +175,7 @@ async fn run(world: World, context: Context) -> Checked {
                     Err(_)
                 )?;
             }
-            "fail_start" => {
+            Action::FailStart => {
                 graph.broken.store(service, Ordering::Relaxed);
                 let error = Boot::start(node, "boot", graph.spec()).await.err();
                 let service = NAMES[service].into();
@@ -175,7 +186,7 @@ async fn run(world: World, context: Context) -> Checked {
                     Some(BootError::ServiceFailed { service, reason }),
                 )?;
             }
-            "restart" | "crash" | "fail_check" => {
+            Action::Restart | Action::Crash | Action::FailCheck => {
                 let boot = Boot::start(node, "boot", graph.spec()).await?;
                 expect_eq!("the order", boot.plan().order(), names(graph.order()))?;
                 expect_counts(
@@ -188,28 +199,26 @@ async fn run(world: World, context: Context) -> Checked {
                     ],
                 );
                 world.sleep(ms(100)).await;
-                match action {
-                    "fail_check" => fail_check(&world, &graph, &boot, service).await?,
-                    _ => {
-                        restart(&context, &graph, &boot, service, action == "crash").await?;
-                        let restarted = (0..NAMES.len())
-                            .filter(|other| graph.depends(*other, service))
-                            .count();
-                        expect_counts(
-                            &world,
-                            "boot",
-                            &[
-                                ("service_stopped", restarted),
-                                ("dependent_restarted", restarted - 1),
-                                ("health_changed", 2 * restarted),
-                            ],
-                        );
-                    }
+                if action == Action::FailCheck {
+                    fail_check(&world, &graph, &boot, service).await?;
+                } else {
+                    restart(&context, &graph, &boot, service, action == Action::Crash).await?;
+                    let restarted = (0..NAMES.len())
+                        .filter(|other| graph.depends(*other, service))
+                        .count();
+                    expect_counts(
+                        &world,
+                        "boot",
+                        &[
+                            ("service_stopped", restarted),
+                            ("dependent_restarted", restarted - 1),
+                            ("health_changed", 2 * restarted),
+                        ],
+                    );
                 }
                 end(node, &boot, rng.chance(0.5)).await?;
             }
-            "ignore" => ignore(&world, node).await?,
-            other => unknown(other)?,
+            Action::DeclineStart => decline_start(&world, node).await?,
         }
         expect_eq!("processes after a boot", node.process_count(), 1)?;
     }
@@ -355,7 +364,7 @@ async fn end(node: &Node, boot: &BootRef, is_killed: bool) -> Checked {
 }
 
 /// Checks that a service that declines to start after a restart becomes healthy again.
-async fn ignore(world: &World, node: &Node) -> Checked {
+async fn decline_start(world: &World, node: &Node) -> Checked {
     let starts = AtomicUsize::new(0);
     let child = ChildSpec::worker("a", move |context: Context| {
         let is_first = starts.fetch_add(1, Ordering::Relaxed) == 0;

@@ -8,17 +8,34 @@ use steadfast::runtime::BindError;
 use steadfast_sim::check::{Checker as _, ErrorAccounting};
 use steadfast_sim::{Scenario, World};
 
-use crate::common::model::{
-    Checked, Workload, builder, expect_emitted, ms, operations, standard_except, unknown,
-};
+use crate::common::actions;
+use crate::common::model::{Checked, Workload, builder, expect_emitted, ms, standard_except};
 
 const ERROR: BindError = BindError::NoCapacity;
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Return = "return",
+        Escalate = "escalate",
+        Report = "report",
+        Drop = "drop",
+        Panic = "panic",
+        Kill = "kill",
+        Exit = "exit",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 8,
     actions: &[
-        "return", "escalate", "report", "drop", "panic", "kill", "exit",
+        Action::Return,
+        Action::Escalate,
+        Action::Report,
+        Action::Drop,
+        Action::Panic,
+        Action::Kill,
+        Action::Exit,
     ],
 };
 
@@ -31,37 +48,37 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         .build()
 }
 
-async fn hold(context: Context, action: String) -> ExitReason {
+async fn hold(context: Context, action: Action) -> ExitReason {
     if let Err(failure) = context.track_failure(Err::<(), _>(ERROR)) {
-        match &*action {
-            "return" => drop(failure.into_error()),
-            "escalate" => return failure.escalate(),
-            "report" => failure.report(Severity::Warning),
-            "drop" => drop(failure),
-            "panic" => panic!("told to panic"),
-            _ => std::future::pending().await,
+        match action {
+            Action::Return => drop(failure.into_error()),
+            Action::Escalate => return failure.escalate(),
+            Action::Report => failure.report(Severity::Warning),
+            Action::Drop => drop(failure),
+            Action::Panic => panic!("told to panic"),
+            Action::Kill | Action::Exit => std::future::pending().await,
         }
     }
     ExitReason::Normal
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    for (action, _) in operations(&world) {
+    for (action, _) in WORKLOAD.steps(&world)? {
         let spec = ProcessSpec::new("holder");
-        let holder = context.spawn_child(spec, |context| hold(context, action.to_owned()))?;
+        let holder = context.spawn_child(spec, move |context| hold(context, action))?;
         context.sleep(ms(1)).await;
-        match action {
-            "kill" => context.node().kill(holder),
-            _ => context.exit(holder, &ExitReason::SHUTDOWN),
+        if action == Action::Kill {
+            context.node().kill(holder);
+        } else {
+            context.exit(holder, &ExitReason::SHUTDOWN);
         }
         drop(context.signal().await);
         let event = match action {
-            "return" => "settled Returned",
-            "escalate" => "settled Escalated",
-            "report" => &format!("reported {ERROR}"),
-            "drop" => &format!("dropped {ERROR}"),
-            "panic" | "kill" | "exit" => "settled EndedWithHolder",
-            other => return unknown(other),
+            Action::Return => "settled Returned",
+            Action::Escalate => "settled Escalated",
+            Action::Report => &format!("reported {ERROR}"),
+            Action::Drop => &format!("dropped {ERROR}"),
+            Action::Panic | Action::Kill | Action::Exit => "settled EndedWithHolder",
         };
         expect_emitted(&world, 1, event);
     }

@@ -9,26 +9,38 @@ use steadfast::process::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
-use crate::common::model::{
-    Checked, Polled, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
-};
+use crate::common::model::{Checked, Polled, Workload, builder, expect_eq, expect_matches, ms};
+use crate::common::{Rng, actions};
 use crate::supervision::workload::discards::{self, Discards};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Send = "send",
+        TrySend = "try_send",
+        Cancel = "cancel",
+        Receive = "receive",
+        TryReceive = "try_receive",
+        Lend = "lend",
+        Close = "close",
+        Call = "call",
+        LastAddress = "last_address",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 60,
     actions: &[
-        "send",
-        "send",
-        "try_send",
-        "cancel",
-        "receive",
-        "try_receive",
-        "lend",
-        "close",
-        "call",
-        "last_address",
+        Action::Send,
+        Action::Send,
+        Action::TrySend,
+        Action::Cancel,
+        Action::Receive,
+        Action::TryReceive,
+        Action::Lend,
+        Action::Close,
+        Action::Call,
+        Action::LastAddress,
     ],
 };
 
@@ -129,26 +141,25 @@ async fn run(world: World, context: Context) -> Checked {
         closed: false,
     };
     let mut lent = Some(durable.lend(&context)?);
-    for ((action, mut rng), message) in operations(&world).zip(0..) {
+    for ((action, mut rng), message) in WORKLOAD.steps(&world)?.zip(0..) {
         match (action, &mut lent) {
-            ("send" | "try_send", _) => model.send(message, action == "send")?,
-            ("cancel", _) => drop(model.waiting.remove(rng.between(0, 2) as usize)),
-            ("call", _) => call(&context, &mut rng).await?,
-            ("last_address", _) => last_address()?,
+            (Action::Send | Action::TrySend, _) => model.send(message, action == Action::Send)?,
+            (Action::Cancel, _) => drop(model.waiting.remove(rng.between(0, 2) as usize)),
+            (Action::Call, _) => call(&context, &mut rng).await?,
+            (Action::LastAddress, _) => last_address()?,
             (_, None) => lent = Some(durable.lend(&context)?),
-            ("lend", Some(_)) => {
+            (Action::Lend, Some(_)) => {
                 expect_matches!("a second receiver", durable.lend(&context), Err(_))?;
                 lent = None;
             }
-            ("receive", Some(mailbox)) => model.receive(mailbox, message, rng.chance(0.5))?,
-            ("try_receive", Some(mailbox)) => model.received(mailbox.try_receive())?,
-            ("close", Some(mailbox)) => {
+            (Action::Receive, Some(mailbox)) => model.receive(mailbox, message, rng.chance(0.5))?,
+            (Action::TryReceive, Some(mailbox)) => model.received(mailbox.try_receive())?,
+            (Action::Close, Some(mailbox)) => {
                 if rng.chance(0.1) {
                     mailbox.close();
                     model.closed = true;
                 }
             }
-            (other, _) => unknown(other)?,
         }
         expect_eq!("is_closed", model.address.is_closed(), model.closed)?;
         if let Some(mailbox) = &lent {

@@ -14,11 +14,11 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
     Checked, LONG, Polled, Workload, builder, expect_emitted, expect_eq, expect_matches, idle,
-    kill, ms, operations, promptly, supervise, unknown,
+    kill, ms, promptly, supervise,
 };
+use crate::common::{Rng, actions};
 
 const BACKOFF: Backoff = Backoff {
     base: ms(40),
@@ -28,22 +28,39 @@ const BACKOFF: Backoff = Backoff {
     reset_after: LONG,
 };
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        CancelSelf = "cancel_self",
+        AbandonStart = "abandon_start",
+        Cancel = "cancel",
+        Flood = "flood",
+        ExceedRestartLimit = "give_up",
+        Upgrade = "upgrade",
+        UpgradeWaiting = "upgrade_waiting",
+        Tree = "tree",
+        Busy = "busy",
+        Restarting = "restarting",
+        Pool = "pool",
+        StopSelf = "stop_self",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 4,
     actions: &[
-        "cancel_self",
-        "abandon_start",
-        "cancel",
-        "flood",
-        "give_up",
-        "upgrade",
-        "upgrade_waiting",
-        "tree",
-        "busy",
-        "restarting",
-        "pool",
-        "stop_self",
+        Action::CancelSelf,
+        Action::AbandonStart,
+        Action::Cancel,
+        Action::Flood,
+        Action::ExceedRestartLimit,
+        Action::Upgrade,
+        Action::UpgradeWaiting,
+        Action::Tree,
+        Action::Busy,
+        Action::Restarting,
+        Action::Pool,
+        Action::StopSelf,
     ],
 };
 
@@ -54,21 +71,20 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn run(world: World, context: Context) -> Checked {
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         match action {
-            "upgrade" => upgrade(&context).await?,
-            "upgrade_waiting" => upgrade_waiting(&context, &mut rng).await?,
-            "tree" => tree(&context).await?,
-            "busy" => busy(&context).await?,
-            "restarting" => restarting(&context).await?,
-            "pool" => pool(&world, &context).await?,
-            "stop_self" => stop_self(&world, &context, &mut rng).await?,
-            "give_up" => exceed_restart_limit(&context, &mut rng).await?,
-            "flood" => flood(&context).await?,
-            "cancel" => cancel(&context).await?,
-            "abandon_start" => abandon_start(&context).await,
-            "cancel_self" => cancel_self(&world, &context).await?,
-            other => unknown(other)?,
+            Action::Upgrade => upgrade(&context).await?,
+            Action::UpgradeWaiting => upgrade_waiting(&context, &mut rng).await?,
+            Action::Tree => tree(&context).await?,
+            Action::Busy => busy(&context).await?,
+            Action::Restarting => restarting(&context).await?,
+            Action::Pool => pool(&world, &context).await?,
+            Action::StopSelf => stop_self(&world, &context, &mut rng).await?,
+            Action::ExceedRestartLimit => exceed_restart_limit(&context, &mut rng).await?,
+            Action::Flood => flood(&context).await?,
+            Action::Cancel => cancel(&context).await?,
+            Action::AbandonStart => abandon_start(&context).await,
+            Action::CancelSelf => cancel_self(&world, &context).await?,
         }
         expect_eq!("processes that are left", context.node().process_count(), 1)?;
     }

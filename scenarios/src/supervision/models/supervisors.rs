@@ -17,29 +17,47 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
 use crate::common::model::{
-    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, idle, kill, ms,
-    operations, promptly, supervise, unknown,
+    Checked, LONG, Polled, Workload, builder, expect_eq, expect_matches, idle, kill, ms, promptly,
+    supervise,
 };
+use crate::common::{Rng, actions};
 
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        TaskKill = "task_kill",
+        BusyMailbox = "busy_mailbox",
+        EndedParent = "ended_parent",
+        Signals = "signals",
+        BackoffDelays = "back_off",
+        FailStart = "fail_start",
+        Kind = "kind",
+        Peers = "peers",
+        CallParent = "call_up",
+        Pool = "pool",
+        TaskLimit = "task_limit",
+        TaskLink = "task_link",
+        TaskShutdown = "task_shutdown",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 6,
     actions: &[
-        "task_kill",
-        "busy_mailbox",
-        "ended_parent",
-        "signals",
-        "back_off",
-        "fail_start",
-        "kind",
-        "peers",
-        "call_up",
-        "pool",
-        "task_limit",
-        "task_link",
-        "task_shutdown",
+        Action::TaskKill,
+        Action::BusyMailbox,
+        Action::EndedParent,
+        Action::Signals,
+        Action::BackoffDelays,
+        Action::FailStart,
+        Action::Kind,
+        Action::Peers,
+        Action::CallParent,
+        Action::Pool,
+        Action::TaskLimit,
+        Action::TaskLink,
+        Action::TaskShutdown,
     ],
 };
 
@@ -51,23 +69,22 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
 
 async fn run(world: World, context: Context) -> Checked {
     context.trap_exit(true);
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let rng = &mut rng;
         match action {
-            "back_off" => backoff_delays(&world, &context, rng).await?,
-            "fail_start" => fail_start(&context, rng).await?,
-            "peers" => peers(&world, &context).await?,
-            "kind" => kind(&world, &context).await?,
-            "call_up" => call_parent(&world, &context, rng).await?,
-            "pool" => pool(&world, &context, rng).await?,
-            "task_limit" => task_limit(&context, rng).await?,
-            "task_link" => task_link(&context, rng).await?,
-            "task_shutdown" => task_shutdown(&world, &context, rng).await?,
-            "signals" => signals(&context).await?,
-            "ended_parent" => ended_parent(&context).await?,
-            "busy_mailbox" => busy_mailbox(&context).await?,
-            "task_kill" => task_kill(&world, &context).await?,
-            other => unknown(other)?,
+            Action::BackoffDelays => backoff_delays(&world, &context, rng).await?,
+            Action::FailStart => fail_start(&context, rng).await?,
+            Action::Peers => peers(&world, &context).await?,
+            Action::Kind => kind(&world, &context).await?,
+            Action::CallParent => call_parent(&world, &context, rng).await?,
+            Action::Pool => pool(&world, &context, rng).await?,
+            Action::TaskLimit => task_limit(&context, rng).await?,
+            Action::TaskLink => task_link(&context, rng).await?,
+            Action::TaskShutdown => task_shutdown(&world, &context, rng).await?,
+            Action::Signals => signals(&context).await?,
+            Action::EndedParent => ended_parent(&context).await?,
+            Action::BusyMailbox => busy_mailbox(&context).await?,
+            Action::TaskKill => task_kill(&world, &context).await?,
         }
         expect_eq!("processes that are left", context.node().process_count(), 1)?;
         expect_eq!("a signal that is left", context.try_signal(), None)?;

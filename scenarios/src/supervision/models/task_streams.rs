@@ -10,19 +10,24 @@ use steadfast::supervision::tasks::{
 };
 use steadfast_sim::{Scenario, World};
 
-use crate::common::Rng;
-use crate::common::model::{
-    Checked, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
-};
+use crate::common::model::{Checked, Workload, builder, expect_eq, expect_matches, ms};
+use crate::common::{Rng, actions};
 
 /// Task durations in seconds. All subset sums are distinct.
 const SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
 
-/// The action `late` checks task timeouts. Action names are stored in plans and must not change.
-const WORKLOAD: Workload = Workload {
+actions! {
+    enum Action {
+        Stream = "stream",
+        TimeOut = "late",
+        WaitMany = "wait_many",
+    }
+}
+
+const WORKLOAD: Workload<Action> = Workload {
     nodes: 1,
     operations: 4,
-    actions: &["stream", "late", "wait_many"],
+    actions: &[Action::Stream, Action::TimeOut, Action::WaitMany],
 };
 
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
@@ -77,7 +82,7 @@ impl Model<'_> {
 
     /// Checks that a task that times out is killed, or terminates the stream and its
     /// caller.
-    async fn late(&self, rng: &mut Rng) -> Checked {
+    async fn time_out(&self, rng: &mut Rng) -> Checked {
         let on_timeout = rng.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
         let options = || {
             StreamOptions::new(1)
@@ -179,7 +184,7 @@ impl Model<'_> {
 
 async fn run(world: World, context: Context) -> Checked {
     context.trap_exit(true);
-    for (action, mut rng) in operations(&world) {
+    for (action, mut rng) in WORKLOAD.steps(&world)? {
         let mut inputs = SECONDS;
         inputs.sort_by_cached_key(|_| rng.between(0, 99));
         let tasks =
@@ -191,10 +196,9 @@ async fn run(world: World, context: Context) -> Checked {
             inputs,
         };
         match action {
-            "stream" => model.stream(&mut rng).await?,
-            "late" => model.late(&mut rng).await?,
-            "wait_many" => model.wait_many(&mut rng).await?,
-            other => unknown(other)?,
+            Action::Stream => model.stream(&mut rng).await?,
+            Action::TimeOut => model.time_out(&mut rng).await?,
+            Action::WaitMany => model.wait_many(&mut rng).await?,
         }
         model.tasks.stop().await;
     }

@@ -1,0 +1,63 @@
+//! Typed actions, and the names under which plans store them.
+
+/// The actions of a workload. Implement it with [`actions`].
+///
+/// A plan stores each operation as an action name and one integer. A scenario generates its
+/// plan from typed actions, and its driver decodes each operation before it performs it.
+/// Capsules contain plans, so neither a name nor the meaning of the integer may change.
+pub(crate) trait PlanAction: Copy {
+    /// Returns the name under which plans store the action.
+    fn name(self) -> &'static str;
+
+    /// Returns the action that is stored as `name`, if any.
+    fn from_name(name: &str) -> Option<Self>;
+}
+
+/// Declares an enum that implements [`PlanAction`]. A variant has one of these forms:
+///
+/// - `Restart = "restart"` is stored under that name.
+/// - `Recover = "recover" | "cure"` also accepts a name that older capsules use.
+/// - `Worker(WorkerAction)` includes the actions of another such enum.
+macro_rules! actions {
+    (
+        $(#[$attribute:meta])*
+        $visibility:vis enum $action:ident {
+            $(
+                $(#[$variant_attribute:meta])*
+                $variant:ident $(($inner:ty))? $(= $name:literal $(| $alias:literal)*)?,
+            )+
+        }
+    ) => {
+        $(#[$attribute])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        $visibility enum $action {
+            $($(#[$variant_attribute])* $variant $(($inner))?,)+
+        }
+
+        impl $crate::common::PlanAction for $action {
+            fn name(self) -> &'static str {
+                match self {
+                    $($(Self::$variant => $name,)?)+
+                    $($(Self::$variant(inner) => <$inner>::name(inner),)?)+
+                }
+            }
+
+            fn from_name(name: &str) -> Option<Self> {
+                $($(if matches!(name, $name $(| $alias)*) {
+                    return Some(Self::$variant);
+                })?)+
+                $($(if let Some(inner) = <$inner>::from_name(name) {
+                    return Some(Self::$variant(inner));
+                })?)+
+                None
+            }
+        }
+
+        impl From<$action> for &'static str {
+            fn from(action: $action) -> Self {
+                $crate::common::PlanAction::name(action)
+            }
+        }
+    };
+}
+pub(crate) use actions;
