@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use steadfast_sim::Plan;
 
-use crate::common::{Rng, fault_profiles};
+use crate::common::{PlanAction, Rng, fault_profiles};
 use crate::registry::workload::{
-    Constructor, ProcessTree, RegistryScenario, VALUES, local, monitored,
+    Action, Constructor, ProcessTree, RegistryScenario, VALUES, local, monitored,
 };
 
 /// Returns a tree whose watchers sleep for up to 1.5 seconds after each notice.
@@ -35,9 +35,27 @@ fn plan_race(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "race");
     let count = rng.between(10, 70);
     let actions = [
-        "race", "race", "claim", "release", "release", "update", "swap", "count", "bulk", "sweep",
-        "steal", "look", "panic", "quit", "kill", "clear", "nonsense", "value", "await", "annex",
-        "vacate",
+        Action::RegisterOnNode,
+        Action::RegisterOnNode,
+        Action::Register,
+        Action::Unregister,
+        Action::Unregister,
+        Action::Update,
+        Action::CompareAndSet,
+        Action::Increment,
+        Action::RegisterAll,
+        Action::UnregisterMatching,
+        Action::UnregisterAny,
+        Action::Query,
+        Action::Panic,
+        Action::Exit,
+        Action::KillClient,
+        Action::CloseScope,
+        Action::InvalidRequests,
+        Action::SetMeta,
+        Action::AwaitName,
+        Action::FillSmallRegistry,
+        Action::ClearScope,
     ];
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
@@ -59,8 +77,18 @@ fn plan_groups(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "groups");
     let count = rng.between(10, 70);
     let actions = [
-        "join", "join", "join", "join", "leave", "leave", "leave", "look", "claim", "panic",
-        "quit", "kill",
+        Action::Join,
+        Action::Join,
+        Action::Join,
+        Action::Join,
+        Action::Leave,
+        Action::Leave,
+        Action::Leave,
+        Action::Query,
+        Action::Register,
+        Action::Panic,
+        Action::Exit,
+        Action::KillClient,
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
     plan.episodes = fault_profiles::nodes(plan);
@@ -84,7 +112,14 @@ fn plan_handover(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "handover");
     let count = rng.between(8, 50);
     let actions = [
-        "panic", "quit", "kill", "kill", "claim", "join", "fell", "look",
+        Action::Panic,
+        Action::Exit,
+        Action::KillClient,
+        Action::KillClient,
+        Action::Register,
+        Action::Join,
+        Action::KillAllClients,
+        Action::Query,
     ];
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
@@ -106,7 +141,12 @@ pub(crate) const MASS_DEATH: RegistryScenario = RegistryScenario {
 fn plan_mass_death(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "mass death");
     let rounds = rng.between(1, 4);
-    let actions = ["hoard", "bulk", "join", "claim"];
+    let actions = [
+        Action::RegisterMany,
+        Action::RegisterAll,
+        Action::Join,
+        Action::Register,
+    ];
     let share = Duration::from_secs(9) / rounds as u32;
     for round in 0..rounds {
         let begin = share * round as u32;
@@ -117,7 +157,7 @@ fn plan_mass_death(plan: &mut Plan) {
         }
         let mut kill = operations[0].clone();
         kill.at = begin + share - Duration::from_millis(rng.between(1, 200));
-        kill.action = "fell".into();
+        kill.action = Action::KillAllClients.name().into();
         operations.push(kill);
         plan.operations.extend(operations);
     }
@@ -139,8 +179,23 @@ fn plan_migration(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "migration");
     let count = rng.between(10, 60);
     let actions = [
-        "switch", "switch", "race", "claim", "release", "update", "join", "leave", "bulk", "sweep",
-        "hoard", "clear", "panic", "kill", "value", "await", "vacate",
+        Action::SwitchBackend,
+        Action::SwitchBackend,
+        Action::RegisterOnNode,
+        Action::Register,
+        Action::Unregister,
+        Action::Update,
+        Action::Join,
+        Action::Leave,
+        Action::RegisterAll,
+        Action::UnregisterMatching,
+        Action::RegisterMany,
+        Action::CloseScope,
+        Action::Panic,
+        Action::KillClient,
+        Action::SetMeta,
+        Action::AwaitName,
+        Action::ClearScope,
     ];
     let until = Duration::from_secs(9);
     plan.operations = rng.operations(count, until, plan.topology.nodes, &actions, VALUES);
@@ -164,8 +219,26 @@ fn plan_services(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "services");
     let count = rng.between(15, 90);
     let actions = [
-        "send", "send", "send", "tell", "tell", "guard", "guard", "guard", "join", "leave",
-        "claim", "race", "release", "bulk", "clear", "panic", "kill", "ail", "heal", "switch",
+        Action::Send,
+        Action::Send,
+        Action::Send,
+        Action::Dispatch,
+        Action::Dispatch,
+        Action::Lock,
+        Action::Lock,
+        Action::Lock,
+        Action::Join,
+        Action::Leave,
+        Action::Register,
+        Action::RegisterOnNode,
+        Action::Unregister,
+        Action::RegisterAll,
+        Action::CloseScope,
+        Action::Panic,
+        Action::KillClient,
+        Action::MarkUnhealthy,
+        Action::MarkHealthy,
+        Action::SwitchBackend,
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, VALUES);
     plan.episodes = fault_profiles::nodes(plan);

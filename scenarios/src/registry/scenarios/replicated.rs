@@ -7,10 +7,10 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::Plan;
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target};
 
-use crate::common::{Rng, fault_profiles};
+use crate::common::{PlanAction, Rng, fault_profiles};
 use crate::registry::workload::{
-    Constructor, ProcessTree, RegistryScenario, VALUES, replicated, switching_to_consistent,
-    switching_to_replicated,
+    Action, Constructor, ProcessTree, RegistryScenario, VALUES, replicated,
+    switching_to_consistent, switching_to_replicated,
 };
 
 /// A replicated registry under temporary network partitions.
@@ -56,9 +56,28 @@ fn plan_sharing(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "sharing");
     let count = rng.between(10, 45);
     let actions = [
-        "switch", "switch", "switch", "rush", "race", "claim", "release", "update", "join",
-        "leave", "bulk", "sweep", "send", "tell", "look", "panic", "kill", "nonsense", "value",
-        "value", "await", "vacate",
+        Action::SwitchBackend,
+        Action::SwitchBackend,
+        Action::SwitchBackend,
+        Action::RegisterEverywhere,
+        Action::RegisterOnNode,
+        Action::Register,
+        Action::Unregister,
+        Action::Update,
+        Action::Join,
+        Action::Leave,
+        Action::RegisterAll,
+        Action::UnregisterMatching,
+        Action::Send,
+        Action::Dispatch,
+        Action::Query,
+        Action::Panic,
+        Action::KillClient,
+        Action::InvalidRequests,
+        Action::SetMeta,
+        Action::SetMeta,
+        Action::AwaitName,
+        Action::ClearScope,
     ];
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
@@ -82,9 +101,30 @@ fn plan_moving(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "moving");
     let count = rng.between(10, 45);
     let actions = [
-        "switch", "switch", "switch", "switch", "rush", "race", "claim", "release", "update",
-        "join", "leave", "bulk", "hoard", "sweep", "send", "tell", "look", "panic", "kill",
-        "nonsense", "value", "value", "await", "clear",
+        Action::SwitchBackend,
+        Action::SwitchBackend,
+        Action::SwitchBackend,
+        Action::SwitchBackend,
+        Action::RegisterEverywhere,
+        Action::RegisterOnNode,
+        Action::Register,
+        Action::Unregister,
+        Action::Update,
+        Action::Join,
+        Action::Leave,
+        Action::RegisterAll,
+        Action::RegisterMany,
+        Action::UnregisterMatching,
+        Action::Send,
+        Action::Dispatch,
+        Action::Query,
+        Action::Panic,
+        Action::KillClient,
+        Action::InvalidRequests,
+        Action::SetMeta,
+        Action::SetMeta,
+        Action::AwaitName,
+        Action::CloseScope,
     ];
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);
@@ -166,11 +206,11 @@ fn plan_winner_crash(plan: &mut Plan) {
     // Clients on both sides of the partition register the same names.
     if let Some(operation) = plan.operations.first().cloned() {
         for _ in 0..rng.between(1, 4) {
-            let mut rush = operation.clone();
-            rush.at = at + length.mul_f64(rng.between(10, 90) as f64 / 100.0);
-            rush.action = "rush".into();
-            rush.value = rng.between(0, VALUES - 1);
-            plan.operations.push(rush);
+            let mut conflict = operation.clone();
+            conflict.at = at + length.mul_f64(rng.between(10, 90) as f64 / 100.0);
+            conflict.action = Action::RegisterEverywhere.name().into();
+            conflict.value = rng.between(0, VALUES - 1);
+            plan.operations.push(conflict);
         }
         plan.operations
             .compact_sort_by_key(|operation| operation.at);
@@ -191,8 +231,23 @@ fn plan_operations(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "load");
     let count = rng.between(8, 40);
     let actions = [
-        "rush", "rush", "race", "claim", "release", "update", "join", "leave", "bulk", "sweep",
-        "look", "panic", "kill", "nonsense", "value", "await", "clear",
+        Action::RegisterEverywhere,
+        Action::RegisterEverywhere,
+        Action::RegisterOnNode,
+        Action::Register,
+        Action::Unregister,
+        Action::Update,
+        Action::Join,
+        Action::Leave,
+        Action::RegisterAll,
+        Action::UnregisterMatching,
+        Action::Query,
+        Action::Panic,
+        Action::KillClient,
+        Action::InvalidRequests,
+        Action::SetMeta,
+        Action::AwaitName,
+        Action::CloseScope,
     ];
     plan.limits.safety = Duration::from_secs(8);
     let until = Duration::from_secs(7);

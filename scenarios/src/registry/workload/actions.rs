@@ -3,24 +3,23 @@
 
 use std::time::Duration;
 
+use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::{
-    Metadata, MetadataUpdate, MetadataValue, Outcome, Query, RegisterAllError, Registered,
+    Keys, Metadata, MetadataUpdate, MetadataValue, Outcome, Query, RegisterAllError, Registered,
     Registration, RegistryEntry, RegistryError, Removal, Update, ViaError,
 };
 use steadfast::runtime::Clock as _;
 
 use super::client::{Client, private_name};
-use super::command::{Action, Command};
+use super::command::{Command, Recipient, Request, Target};
 use super::fixture::Fixture;
 use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 
 impl Client {
     /// Registers a name.
-    pub(super) async fn register(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
-        let wanted = command.metadata();
+    pub(super) async fn register(&self, target: Target, wanted: Metadata) {
+        let Target { scope, name } = target;
         let before = self.entry(scope, &name).map(|entry| entry.process);
         let registration = Registration::new(scope, &name, self.id())
             .metadata(wanted.clone())
@@ -58,9 +57,8 @@ impl Client {
     }
 
     /// Unregisters a name if this client holds it.
-    pub(super) async fn unregister(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
+    pub(super) async fn unregister(&self, target: Target) {
+        let Target { scope, name } = target;
         let before = self.entry(scope, &name).map(|entry| entry.process);
         let mine = before == Some(self.id());
         let removal = Removal::new(scope, &name).of(self.id());
@@ -91,12 +89,15 @@ impl Client {
     }
 
     /// Registers several names atomically.
-    pub(super) async fn register_all(&self, command: Command) {
-        let scope = command.scope();
-        let wanted: Vec<_> = command
-            .names()
-            .into_iter()
-            .map(|name| Registration::new(scope, name, self.id()).metadata(command.metadata()))
+    pub(super) async fn register_all(
+        &self,
+        scope: &'static str,
+        names: &[Label],
+        metadata: Metadata,
+    ) {
+        let wanted: Vec<_> = names
+            .iter()
+            .map(|name| Registration::new(scope, name, self.id()).metadata(metadata.clone()))
             .collect();
         for wanted in &wanted {
             self.reader.note_registering(&wanted.key, self.id());
@@ -111,13 +112,13 @@ impl Client {
                     self.fail("all or none", detail);
                 }
                 for registered in &registered {
-                    self.check_entry(&registered.entry, &command.metadata());
+                    self.check_entry(&registered.entry, &metadata);
                 }
             }
             Err(RegisterAllError::Row {
                 row, key, error, ..
             }) => {
-                if row >= count || command.names()[row] != key.name {
+                if row >= count || names[row] != key.name {
                     self.fail("the row that failed is named", format!("{row} {key}"));
                 }
                 let after = self.registry().held_by(self.id());
@@ -132,19 +133,18 @@ impl Client {
             Err(error) => self.fail("only errors that can be", error),
         }
         self.reader.keys(self.id());
-        for name in command.names() {
-            self.reader.holder(scope, &name);
+        for name in names {
+            self.reader.holder(scope, name);
         }
     }
 
     /// Registers many uncontended names atomically.
-    pub(super) async fn register_many(&self, command: Command) {
-        let count = 8 + command.variant() % 25;
+    pub(super) async fn register_many(&self, count: u64, metadata: Metadata) {
         let wanted = (0..count).map(|index| {
             let node = self.id().node;
             let local = self.id().local;
             let name = format!("hoard/{node}.{local}/{index}");
-            Registration::new(SERVICES, name, self.id()).metadata(command.metadata())
+            Registration::new(SERVICES, name, self.id()).metadata(metadata.clone())
         });
         if let Err(error) = self.registry().register_all(wanted.collect()).await {
             self.fail("only errors that can be", error);
@@ -153,8 +153,7 @@ impl Client {
     }
 
     /// Unregisters all of this client's names that have a prefix.
-    pub(super) async fn unregister_matching(&self, command: Command) {
-        let scope = command.scope();
+    pub(super) async fn unregister_matching(&self, scope: &'static str) {
         let query = Query::all().prefix("w/");
         let mine = query.clone().held_by(self.id());
         let before = self.registry().select(scope, &mine);
@@ -180,9 +179,8 @@ impl Client {
     }
 
     /// Unregisters a name regardless of its holder, with this client as the caller.
-    pub(super) async fn unregister_any(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
+    pub(super) async fn unregister_any(&self, target: Target) {
+        let Target { scope, name } = target;
         let Some(before) = self.entry(scope, &name) else {
             return;
         };
@@ -207,8 +205,7 @@ impl Client {
     }
 
     /// Closes and reopens a scope, and checks that no other scope is affected.
-    pub(super) async fn clear(&self) {
-        use steadfast::registry::Keys;
+    pub(super) async fn close_scope(&self) {
         // A replicated backend first finishes applying pending snapshots from other nodes.
         let is_replicated = self.registry().backend_kind() == "replicated";
         let count = |scope| {
@@ -247,7 +244,7 @@ impl Client {
 }
 
 impl Client {
-    fn joins(&self, group: &str) -> usize {
+    fn join_count(&self, group: &str) -> usize {
         let members = self.reader.members(group);
         members
             .iter()
@@ -256,16 +253,15 @@ impl Client {
     }
 
     /// Joins a group, even if this client is already a member.
-    pub(super) async fn join(&self, command: Command) {
-        let group = command.group();
-        let before = self.joins(&group);
+    pub(super) async fn join(&self, group: Label, metadata: Metadata) {
+        let before = self.join_count(&group);
         let registration = Registration::new(GROUPS, &group, self.id())
-            .metadata(command.metadata())
+            .metadata(metadata.clone())
             .address(&self.address);
         match self.registry().register(registration).await {
             Ok(registered) => {
-                let after = self.joins(&group);
-                if after != before + 1 || registered.entry.metadata != command.metadata() {
+                let after = self.join_count(&group);
+                if after != before + 1 || registered.entry.metadata != metadata {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
                     self.fail("a join counts once", detail);
                 }
@@ -276,13 +272,12 @@ impl Client {
     }
 
     /// Leaves a group once, if this client is a member.
-    pub(super) async fn leave(&self, command: Command) {
-        let group = command.group();
-        let before = self.joins(&group);
+    pub(super) async fn leave(&self, group: Label) {
+        let before = self.join_count(&group);
         let removal = Removal::new(GROUPS, &group).of(self.id());
         match self.registry().unregister(removal).await {
             Ok(entry) => {
-                let after = self.joins(&group);
+                let after = self.join_count(&group);
                 if entry.process != self.id() || after + 1 != before {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
                     self.fail("a leave ends one join", detail);
@@ -314,14 +309,12 @@ fn count(metadata: &Metadata) -> i64 {
 impl Client {
     /// Replaces the metadata of a name, with or without requiring this client to be the
     /// holder.
-    pub(super) async fn update(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
-        let wanted = command.metadata();
+    pub(super) async fn update(&self, target: Target, wanted: Metadata, as_holder: bool) {
+        let Target { scope, name } = target;
         let before = self.entry(scope, &name);
-        let revision = MetadataUpdate::Replace(wanted.clone());
-        let mut update = Update::new(scope, &name, revision);
-        if self.owner_only || command.variant().is_multiple_of(2) {
+        let change = MetadataUpdate::Replace(wanted.clone());
+        let mut update = Update::new(scope, &name, change);
+        if self.owner_only || as_holder {
             update = update.of(self.id());
         }
         let must_hold = update.process.is_some();
@@ -338,24 +331,21 @@ impl Client {
 
     /// Runs a compare-and-set on a name's metadata, expecting either the current value or
     /// one that it never had.
-    pub(super) async fn compare_and_set(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
-        let wanted = command.metadata();
+    pub(super) async fn compare_and_set(&self, target: Target, wanted: Metadata, is_stale: bool) {
+        let Target { scope, name } = target;
         let Some(before) = self.entry(scope, &name) else {
             return;
         };
-        let stale = command.variant().is_multiple_of(3);
-        let expected = if stale {
+        let expected = if is_stale {
             before.metadata.clone().with("never", true)
         } else {
             before.metadata.clone()
         };
-        let revision = MetadataUpdate::CompareAndSet(expected, wanted.clone());
+        let change = MetadataUpdate::CompareAndSet(expected, wanted.clone());
         let by = Some(before.process);
-        let update = Update::new(scope, &name, revision).by(by);
+        let update = Update::new(scope, &name, change).by(by);
         match self.registry().update(update).await {
-            Ok(_) if stale => {
+            Ok(_) if is_stale => {
                 let detail = format!("{scope}:{name} was swapped, but was {}", before.metadata);
                 self.fail("a swap compares first", detail);
             }
@@ -363,7 +353,7 @@ impl Client {
             Err(RegistryError::Changed { actual, .. }) => {
                 // On a single thread with no await point, no other write can have
                 // intervened.
-                if !stale {
+                if !is_stale {
                     let detail = format!("{scope}:{name} is {actual}, not {}", before.metadata);
                     self.fail("a swap succeeds if it may", detail);
                 }
@@ -374,9 +364,8 @@ impl Client {
     }
 
     /// Increments a counter in a name's metadata, regardless of its holder.
-    pub(super) async fn increment(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
+    pub(super) async fn increment(&self, target: Target) {
+        let Target { scope, name } = target;
         let before = self.entry(scope, &name);
         let add = |metadata: &Metadata| metadata.clone().with(COUNT, count(metadata) + 1);
         let by = before.as_ref().map(|entry| entry.process);
@@ -453,24 +442,28 @@ impl Client {
 /// Timeout for locking a name.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(400);
 
+/// Returns the message that clients send to each other.
+fn message(intended_for: Option<u64>) -> Request {
+    Request {
+        command: Command::Receive { intended_for },
+        query_seed: intended_for.unwrap_or(0),
+    }
+}
+
 impl Client {
     /// Sends a message to the holder of a name, either a client's private name or a
     /// contended one.
-    pub(super) fn send(&self, command: Command) {
-        let is_private = command.variant().is_multiple_of(2);
-        let (scope, name) = if is_private {
-            (
-                SERVICES,
-                private_name(self.id().node, command.variant() / 2 % 4),
-            )
-        } else {
-            (command.scope(), command.name())
+    pub(super) fn send(&self, recipient: Recipient) {
+        let is_private = matches!(recipient, Recipient::Client(_));
+        let (scope, name) = match recipient {
+            Recipient::Client(client) => (SERVICES, private_name(self.id().node, client)),
+            Recipient::Holder(target) => (target.scope, target.name),
         };
         let entry = self.entry(scope, &name);
-        let value = entry.as_ref().map_or(0, |entry| entry.process.local);
-        let action = Action::Receive;
-        let sent = self.registry().via::<Command>(scope, &name);
-        let sent = sent.try_send(Command { action, value });
+        let holder = entry.as_ref().map(|entry| entry.process.local);
+        let via = self.registry().via::<Request>(scope, &name);
+        let sent = via.try_send(message(holder));
+
         let must_arrive = is_private || entry.as_ref().is_some_and(|entry| entry.handle.is_some());
         let is_valid = match &sent {
             // Delivery fails if the mailbox is full or its process is exiting.
@@ -503,12 +496,13 @@ impl Client {
     }
 
     /// Checks that a message sent by name or to a group reached the intended process.
-    pub(super) fn receive(&self, command: Command) {
-        if command.value != 0 && command.value != self.id().local {
+    pub(super) fn receive(&self, intended_for: Option<u64>) {
+        if let Some(process) = intended_for
+            && process != self.id().local
+        {
             let detail = format!(
-                "{} received a message intended for process {}",
-                self.id(),
-                command.value
+                "{} received a message intended for process {process}",
+                self.id()
             );
             self.reader
                 .fail("a message reaches the holder of the name", detail);
@@ -516,15 +510,9 @@ impl Client {
     }
 
     /// Sends a message to all members of a group.
-    pub(super) fn dispatch(&self, command: Command) {
-        let group = command.group();
-        let members = self.reader.members(&group);
-        let action = Action::Receive;
-        let value = 0;
-        let deliveries = match self
-            .registry()
-            .dispatch(GROUPS, &group, &Command { action, value })
-        {
+    pub(super) fn dispatch(&self, group: &Label) {
+        let members = self.reader.members(group);
+        let deliveries = match self.registry().dispatch(GROUPS, group, &message(None)) {
             Ok(deliveries) => deliveries,
             Err(error) => return self.reader.fail("a dispatch to a group succeeds", error),
         };
@@ -554,8 +542,7 @@ impl Client {
     }
 
     /// Locks a name for a while and checks mutual exclusion.
-    pub(super) async fn lock(&self, command: Command) {
-        let name = command.name();
+    pub(super) async fn lock(&self, name: Label, hold_for: Duration) {
         let locked = self.registry().lock(SERVICES, &name, LOCK_TIMEOUT).await;
         let _guard = match locked {
             Ok(guard) => guard,
@@ -570,7 +557,6 @@ impl Client {
             );
             return self.reader.fail("a lock has one holder", detail);
         };
-        let time = Duration::from_millis(command.variant() % 150);
-        self.context.runtime().sleep(time).await;
+        self.context.runtime().sleep(hold_for).await;
     }
 }

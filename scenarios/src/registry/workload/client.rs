@@ -9,7 +9,7 @@ use steadfast::runtime::{Clock as _, NodeId};
 use steadfast_sim::SimRuntime;
 
 use super::backend_switch::CONSISTENT;
-use super::command::{Action, Command};
+use super::command::{Command, Request};
 use super::edge_cases::EdgeCases;
 use super::fixture::Fixture;
 use super::reader::Reader;
@@ -35,7 +35,7 @@ pub(super) struct Client {
     /// The client's private name.
     private_name: Label,
     /// The address on which the client receives commands.
-    pub(super) address: Address<Command>,
+    pub(super) address: Address<Request>,
 }
 
 impl Client {
@@ -94,34 +94,53 @@ impl Client {
     }
 
     /// Executes a command. Returns an exit reason if the client should exit.
-    async fn execute(&self, command: Command) -> Option<ExitReason> {
-        match command.action {
-            Action::Register => self.register(command).await,
-            Action::Unregister => self.unregister(command).await,
-            Action::Update => self.update(command).await,
-            Action::CompareAndSet => self.compare_and_set(command).await,
-            Action::Increment => self.increment(command).await,
-            Action::Join => self.join(command).await,
-            Action::Leave => self.leave(command).await,
-            Action::RegisterAll => self.register_all(command).await,
-            Action::RegisterMany => self.register_many(command).await,
-            Action::UnregisterMatching => self.unregister_matching(command).await,
-            Action::UnregisterAny => self.unregister_any(command).await,
-            Action::Clear => self.clear().await,
-            Action::Query => {}
-            Action::Send => self.send(command),
-            Action::Dispatch => self.dispatch(command),
-            Action::Lock => self.lock(command).await,
-            Action::Invalid => EdgeCases(self).invalid_requests(command).await,
-            Action::SetMeta => EdgeCases(self).set_meta(command).await,
-            Action::Await => EdgeCases(self).wait_for(command).await,
-            Action::SmallRegistry => EdgeCases(self).small_registry(command).await,
-            Action::Receive => self.receive(command),
-            Action::Panic => panic!("told to panic"),
-            Action::Quit => return Some(ExitReason::Normal),
+    async fn execute(&self, request: Request) -> Option<ExitReason> {
+        let edge_cases = EdgeCases { client: self };
+        match request.command {
+            Command::Register(target, metadata) => self.register(target, metadata).await,
+            Command::RegisterAll {
+                scope,
+                names,
+                metadata,
+            } => self.register_all(scope, &names, metadata).await,
+            Command::RegisterMany { count, metadata } => self.register_many(count, metadata).await,
+            Command::Unregister(target) => self.unregister(target).await,
+            Command::UnregisterMatching { scope } => self.unregister_matching(scope).await,
+            Command::UnregisterAny(target) => self.unregister_any(target).await,
+            Command::Update {
+                target,
+                metadata,
+                as_holder,
+            } => self.update(target, metadata, as_holder).await,
+            Command::CompareAndSet {
+                target,
+                metadata,
+                is_stale,
+            } => self.compare_and_set(target, metadata, is_stale).await,
+            Command::Increment(target) => self.increment(target).await,
+            Command::Join(group, metadata) => self.join(group, metadata).await,
+            Command::Leave(group) => self.leave(group).await,
+            Command::CloseScope => self.close_scope().await,
+            // Every command is followed by a query.
+            Command::Query => {}
+            Command::Send(recipient) => self.send(recipient),
+            Command::Dispatch(group) => self.dispatch(&group),
+            Command::Receive { intended_for } => self.receive(intended_for),
+            Command::Lock { name, hold_for } => self.lock(name, hold_for).await,
+            Command::InvalidRequests { input, unused_id } => {
+                edge_cases.invalid_requests(input, unused_id).await;
+            }
+            Command::SetMeta { field, value } => edge_cases.set_meta(field, value).await,
+            Command::AwaitName(target, timeout) => edge_cases.await_name(target, timeout).await,
+            Command::FillSmallRegistry { is_partitioned } => {
+                edge_cases.fill_small_registry(is_partitioned).await;
+            }
+            Command::Panic => panic!("told to panic"),
+            Command::Exit => return Some(ExitReason::Normal),
         }
+
         self.check_private_name();
-        self.reader.read_random(command.value, &[self.id()]);
+        self.reader.read_random(request.query_seed, &[self.id()]);
         None
     }
 }
@@ -130,28 +149,28 @@ impl Client {
 pub(super) async fn run_client(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,
-    client: u64,
+    index: u64,
     owner_only: bool,
 ) -> ExitReason {
     let fixture = context.runtime().shared_state::<Fixture>();
     let (address, mut mailbox) = context.mailbox(16, FullPolicy::Reject);
     let node = context.id().node;
-    let this = Client {
+    let client = Client {
         reader: Reader::new(registry),
         owner_only,
         is_synchronous: fixture.shared_kind(node) != Some(CONSISTENT),
-        private_name: private_name(node, client),
+        private_name: private_name(node, index),
         address: address.clone(),
         context,
     };
-    this.register_private_name().await;
-    fixture.add_client(client, this.id(), address);
-    this.context.ready();
+    client.register_private_name().await;
+    fixture.add_client(index, client.id(), address);
+    client.context.ready();
     loop {
-        match this.context.next(&mut mailbox).await {
-            Next::Message(command) => {
-                if let Some(end) = this.execute(command).await {
-                    return end;
+        match client.context.next(&mut mailbox).await {
+            Next::Message(request) => {
+                if let Some(reason) = client.execute(request).await {
+                    return reason;
                 }
             }
             Next::Signal(Signal::Exit { reason, .. }) => return reason,

@@ -1,7 +1,6 @@
 //! Less common client operations: invalid requests, registry-wide metadata, waiting for a
 //! name, and a small private registry.
 
-use std::ops::Deref;
 use std::time::Duration;
 
 use steadfast::Label;
@@ -14,7 +13,7 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::SimRuntime;
 
 use super::client::Client;
-use super::command::Command;
+use super::command::{InvalidInput, Target};
 use super::fixture::Fixture;
 use super::setup::{GROUPS, SERVICES};
 use crate::common::ensure;
@@ -23,37 +22,36 @@ use crate::common::ensure;
 const CAPACITY: usize = 3;
 
 /// The less common operations of a client.
-pub(super) struct EdgeCases<'a>(pub(super) &'a Client);
-
-impl Deref for EdgeCases<'_> {
-    type Target = Client;
-
-    fn deref(&self) -> &Client {
-        self.0
-    }
+pub(super) struct EdgeCases<'a> {
+    pub(super) client: &'a Client,
 }
 
 impl EdgeCases<'_> {
     fn ensure(&self, holds: bool, invariant: &str, detail: impl std::fmt::Debug) {
-        ensure(self.context.runtime(), holds, invariant, detail);
+        ensure(self.client.context.runtime(), holds, invariant, detail);
     }
 
     /// Makes invalid requests, and checks that they are rejected without effect.
-    pub(super) async fn invalid_requests(&self, command: Command) {
-        let me = self.id();
-        let registry = self.registry();
+    pub(super) async fn invalid_requests(&self, input: InvalidInput, unused_id: u64) {
+        let me = self.client.id();
+        let registry = self.client.registry();
         let before = registry.held_by(me);
         let own = |name: &str| Registration::new(SERVICES, name, me);
         let long = "x".repeat(RegistryKey::LEN_MAX + 1);
-        let invalid = ["", "a/", long.as_str()];
-        let invalid = invalid[command.variant() as usize % invalid.len()];
+        let invalid = match input {
+            InvalidInput::Empty => "",
+            InvalidInput::Malformed => "a/",
+            InvalidInput::TooLarge => long.as_str(),
+        };
         let result = registry.register(own(invalid)).await;
         let is_valid = matches!(result, Err(RegistryError::InvalidKey { .. }));
         self.ensure(is_valid, "a name is one that can be", result);
+
         let removal = Removal::new(SERVICES, invalid).of(me);
         let result = registry.unregister(removal).await;
         let is_valid = matches!(result, Err(RegistryError::InvalidKey { .. }));
         self.ensure(is_valid, "a name is one that can be", result);
+
         let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX + 1));
         let metadata = [Metadata::new().with("", true), heavy];
         for metadata in metadata {
@@ -67,57 +65,65 @@ impl EdgeCases<'_> {
             let is_valid = matches!(result, Err(RegistryError::InvalidMetadata { .. }));
             self.ensure(is_valid, "metadata are what they may be", result.is_ok());
         }
-        self.invalid_processes(command).await;
-        self.invalid_queries(command);
+        self.invalid_processes(unused_id).await;
+        self.invalid_queries(input);
         let result = registry.open_scope(SERVICES, Keys::Duplicate).await;
         let is_valid = matches!(result, Err(RegistryError::ScopeExists { .. }));
         self.ensure(is_valid, "a scope keeps its keys", result);
+
         let again = registry.open_scope(SERVICES, Keys::Unique).await;
         self.ensure(
-            again.is_ok() || !self.is_synchronous,
+            again.is_ok() || !self.client.is_synchronous,
             "an open scope is open",
             again,
         );
         let after = registry.held_by(me);
         // Other clients may remove names while a call is waiting.
-        let same = after == before || !self.is_synchronous;
+        let same = after == before || !self.client.is_synchronous;
         self.ensure(same, "what is refused changes nothing", (before, after));
     }
 
     /// Checks that registrations for remote and dead processes are rejected.
-    async fn invalid_processes(&self, command: Command) {
-        let mut elsewhere = self.id();
+    async fn invalid_processes(&self, unused_id: u64) {
+        let mut elsewhere = self.client.id();
         elsewhere.node = NodeId(elsewhere.node.0 + 1);
-        let mut ended = self.id();
-        ended.local = u64::MAX - command.value;
+        let mut ended = self.client.id();
+        ended.local = unused_id;
         let register = |process| {
-            self.registry()
+            self.client
+                .registry()
                 .register(Registration::new(SERVICES, "odd/3", process))
         };
         let result = register(elsewhere).await;
         let is_valid = matches!(result, Err(RegistryError::NotLocal { .. }));
         self.ensure(is_valid, "a node registers its own processes", result);
+
         let result = register(ended).await;
         let is_valid = matches!(result, Err(RegistryError::NoProcess { .. }));
         self.ensure(is_valid, "only who lives is registered", result);
     }
 
-    fn invalid_queries(&self, command: Command) {
-        let query = match command.variant() % 3 {
-            0 => Query::all().limit(0),
-            1 => Query::all().is("", 1),
-            _ => (0..=Query::CONDITIONS_MAX).fold(Query::all(), |query, _| query.is("tier", 1)),
+    fn invalid_queries(&self, input: InvalidInput) {
+        let query = match input {
+            InvalidInput::Empty => Query::all().limit(0),
+            InvalidInput::Malformed => Query::all().is("", 1),
+            InvalidInput::TooLarge => {
+                (0..=Query::CONDITIONS_MAX).fold(Query::all(), |query, _| query.is("tier", 1))
+            }
         };
-        let registry = self.registry();
+        let registry = self.client.registry();
         let result = registry.select(SERVICES, &query);
         let is_valid = matches!(result, Err(RegistryError::InvalidQuery { .. }));
         self.ensure(is_valid, "a question makes sense", result);
+
         let result = registry.watch(SERVICES, Query::all().limit(3));
         let is_valid = matches!(result, Err(RegistryError::InvalidQuery { .. }));
         self.ensure(is_valid, "a watch has no limit", result);
+
         let result = registry.whereis(GROUPS, "g0");
         let is_valid = matches!(result, Err(RegistryError::Unsupported { .. }));
         self.ensure(is_valid, "a group has no one holder", result);
+
         let names = registry.names(SERVICES);
         let all = registry.list(SERVICES);
         let expected = all.map(|all| {
@@ -126,17 +132,16 @@ impl EdgeCases<'_> {
                 .collect::<Vec<_>>()
         });
         self.ensure(names == expected, "the names are those of the list", names);
+
         let scopes = registry.scopes();
         let is_valid = scopes.contains(&(SERVICES.into(), Keys::Unique)) && scopes.is_sorted();
         self.ensure(is_valid, "open scopes are listed in order", scopes);
     }
 
     /// Sets or deletes a registry-wide metadata value.
-    pub(super) async fn set_meta(&self, command: Command) {
-        let field = format!("field {}", command.variant() % 3);
-        let registry = self.registry();
+    pub(super) async fn set_meta(&self, field: String, value: Option<i64>) {
+        let registry = self.client.registry();
         let before = registry.meta(&field);
-        let value = (!command.variant().is_multiple_of(4)).then_some(command.value as i64);
         let result = match value {
             Some(value) => registry.put_meta(field.as_str(), value).await,
             None => registry.delete_meta(&field).await,
@@ -144,7 +149,7 @@ impl EdgeCases<'_> {
         let after = registry.meta(&field);
         let expected = (Ok(before), value.map(Into::into));
         if (&result, &after) != (&expected.0, &expected.1) {
-            self.fail(
+            self.client.fail(
                 "a value is what was put last",
                 format!("{field}: {result:?}, {after:?}, not {expected:?}"),
             );
@@ -152,12 +157,14 @@ impl EdgeCases<'_> {
     }
 
     /// Waits for a name that is registered or may be registered soon.
-    pub(super) async fn wait_for(&self, command: Command) {
-        let scope = command.scope();
-        let name = command.name();
-        let before = self.entry(scope, &name);
-        let limit = Duration::from_millis(command.variant() % 200);
-        let found = self.registry().await_registered(scope, &name, limit).await;
+    pub(super) async fn await_name(&self, target: Target, timeout: Duration) {
+        let Target { scope, name } = target;
+        let before = self.client.entry(scope, &name);
+        let found = self
+            .client
+            .registry()
+            .await_registered(scope, &name, timeout)
+            .await;
         let is_valid = match (&before, &found) {
             (Some(before), Ok(found)) => found == before,
             (None, Ok(found)) => *found.key.name == *name && *found.key.scope == *scope,
@@ -173,12 +180,13 @@ impl EdgeCases<'_> {
     }
 
     /// Opens a small registry, fills it and drops it.
-    pub(super) async fn small_registry(&self, command: Command) {
-        let fixture = self.context.runtime().shared_state::<Fixture>();
+    pub(super) async fn fill_small_registry(&self, is_partitioned: bool) {
+        let fixture = self.client.context.runtime().shared_state::<Fixture>();
         let name = format!("annex {}", fixture.next_watch());
-        let backend = match command.variant() % 2 {
-            0 => BackendConfig::memory(),
-            _ => BackendConfig::partitioned(2),
+        let backend = if is_partitioned {
+            BackendConfig::partitioned(2)
+        } else {
+            BackendConfig::memory()
         };
         let config = RegistryConfig::new()
             .backend(backend)
@@ -187,7 +195,8 @@ impl EdgeCases<'_> {
             .scope("rooms", Keys::Unique);
         let twice = config.clone().index("tier");
         self.ensure(twice.validate().is_err(), "an index is named once", &twice);
-        let opened = Registry::new(self.registry().node(), name, config).await;
+
+        let opened = Registry::new(self.client.registry().node(), name, config).await;
         let registry = match opened {
             Ok(registry) => registry,
             Err(error) => return self.ensure(false, "a registry opens", error),
@@ -196,7 +205,7 @@ impl EdgeCases<'_> {
     }
 
     async fn fill(&self, registry: &Registry<SimRuntime>) {
-        let me = self.id();
+        let me = self.client.id();
         let name = |number: usize| -> Label { format!("room {number}").into() };
         let register = |number| {
             let metadata = Metadata::new().with("tier", number as i64);
@@ -209,14 +218,17 @@ impl EdgeCases<'_> {
         let result = register(CAPACITY).await;
         let is_valid = matches!(result, Err(RegistryError::LimitReached { .. }));
         self.ensure(is_valid, "there is room up to the limit", result);
+
         let again = register(0).await.map(|result| result.fresh);
         self.ensure(again == Ok(false), "what is held needs no room", again);
+
         let found = registry.select("rooms", &Query::all().is("tier", 1));
         let names = |found: &[RegistryEntry]| -> Vec<ProcessId> {
             found.iter().map(|entry| entry.process).collect()
         };
         let found = found.as_deref().map(names);
         self.ensure(found == Ok(vec![me]), "an index finds what there is", found);
+
         let gone = registry
             .unregister(Removal::new("rooms", name(0)).of(me))
             .await;

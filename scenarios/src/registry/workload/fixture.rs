@@ -11,12 +11,12 @@ use steadfast::registry::{BackendSpec, Registry};
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_sim::SimRuntime;
 
-use super::command::Command;
+use super::command::Request;
 use super::setup::Switches;
 use crate::common::Mutex;
 
 /// The process ID and address of a client.
-type ClientHandle = (ProcessId, Address<Command>);
+type ClientHandle = (ProcessId, Address<Request>);
 
 /// The registries and clients of one run.
 #[derive(Default)]
@@ -59,16 +59,16 @@ impl Fixture {
     }
 
     /// Records a client.
-    pub(crate) fn add_client(&self, client: u64, process: ProcessId, address: Address<Command>) {
+    pub(crate) fn add_client(&self, client: u64, process: ProcessId, address: Address<Request>) {
         self.clients
             .lock()
             .insert((process.node, client), (process, address));
     }
 
-    /// Sends a command to a client. Returns whether its mailbox accepted the command.
-    pub(crate) fn send(&self, node: NodeId, client: u64, command: Command) -> bool {
+    /// Sends a request to a client. Returns whether its mailbox accepted the request.
+    pub(crate) fn send(&self, node: NodeId, client: u64, request: Request) -> bool {
         let address = self.clients.lock().get(&(node, client)).cloned();
-        address.is_some_and(|(_, address)| address.try_send(command).is_ok())
+        address.is_some_and(|(_, address)| address.try_send(request).is_ok())
     }
 
     /// Returns the latest process of a client.

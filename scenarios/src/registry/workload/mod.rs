@@ -3,7 +3,8 @@
 //! - `scenario` builds a scenario, `process_tree` starts its processes, and `convergence` is
 //!   its settle phase. `fixture` is their shared state.
 //! - `setup`, `replicated`, `backend_switch` and `unhealthy_backend` open the registries.
-//! - A `client` executes each `command` of the plan, with `actions` and `edge_cases`.
+//! - `operation` decodes the plan. A `client` executes each resulting `command`, with `actions`
+//!   and `edge_cases`.
 //! - `reader` and `watcher` record the results of each `query` for the checkers.
 
 mod actions;
@@ -13,6 +14,7 @@ mod command;
 mod convergence;
 mod edge_cases;
 mod fixture;
+mod operation;
 mod process_tree;
 mod query;
 mod reader;
@@ -23,7 +25,7 @@ mod unhealthy_backend;
 mod watcher;
 
 pub(crate) use backend_switch::{monitored, switching_to_consistent, switching_to_replicated};
-pub(crate) use command::VALUES;
+pub(crate) use operation::{Action, VALUES};
 pub(crate) use process_tree::ProcessTree;
 pub(crate) use replicated::{replicated, replicated_with, replicated_wrapped};
 pub(crate) use scenario::RegistryScenario;

@@ -9,12 +9,13 @@ use steadfast::registry::{BackendSpec, Keys, RegistryError, SwitchError, SwitchO
 use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{ChildSpec, Restart, SupervisorSpec};
 use steadfast_sim::check::Asked;
-use steadfast_sim::{Operation, Plan, SimRuntime, World};
+use steadfast_sim::{Plan, SimRuntime, World};
 
 use super::backend_switch::CONSISTENT;
 use super::client::run_client;
-use super::command::{Action, Command};
+use super::command::Request;
 use super::fixture::Fixture;
+use super::operation::Step;
 use super::query;
 use super::reader::Reader;
 use super::setup::{Constructor, GROUPS, Opened, SERVICES, Setup, TEST, open_scopes};
@@ -135,41 +136,32 @@ impl ProcessTree {
     }
 }
 
-/// Executes a plan operation. Most actions are sent to one client. `race` makes all clients
-/// of a node register the same name at once, and `rush` does so on all nodes. `kill` kills
-/// one client and `fell` all of them. `vacate` clears a scope. `switch` changes the backend,
-/// `ail` makes it unhealthy and `heal` healthy. Action names are stored in plans and must not
-/// change.
-pub(crate) async fn perform(world: &World, operation: &Operation, clients: u64) {
+/// Performs a step on a node that has `clients` clients.
+pub(super) async fn perform(world: &World, node: NodeId, step: Step, clients: u64) {
     let fixture = world.shared_state::<Fixture>();
-    let node = operation.node;
-    let value = operation.value;
-    let command = |action| Command { action, value };
-    let everywhere = world.plan().topology.ids();
-    let race = |node| {
+    let send_to_node = |node, request: &Request| {
         for client in 0..clients {
-            fixture.send(node, client, command(Action::Register));
+            fixture.send(node, client, request.clone());
         }
     };
-    if &*operation.action == "race" {
-        race(node);
-    } else if &*operation.action == "rush" {
-        everywhere.for_each(race);
-    } else if let Some(action) = Action::parse(&operation.action) {
-        fixture.send(node, command(action).client(clients), command(action));
-    } else if &*operation.action == "kill" {
-        let client = command(Action::Quit).client(clients);
-        tree::kill(world, node, "players", &child("player", client)).await;
-    } else if &*operation.action == "fell" {
-        kill_clients(world, node).await;
-    } else if &*operation.action == "switch" {
-        switch(world, node, value, Duration::from_secs(1)).await;
-    } else if &*operation.action == "vacate" {
-        clear_scope(world, node).await;
-    } else if &*operation.action == "ail" {
-        fixture.set_unhealthy(node, true);
-    } else if &*operation.action == "heal" {
-        fixture.set_unhealthy(node, false);
+
+    match step {
+        Step::SendToClient(client, request) => {
+            fixture.send(node, client, request);
+        }
+        Step::SendToNode(request) => send_to_node(node, &request),
+        Step::SendEverywhere(request) => {
+            for node in world.plan().topology.ids() {
+                send_to_node(node, &request);
+            }
+        }
+        Step::KillClient(client) => {
+            tree::kill(world, node, "players", &child("player", client)).await;
+        }
+        Step::KillAllClients => kill_clients(world, node).await,
+        Step::ClearScope => clear_scope(world, node).await,
+        Step::SwitchBackend(backend) => switch(world, node, backend, Duration::from_secs(1)).await,
+        Step::SetUnhealthy(is_unhealthy) => fixture.set_unhealthy(node, is_unhealthy),
     }
 }
 

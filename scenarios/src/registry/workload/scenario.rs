@@ -6,6 +6,7 @@ use steadfast_sim::check::{Agreement, Exclusive, Reports};
 use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use super::convergence::{converged, settled};
+use super::operation::Step;
 use super::process_tree::{ProcessTree, perform};
 use super::setup::{Constructor, NAMES};
 use crate::common::{Rng, generate_latency, panics};
@@ -63,7 +64,9 @@ async fn drive(world: World, tree: ProcessTree) -> Result<(), TestError> {
     let clients = tree.shape(world.plan().seed).clients;
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        perform(&world, operation, clients).await;
+        if let Some(step) = Step::decode(operation, clients) {
+            perform(&world, operation.node, step, clients).await;
+        }
     }
     Ok(())
 }
