@@ -14,11 +14,11 @@ use steadfast::process::{Context, ExitReason, Node, ProcessId};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Restart};
 use steadfast_sim::check::{BootNote, Boots, ChildFailures, ServiceRules};
-use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Mutex, Rng, fault_profiles, panics};
-use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+use crate::common::{Mutex, PlanAction, Rng, actions, fault_profiles, panics};
+use crate::supervision::workload::{Command, StopBehavior, WorkerAction, Workers, run_worker};
 
 const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
 
@@ -36,9 +36,57 @@ const SERVICES: [(&str, &str, &[&str]); 7] = [
 const MIGRATION: &str = "migration";
 /// A service that sometimes declines to start.
 const WARMUP: &str = "warmup";
-/// Consecutive failed checks that make a service unhealthy, and consecutive successful
-/// checks that make it healthy again.
-const THRESHOLDS: (u32, u32) = (2, 2);
+/// Consecutive failed checks that make a service unhealthy.
+const FAILURES_TO_UNHEALTHY: u32 = 2;
+/// Consecutive successful checks that make a service healthy again.
+const SUCCESSES_TO_HEALTHY: u32 = 2;
+/// Timeout of the driver's calls, which never return if their node crashes.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+actions! {
+    /// An action on the service whose index is the operation's value.
+    enum Action {
+        Worker(WorkerAction),
+        /// Make the service panic, and its next starts fail.
+        FailStarts = "refuse",
+        Degrade = "degrade" | "limit",
+        FailCheck = "fail_check" | "sicken",
+        HangCheck = "hang_check" | "silence",
+        PanicCheck = "panic_check" | "anger",
+        Recover = "recover" | "cure",
+        Restart = "restart",
+        /// Stop all services, provided that a supervisor restarts them.
+        StopAll = "stop",
+    }
+}
+
+/// A decoded action.
+enum Step {
+    Send(Command),
+    FailStarts { count: u64 },
+    SetCondition(Condition),
+    Restart,
+    StopAll,
+}
+
+impl Step {
+    /// Returns `None` if the operation's action is unknown.
+    fn decode(operation: &Operation) -> Option<Self> {
+        Some(match Action::from_name(&operation.action)? {
+            Action::Worker(action) => Self::Send(action.command(Duration::ZERO)),
+            Action::FailStarts => Self::FailStarts {
+                count: 1 + operation.value,
+            },
+            Action::Degrade => Self::SetCondition(Condition::Degraded),
+            Action::FailCheck => Self::SetCondition(Condition::Failing),
+            Action::HangCheck => Self::SetCondition(Condition::Hanging),
+            Action::PanicCheck => Self::SetCondition(Condition::Panicking),
+            Action::Recover => Self::SetCondition(Condition::Good),
+            Action::Restart => Self::Restart,
+            Action::StopAll => Self::StopAll,
+        })
+    }
+}
 
 /// The current result of a service's health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -118,8 +166,8 @@ async fn check_health(
     service: Label,
 ) -> Result<Health, ExitReason> {
     let injected = context.runtime().shared_state::<Injected>();
-    let here = (context.id().node, service.clone());
-    let condition = injected.with(|state| state.conditions.get(&here).copied());
+    let key = (context.id().node, service.clone());
+    let condition = injected.with(|state| state.conditions.get(&key).copied());
     let condition = condition.unwrap_or_default();
     let checked = BootNote::Checked {
         service,
@@ -168,8 +216,8 @@ fn spec() -> BootSpec<SimRuntime> {
             check_health(context, process, checked.clone())
         })
         .limit(Duration::from_millis(50))
-        .failures_to_unhealthy(THRESHOLDS.0)
-        .successes_to_healthy(THRESHOLDS.1);
+        .failures_to_unhealthy(FAILURES_TO_UNHEALTHY)
+        .successes_to_healthy(SUCCESSES_TO_HEALTHY);
         spec = spec.service(
             ServiceSpec::new(phase, child)
                 .depends_on(dependencies.iter().copied())
@@ -187,8 +235,8 @@ fn rules() -> Vec<ServiceRules> {
         phase: (*phase).into(),
         depends_on: dependencies.iter().copied().map(Label::from).collect(),
         transient: *name == MIGRATION,
-        failures_to_unhealthy: THRESHOLDS.0,
-        successes_to_healthy: THRESHOLDS.1,
+        failures_to_unhealthy: FAILURES_TO_UNHEALTHY,
+        successes_to_healthy: SUCCESSES_TO_HEALTHY,
     });
     rules.collect()
 }
@@ -278,16 +326,16 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = rng.between(1, 2) as u32;
     let count = rng.between(3, 25);
     let actions = [
-        "panic",
-        "fail",
-        "refuse",
-        "degrade",
-        "fail_check",
-        "hang_check",
-        "panic_check",
-        "recover",
-        "restart",
-        "stop",
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+        Action::FailStarts,
+        Action::Degrade,
+        Action::FailCheck,
+        Action::HangCheck,
+        Action::PanicCheck,
+        Action::Recover,
+        Action::Restart,
+        Action::StopAll,
     ];
     let services = SERVICES.len() as u64;
     let nodes = plan.topology.nodes;
@@ -439,49 +487,39 @@ async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let (name, ..) = SERVICES[operation.value as usize % SERVICES.len()];
-        let here = (operation.node, Label::from(name));
+        let key = (operation.node, Label::from(name));
         let boot = injected.with(|state| state.boots.get(&operation.node).cloned());
         if let Some(boot) = &boot {
             note_status(&world, operation.node, boot);
         }
-        let condition = match &*operation.action {
-            "refuse" => {
-                injected.with(|state| state.start_failures.insert(here, 1 + operation.value));
-                workers.send(operation.node, name, Command::Panic);
-                continue;
-            }
-            "stop" => {
-                if let Some(boot) = boot.filter(|_| first_boot(world.plan().seed).0) {
-                    let limit = Duration::from_secs(3);
-                    world.within(limit, boot.stop(limit)).await;
-                }
-                continue;
-            }
-            "restart" => {
-                // The call never returns if the node crashes.
-                if let Some(boot) = boot {
-                    let limit = Duration::from_secs(3);
-                    world
-                        .within(limit, restart(&boot, name))
-                        .await
-                        .transpose()?;
-                }
-                continue;
-            }
-            // The second name of each action is an alias that older capsules use.
-            "degrade" | "limit" => Condition::Degraded,
-            "fail_check" | "sicken" => Condition::Failing,
-            "hang_check" | "silence" => Condition::Hanging,
-            "panic_check" | "anger" => Condition::Panicking,
-            "recover" | "cure" => Condition::Good,
-            action => {
-                if let Some(command) = Command::parse(action, 0) {
-                    workers.send(operation.node, name, command);
-                }
-                continue;
-            }
+
+        let Some(step) = Step::decode(operation) else {
+            continue;
         };
-        injected.with(|state| state.conditions.insert(here, condition));
+        match step {
+            Step::Send(command) => {
+                workers.send(operation.node, name, command);
+            }
+            Step::FailStarts { count } => {
+                injected.with(|state| state.start_failures.insert(key, count));
+                workers.send(operation.node, name, Command::Panic);
+            }
+            Step::SetCondition(condition) => {
+                injected.with(|state| state.conditions.insert(key, condition));
+            }
+            Step::Restart => {
+                if let Some(boot) = boot {
+                    let result = world.within(CALL_TIMEOUT, restart(&boot, name)).await;
+                    result.transpose()?;
+                }
+            }
+            Step::StopAll => {
+                let (is_nested, _) = first_boot(world.plan().seed);
+                if is_nested && let Some(boot) = boot {
+                    world.within(CALL_TIMEOUT, boot.stop(CALL_TIMEOUT)).await;
+                }
+            }
+        }
     }
     Ok(())
 }

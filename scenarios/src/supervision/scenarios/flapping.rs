@@ -15,7 +15,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
 use crate::common::{Rng, fault_profiles, panics};
-use crate::supervision::workload::{StopBehavior, run_worker, send_commands};
+use crate::supervision::workload::{StopBehavior, WorkerAction, run_worker, send_commands};
 
 /// Number of agents under one supervisor.
 const AGENTS: u64 = 8;
@@ -61,7 +61,8 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = 1;
     let flapper = rng.between(0, AGENTS - 1);
     let count = rng.between(5, 30);
-    plan.operations = rng.operations(count, Duration::from_secs(8), 1, &["panic", "fail"], 1);
+    let actions = [WorkerAction::Panic, WorkerAction::Fail];
+    plan.operations = rng.operations(count, Duration::from_secs(8), 1, &actions, 1);
     for operation in &mut plan.operations {
         operation.value = flapper;
     }

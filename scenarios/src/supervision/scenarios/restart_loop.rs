@@ -14,12 +14,16 @@ use crate::common::tree::{self, one_for_one, start_top};
 use crate::common::{Mutex, Rng, fault_profiles, panics};
 use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
 
+/// The only action: the child panics, and the operation's value is the number of its following
+/// starts that fail.
+const FAIL_STARTS: &str = "trip";
+
 /// Number of upcoming starts that fail, per node.
 #[derive(Default)]
 struct StartFailures(Mutex<SortedMap<NodeId, Arc<AtomicU64>>>);
 
 impl StartFailures {
-    fn of(&self, node: NodeId) -> Arc<AtomicU64> {
+    fn on_node(&self, node: NodeId) -> Arc<AtomicU64> {
         let mut nodes = self.0.lock();
         nodes.entry(node).or_default().clone()
     }
@@ -30,7 +34,7 @@ async fn failing_worker(context: Context<SimRuntime>) -> ExitReason {
     let left = context
         .runtime()
         .shared_state::<StartFailures>()
-        .of(context.id().node);
+        .on_node(context.id().node);
     let failures = left.load(Ordering::Relaxed);
     if failures > 0 {
         left.store(failures - 1, Ordering::Relaxed);
@@ -80,7 +84,7 @@ fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "loop");
     plan.topology.nodes = 1;
     let count = rng.between(1, 6);
-    plan.operations = rng.operations(count, Duration::from_secs(8), 1, &["trip"], 12);
+    plan.operations = rng.operations(count, Duration::from_secs(8), 1, &[FAIL_STARTS], 12);
     // Clock faults only: a paused or crashed node cannot respond.
     plan.episodes = fault_profiles::clocks(plan);
 }
@@ -91,7 +95,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     let runtime = node.runtime();
     runtime
         .shared_state::<StartFailures>()
-        .of(runtime.node())
+        .on_node(runtime.node())
         .store(0, Ordering::Relaxed);
     let failing_worker = ChildSpec::worker("stubborn", failing_worker)
         .trap_exit(true)
@@ -124,7 +128,9 @@ async fn drive(world: World) -> Result<(), TestError> {
     let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let failures = world.shared_state::<StartFailures>().of(operation.node);
+        let failures = world
+            .shared_state::<StartFailures>()
+            .on_node(operation.node);
         failures.store(operation.value, Ordering::Relaxed);
         workers.send(operation.node, "stubborn", Command::Panic);
         // Management calls must complete during the restart loop.

@@ -12,11 +12,21 @@ use steadfast::supervision::{
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
-use crate::common::{Rng, fault_profiles, panics};
-use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+use crate::common::{PlanAction, Rng, actions, fault_profiles, panics};
+use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, run_worker};
 
 const GROUPS: [&str; 2] = ["front", "back"];
 const ACTORS: u64 = 4;
+/// Time for which a blocked worker ignores messages and signals.
+const BLOCK_TIME: Duration = Duration::from_millis(200);
+
+actions! {
+    /// An action on the worker that the operation's value selects, or on its group.
+    enum Action {
+        Worker(WorkerAction),
+        RestartGroup = "cycle",
+    }
+}
 
 fn actor(group: &str, index: u64) -> Label {
     format!("{group}{index}").into()
@@ -57,7 +67,7 @@ fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
 
 /// Stops and restarts a group. Only a timeout is a failure: any other error is a race that
 /// is visible to the caller.
-async fn cycle(top: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), String> {
+async fn restart_group(top: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), String> {
     if let Err(TerminateChildError::Call(error @ SupervisorCallError::TimedOut { .. })) =
         top.terminate_child(group).await
     {
@@ -67,6 +77,7 @@ async fn cycle(top: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), Strin
     drop(top.restart_child(group).await);
     Ok(())
 }
+
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
@@ -84,7 +95,15 @@ fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "shutdown");
     plan.topology.nodes = 1;
     let count = rng.between(10, 60);
-    let actions = ["panic", "fail", "leave", "deafen", "cycle", "panic", "fail"];
+    let actions = [
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+        Action::Worker(WorkerAction::Exit),
+        Action::Worker(WorkerAction::Block),
+        Action::RestartGroup,
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+    ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 2 * ACTORS);
     plan.episodes = fault_profiles::clocks(plan);
 }
@@ -103,12 +122,16 @@ async fn drive(world: World) -> Result<(), TestError> {
         world.sleep_until(operation.at).await;
         let group = GROUPS[(operation.value / ACTORS) as usize % GROUPS.len()];
         let name = actor(group, operation.value % ACTORS);
-        if &*operation.action == "cycle" {
-            if let Some(top) = top_supervisor(&world, operation.node) {
-                cycle(&top, group).await?;
+        match Action::from_name(&operation.action) {
+            Some(Action::Worker(action)) => {
+                workers.send(operation.node, &name, action.command(BLOCK_TIME));
             }
-        } else if let Some(command) = Command::parse(&operation.action, 200) {
-            workers.send(operation.node, &name, command);
+            Some(Action::RestartGroup) => {
+                if let Some(top) = top_supervisor(&world, operation.node) {
+                    restart_group(&top, group).await?;
+                }
+            }
+            None => {}
         }
     }
     Ok(())

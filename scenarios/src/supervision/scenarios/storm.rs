@@ -10,8 +10,16 @@ use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, Super
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{self, one_for_one, start_top};
-use crate::common::{Rng, fault_profiles, panics};
-use crate::supervision::workload::{Command, StopBehavior, Workers, run_worker};
+use crate::common::{PlanAction, Rng, actions, fault_profiles, panics};
+use crate::supervision::workload::{StopBehavior, WorkerAction, Workers, run_worker};
+
+actions! {
+    /// An action on the child whose index is the operation's value.
+    enum Action {
+        Worker(WorkerAction),
+        Kill = "kill",
+    }
+}
 
 /// The parameters of the group, generated from the seed independently of the operations.
 struct Shape {
@@ -108,7 +116,14 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = nodes;
     let count = rng.between(4, 40);
     let actions = [
-        "panic", "fail", "panic", "fail", "leave", "withdraw", "deafen", "kill",
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+        Action::Worker(WorkerAction::Exit),
+        Action::Worker(WorkerAction::Shutdown),
+        Action::Worker(WorkerAction::Block),
+        Action::Kill,
     ];
     plan.operations = rng.operations(
         count,
@@ -140,10 +155,13 @@ async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let name = actor(operation.value);
-        if &*operation.action == "kill" {
-            tree::kill(&world, operation.node, "group", &name).await;
-        } else if let Some(command) = Command::parse(&operation.action, operation.value * 50) {
-            workers.send(operation.node, &name, command);
+        match Action::from_name(&operation.action) {
+            Some(Action::Worker(action)) => {
+                let block_for = Duration::from_millis(operation.value * 50);
+                workers.send(operation.node, &name, action.command(block_for));
+            }
+            Some(Action::Kill) => tree::kill(&world, operation.node, "group", &name).await,
+            None => {}
         }
     }
     Ok(())

@@ -15,7 +15,7 @@ use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 use crate::common::Rng;
 use crate::common::tree::{one_for_one, start_top};
-use crate::supervision::workload::{StopBehavior, run_worker, send_commands};
+use crate::supervision::workload::{StopBehavior, WorkerAction, run_worker, send_commands};
 
 /// Number of children.
 const CHILDREN: u64 = 4;
@@ -313,7 +313,7 @@ fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "flaw");
     plan.topology.nodes = 1;
     let count = rng.between(1, 8);
-    let actions = ["panic", "fail"];
+    let actions = [WorkerAction::Panic, WorkerAction::Fail];
     let singles = rng.operations(count, Duration::from_secs(9), 1, &actions, CHILDREN);
     for single in singles {
         // Occasionally a sibling fails at the same instant.

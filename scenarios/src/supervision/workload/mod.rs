@@ -16,6 +16,6 @@ pub(crate) use checked_mailbox::{
 };
 pub(crate) use supervisor_client::{SupervisorClient, limit_rules};
 pub(crate) use worker::{
-    Command, StopBehavior, Workers, call_own_supervisor, execute_commands, run_worker,
-    send_commands,
+    Command, StopBehavior, WorkerAction, Workers, call_own_supervisor, execute_commands,
+    run_worker, send_commands,
 };

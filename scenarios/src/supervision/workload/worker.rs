@@ -11,9 +11,9 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::common::Mutex;
 use crate::common::panics::PanicOnDrop;
 use crate::common::tree::local_top_supervisor;
+use crate::common::{Mutex, PlanAction, actions};
 
 /// A command for a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,17 +32,28 @@ pub(crate) enum Command {
     StopItself,
 }
 
-impl Command {
-    /// Parses the action name of a plan operation.
-    pub(crate) fn parse(action: &str, value: u64) -> Option<Self> {
-        match action {
-            "panic" => Some(Self::Panic),
-            "fail" => Some(Self::Fail),
-            "leave" => Some(Self::Exit),
-            "withdraw" => Some(Self::Shutdown),
-            "stop_itself" => Some(Self::StopItself),
-            "deafen" => Some(Self::Block(Duration::from_millis(value))),
-            _ => None,
+actions! {
+    /// The actions that send a [`Command`] to a worker.
+    pub(crate) enum WorkerAction {
+        Panic = "panic",
+        Fail = "fail",
+        Exit = "leave",
+        Shutdown = "withdraw",
+        Block = "deafen",
+        StopItself = "stop_itself",
+    }
+}
+
+impl WorkerAction {
+    /// Returns the command for this action. `block_for` applies only to [`Self::Block`].
+    pub(crate) const fn command(self, block_for: Duration) -> Command {
+        match self {
+            Self::Panic => Command::Panic,
+            Self::Fail => Command::Fail,
+            Self::Exit => Command::Exit,
+            Self::Shutdown => Command::Shutdown,
+            Self::Block => Command::Block(block_for),
+            Self::StopItself => Command::StopItself,
         }
     }
 }
@@ -182,7 +193,8 @@ pub(crate) async fn send_commands(world: World, name: fn(u64) -> Label) -> Resul
     let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        if let Some(command) = Command::parse(&operation.action, 0) {
+        if let Some(action) = WorkerAction::from_name(&operation.action) {
+            let command = action.command(Duration::ZERO);
             workers.send(operation.node, &name(operation.value), command);
         }
     }

@@ -1,6 +1,8 @@
 //! Exercises the whole supervisor API while children fail, start slowly or decline to
 //! start. Specs and responses are recorded as notes and checked against the trace.
 
+mod operation;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +11,7 @@ use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::process::{Context, ExitReason, Node};
-use steadfast::runtime::{Clock as _, Entropy as _};
+use steadfast::runtime::{Clock as _, Entropy as _, NodeId};
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildSpec, DynamicSupervisorFlags, DynamicSupervisorSpec, Restart,
     RestartLimit, ShutdownPolicy, Strategy, SupervisorFlags, SupervisorRef, SupervisorSpec,
@@ -18,12 +20,15 @@ use steadfast_sim::check::{
     BackoffRules, ChildFailures, ChildRules, Significance, SupervisorAnswer, SupervisorNote,
     SupervisorRules, Supervisors,
 };
-use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
+use self::operation::{
+    Action, GroupAction, GroupCall, Job, JobOutcome, PoolAction, PoolCall, Step,
+};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{Rng, fault_profiles, panics};
 use crate::supervision::workload::{
-    Command, StopBehavior, SupervisorClient, Workers, call_own_supervisor, execute_commands,
+    StopBehavior, SupervisorClient, WorkerAction, Workers, call_own_supervisor, execute_commands,
     invalid_specs, limit_rules, run_worker,
 };
 
@@ -299,34 +304,34 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = 1;
     let count = rng.between(20, 90);
     let actions = [
-        "panic",
-        "fail",
-        "leave",
-        "withdraw",
-        "kill",
-        "panic",
-        "fail",
-        "leave",
-        "stop_itself",
-        "start",
-        "restart",
-        "restart_group",
-        "terminate",
-        "delete",
-        "which_children",
-        "which_child",
-        "count",
-        "find",
-        "reconfigure",
-        "upgrade",
-        "stop",
-        "start_in_pool",
-        "start_in_pool",
-        "end_in_pool",
-        "terminate_in_pool",
-        "look_into_pool",
-        "reconfigure_pool",
-        "stop_pool",
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+        Action::Worker(WorkerAction::Exit),
+        Action::Worker(WorkerAction::Shutdown),
+        Action::Group(GroupAction::KillChild),
+        Action::Worker(WorkerAction::Panic),
+        Action::Worker(WorkerAction::Fail),
+        Action::Worker(WorkerAction::Exit),
+        Action::Worker(WorkerAction::StopItself),
+        Action::Group(GroupAction::StartChild),
+        Action::Group(GroupAction::RestartChild),
+        Action::Group(GroupAction::RestartGroup),
+        Action::Group(GroupAction::TerminateChild),
+        Action::Group(GroupAction::DeleteChild),
+        Action::Group(GroupAction::WhichChildren),
+        Action::Group(GroupAction::WhichChild),
+        Action::Group(GroupAction::CountChildren),
+        Action::Group(GroupAction::FindSupervisor),
+        Action::Group(GroupAction::Reconfigure),
+        Action::Group(GroupAction::Upgrade),
+        Action::Group(GroupAction::Stop),
+        Action::Pool(PoolAction::StartChild),
+        Action::Pool(PoolAction::StartChild),
+        Action::Pool(PoolAction::EndChild),
+        Action::Pool(PoolAction::TerminateChild),
+        Action::Pool(PoolAction::CountChildren),
+        Action::Pool(PoolAction::Reconfigure),
+        Action::Pool(PoolAction::Stop),
     ];
     plan.operations = rng.operations(count, Duration::from_secs(9), 1, &actions, 1_000);
     plan.episodes = fault_profiles::clocks(plan);
@@ -394,9 +399,12 @@ async fn drive(world: World) -> Result<(), TestError> {
         Box::pin(async move {
             let plan = world.plan().clone();
             let group = Group::of(plan.seed);
+            let pool = pool_flags(plan.seed);
             for operation in plan.operations.iter().skip(caller).step_by(CALLERS) {
                 world.sleep_until(operation.at).await;
-                perform(&world, &group, operation).await;
+                if let Some(step) = Step::decode(operation, &group, pool) {
+                    perform(&world, operation.node, step).await;
+                }
             }
         })
     });
@@ -412,51 +420,50 @@ async fn drive(world: World) -> Result<(), TestError> {
     .await
 }
 
-async fn perform(world: &World, group: &Group, operation: &Operation) {
-    let workers = world.shared_state::<Workers>();
-    let value = operation.value;
-    let child = &group.children[value as usize % CHILDREN.len()];
-    if let Some(command) = Command::parse(&operation.action, value % 400) {
-        let nested = value.is_multiple_of(9);
-        let id = if nested { "nested1" } else { child.id };
-        workers.send(operation.node, id, command);
-        return;
-    }
-    let Some(top) = top_supervisor(world, operation.node) else {
-        return;
-    };
+async fn perform(world: &World, node: NodeId, step: Step<'_>) {
     let client = SupervisorClient::new(world, QUERY_TIMEOUT);
-    if operation.action.ends_with("pool") {
-        call_pool(client, &top, operation, world.plan().seed).await;
-    } else if let Some(supervisor) = client.child_supervisor(&top, GROUP).await {
-        call_group(world, client, &supervisor, (group, child), operation).await;
+    match step {
+        Step::Send { worker, command } => {
+            world.shared_state::<Workers>().send(node, worker, command);
+        }
+        Step::CallGroup {
+            call,
+            child,
+            timeout,
+        } => {
+            if let Some(top) = top_supervisor(world, node)
+                && let Some(group) = client.child_supervisor(&top, GROUP).await
+            {
+                call_group(world, &group, call, child, timeout).await;
+            }
+        }
+        Step::CallPool(call) => {
+            if let Some(top) = top_supervisor(world, node) {
+                call_pool(client, &top, call).await;
+            }
+        }
     }
 }
 
 async fn call_group(
     world: &World,
-    client: SupervisorClient<'_>,
-    to: &SupervisorRef<SimRuntime>,
-    (group, child): (&Group, &Child),
-    operation: &Operation,
+    group: &SupervisorRef<SimRuntime>,
+    call: GroupCall,
+    child: &Child,
+    timeout: Duration,
 ) {
-    let value = operation.value;
-    // Mutating calls may have to wait for children that stop slowly.
-    let limit = match value % 7 {
-        0 => Duration::from_millis(40),
-        _ => Duration::from_secs(30),
-    };
-    let slow_client = SupervisorClient::new(world, limit);
-    match &*operation.action {
-        "kill" => {
-            let process = to.which_child(child.id).await.ok();
-            let process = process.and_then(|info| info.process);
-            if let (Some(process), Some(node)) = (process, world.node(operation.node)) {
+    let reader = SupervisorClient::new(world, QUERY_TIMEOUT);
+    let writer = SupervisorClient::new(world, timeout);
+    match call {
+        GroupCall::KillChild => {
+            if let Ok(info) = group.which_child(child.id).await
+                && let Some(process) = info.process
+                && let Some(node) = world.node(process.node)
+            {
                 node.kill(process);
             }
         }
-        "start" => {
-            let is_invalid = value.is_multiple_of(5);
+        GroupCall::StartChild { is_invalid } => {
             let mut spec = child.spec();
             if is_invalid {
                 spec = spec.limit(RestartLimit {
@@ -464,124 +471,83 @@ async fn call_group(
                     period: Duration::ZERO,
                 });
             }
-            slow_client.start_child(to, spec, is_invalid).await;
+            writer.start_child(group, spec, is_invalid).await;
         }
-        "restart" => slow_client.restart_child(to, child.id).await,
-        "restart_group" => slow_client.restart_group(to, child.id).await,
-        "terminate" => slow_client.terminate_child(to, child.id).await,
-        "delete" => slow_client.delete_child(to, child.id).await,
-        "which_children" => drop(client.which_children(to).await),
-        "which_child" => client.which_child(to, child.id).await,
-        "count" => client.count_children(to).await,
-        "find" => drop(client.child_supervisor(to, NEST).await),
-        "reconfigure" => {
-            let (flags, is_invalid) = modified_flags(group, value);
-            slow_client.reconfigure(to, flags, is_invalid).await;
+        GroupCall::RestartChild => writer.restart_child(group, child.id).await,
+        GroupCall::RestartGroup => writer.restart_group(group, child.id).await,
+        GroupCall::TerminateChild => writer.terminate_child(group, child.id).await,
+        GroupCall::DeleteChild => writer.delete_child(group, child.id).await,
+        GroupCall::WhichChildren => drop(reader.which_children(group).await),
+        GroupCall::WhichChild => reader.which_child(group, child.id).await,
+        GroupCall::CountChildren => reader.count_children(group).await,
+        GroupCall::FindSupervisor => drop(reader.child_supervisor(group, NEST).await),
+        GroupCall::Reconfigure(flags) => {
+            let is_invalid = flags.limit.period.is_zero();
+            writer.reconfigure(group, flags, is_invalid).await;
         }
-        "upgrade" => {
-            let (flags, is_invalid) = modified_flags(group, value);
-            let mut changed = child.clone();
-            changed.shutdown = ShutdownPolicy::Timeout(Duration::from_millis(value));
-            let never = flags.auto_shutdown == AutoShutdown::Never;
-            let is_invalid = is_invalid || never && child.significant;
+        GroupCall::Upgrade { flags, shutdown } => {
+            let is_invalid = flags.limit.period.is_zero()
+                || (child.significant && flags.auto_shutdown == AutoShutdown::Never);
+            let changed = Child {
+                shutdown,
+                ..child.clone()
+            };
             let spec = with_flags(flags).child(changed.spec());
-            slow_client.upgrade(to, spec, &[child.id], is_invalid).await;
+            writer.upgrade(group, spec, &[child.id], is_invalid).await;
         }
-        "stop" => {
-            let client = SupervisorClient::new(world, Duration::from_millis(value));
-            client.stop(to).await;
-        }
-        _ => {}
+        GroupCall::Stop { timeout } => SupervisorClient::new(world, timeout).stop(group).await,
     }
 }
 
-/// Returns modified flags for the group, and whether they are invalid.
-fn modified_flags(group: &Group, value: u64) -> (SupervisorFlags, bool) {
-    let mut flags = group.flags;
-    let strategies = [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-        Strategy::DependentsForOne,
-    ];
-    flags.strategy = strategies[value as usize % 4];
-    let is_invalid = value.is_multiple_of(6);
-    flags.limit = RestartLimit {
-        intensity: 1 + (value % 20) as u32,
-        period: Duration::from_millis(if is_invalid { 0 } else { 100 + value }),
-    };
-    if value.is_multiple_of(5) {
-        flags.auto_shutdown = AutoShutdown::Never;
-    }
-    (flags, is_invalid)
-}
-
-async fn call_pool(
-    client: SupervisorClient<'_>,
-    top: &SupervisorRef<SimRuntime>,
-    operation: &Operation,
-    seed: u64,
-) {
+async fn call_pool(client: SupervisorClient<'_>, top: &SupervisorRef<SimRuntime>, call: PoolCall) {
     let Some(pool) = client.child_dynamic_supervisor(top, POOL).await else {
         return;
     };
-    let value = operation.value;
     let pool = client.pool(&pool);
-    match &*operation.action {
-        "start_in_pool" => {
-            let is_invalid = value.is_multiple_of(7);
-            let restarts = [Restart::Permanent, Restart::Transient, Restart::Temporary];
-            let behavior = value % 13;
-            let spec = ChildSpec::worker("job", move |context| work(context, behavior))
-                .restart(restarts[value as usize % 3])
+    match call {
+        PoolCall::StartChild {
+            job,
+            restart,
+            is_invalid,
+        } => {
+            let mut spec = ChildSpec::worker("job", move |context| run_job(context, job))
+                .restart(restart)
                 .shutdown(ShutdownPolicy::Timeout(Duration::from_millis(50)))
                 .significant(is_invalid);
-            let spec = if behavior == 3 {
-                spec.acknowledged(START_LIMIT)
-            } else {
-                spec
-            };
+            if matches!(job, Job::DeclinesToStart) {
+                spec = spec.acknowledged(START_LIMIT);
+            }
             pool.start_child(spec, is_invalid).await;
         }
-        "end_in_pool" | "terminate_in_pool" => {
+        PoolCall::TerminateChild { index } => {
             let SupervisorAnswer::Children(jobs) = pool.which_children().await else {
                 return;
             };
-            let job = jobs.get(value as usize % jobs.len().max(1));
+            let job = jobs.get(index % jobs.len().max(1));
             if let Some(process) = job.and_then(|job| job.process) {
                 pool.terminate_child(process).await;
             }
         }
-        "look_into_pool" => pool.count_children().await,
-        "reconfigure_pool" => {
-            let is_invalid = value.is_multiple_of(4);
-            let flags = DynamicSupervisorFlags {
-                limit: RestartLimit {
-                    intensity: 1 + (value % 10) as u32,
-                    period: Duration::from_millis(if is_invalid { 0 } else { 200 + value }),
-                },
-                max_children: 1 + (value % 7) as usize,
-                backoff: pool_flags(seed).backoff,
-            };
+        PoolCall::CountChildren => pool.count_children().await,
+        PoolCall::Reconfigure(flags) => {
+            let is_invalid = flags.limit.period.is_zero();
             pool.reconfigure(flags, is_invalid).await;
         }
-        "stop_pool" if value.is_multiple_of(3) => pool.stop().await,
-        _ => {}
+        PoolCall::Stop => pool.stop().await,
+        PoolCall::LookUp => {}
     }
 }
 
-/// Runs a job that succeeds, fails, panics, hangs or declines to start, depending on
-/// `behavior`.
-async fn work(context: Context<SimRuntime>, behavior: u64) -> ExitReason {
-    if behavior == 3 {
+async fn run_job(context: Context<SimRuntime>, job: Job) -> ExitReason {
+    let Job::Runs { duration, outcome } = job else {
         return context.ignore();
-    }
-    context.sleep(Duration::from_millis(60 * behavior)).await;
-    match behavior {
-        0..4 => ExitReason::Normal,
-        4..7 => ExitReason::failed("a job has failed"),
-        7 => panic!("a job was told to panic"),
-        _ => std::future::pending().await,
+    };
+    context.sleep(duration).await;
+    match outcome {
+        JobOutcome::Succeeds => ExitReason::Normal,
+        JobOutcome::Fails => ExitReason::failed("a job has failed"),
+        JobOutcome::Panics => panic!("a job was told to panic"),
+        JobOutcome::Hangs => std::future::pending().await,
     }
 }
 
