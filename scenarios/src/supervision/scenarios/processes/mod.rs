@@ -1,5 +1,7 @@
 //! Processes exercise all link, monitor, exit, kill and mailbox operations on each other.
 
+mod operation;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,11 +15,12 @@ use steadfast::supervision::{ChildSpec, ShutdownPolicy};
 use steadfast_sim::check::{SignalNote, Signals};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
+use self::operation::{Action, ChildBehavior, Command, PeerCommand, Step};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
 use crate::common::{Mutex, Rng, fault_profiles, panics};
 use crate::supervision::workload::discards::Discards;
 use crate::supervision::workload::{
-    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope, SendMethod,
+    CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope,
 };
 
 /// Number of actor processes, excluding their children.
@@ -32,10 +35,6 @@ const POLICIES: [FullPolicy; 4] = [
     FullPolicy::DropNewest,
 ];
 
-/// A command for an actor. The number selects the target or the variant.
-#[derive(Debug, Clone, Copy)]
-struct Command(&'static str, u64);
-
 type ActorHandle = (ProcessId, CheckedAddress<Command>);
 
 /// The actor processes of a run.
@@ -48,8 +47,8 @@ struct Actors {
 }
 
 impl Actors {
-    fn get(&self, value: u64) -> Option<ActorHandle> {
-        self.known.lock().get(&(value % ACTORS)).cloned()
+    fn get(&self, index: u64) -> Option<ActorHandle> {
+        self.known.lock().get(&index).cloned()
     }
 
     fn next_message_id(&self) -> u64 {
@@ -84,15 +83,6 @@ fn record_exit(context: &Context<SimRuntime>, reason: ExitReason) -> ExitReason 
     };
     note(context, &ends);
     reason
-}
-
-fn reason(value: u64) -> ExitReason {
-    match value % 5 {
-        0 => ExitReason::Normal,
-        1 => ExitReason::SHUTDOWN,
-        2 => ExitReason::Shutdown(Some("with a detail".into())),
-        _ => ExitReason::failed(format!("reason {value}")),
-    }
 }
 
 async fn run_actor(context: Context<SimRuntime>, index: u64) -> ExitReason {
@@ -193,79 +183,52 @@ impl Actor {
             self.mailbox.reply(&mut envelope);
         }
         drop(envelope.reply.take());
-        let Command(action, value) = envelope.content;
-        let process = self.id();
-        let other = self.actors.get(value);
-        match (action, other) {
-            ("link" | "unlink" | "monitor" | "demonitor", Some((other, _))) => {
-                self.link_or_monitor(action, other);
-            }
-            ("exit", Some((other, _))) => {
-                let reason = reason(value / ACTORS);
-                self.context.exit(other, &reason);
-                self.is_exiting |= other == process && !self.traps && reason != ExitReason::Normal;
-                let from = Some(process);
-                self.note(&SignalNote::Asked {
-                    from,
-                    process: other,
-                    reason,
-                });
-            }
-            ("kill", Some((other, _))) => {
-                self.context.node().kill(other);
-                self.is_exiting |= other == process;
-                self.note(&SignalNote::Killed { process: other });
-            }
-            ("trap", _) => {
-                let before = self.context.trap_exit(value.is_multiple_of(2));
-                if before != self.traps {
-                    let text = "failed: trap_exit returns the previous setting: the result differs";
-                    self.context.runtime().note(text);
-                }
-                self.traps = value.is_multiple_of(2);
-                let traps = self.traps;
-                self.note(&SignalNote::Traps { process, traps });
-            }
-            ("spawn", _) if self.children.len() < CHILDREN_MAX => self.spawn(value),
-            ("write", Some((_, address))) => self.write(&address, value).await,
-            ("read", _) => {
-                // Commands received here are discarded, not executed.
-                for _ in 0..value % 4 {
-                    drop(
-                        self.mailbox
-                            .receive(&self.context, value.is_multiple_of(2))
-                            .await,
-                    );
+
+        match envelope.content {
+            Command::Peer(index, command) => {
+                if let Some((other, address)) = self.actors.get(index) {
+                    self.act_on_peer(command, other, &address).await;
                 }
             }
-            ("abandon", _) => self.outlive_addresses(value).await,
-            ("sleep", _) => self.context.sleep(Duration::from_millis(value % 200)).await,
-            ("close", _) if value.is_multiple_of(3) => self.mailbox.close(),
-            ("return", _) => return Some(reason(value)),
-            ("panic", _) => {
+            Command::TrapExit(traps) => self.trap_exit(traps),
+            Command::Spawn(behavior) => self.spawn(behavior),
+            Command::DiscardMessages { count, wait } => {
+                for _ in 0..count {
+                    drop(self.mailbox.receive(&self.context, wait).await);
+                }
+            }
+            Command::DropLastAddress { message } => self.drop_last_address(message).await,
+            Command::Sleep(duration) => self.context.sleep(duration).await,
+            Command::CloseMailbox => self.mailbox.close(),
+            Command::Return(reason) => return Some(reason),
+            Command::Panic => {
                 record_exit(&self.context, ExitReason::Panic("told to panic".into()));
                 panic!("told to panic");
             }
-            _ => {}
+            Command::Nothing => {}
         }
         None
     }
 
-    /// Adds or removes a link or a monitor.
-    fn link_or_monitor(&mut self, how: &str, other: ProcessId) {
+    async fn act_on_peer(
+        &mut self,
+        command: PeerCommand,
+        other: ProcessId,
+        address: &CheckedAddress<Command>,
+    ) {
         let process = self.id();
-        match how {
-            "link" => {
+        match command {
+            PeerCommand::Link => {
                 self.context.link(other);
                 // Linking to a dead process produces an exit signal.
                 self.is_exiting |= !self.traps && !self.context.node().is_alive(other);
                 self.note(&SignalNote::Links { process, other });
             }
-            "unlink" => {
+            PeerCommand::Unlink => {
                 self.context.unlink(other);
                 self.note(&SignalNote::Unlinks { process, other });
             }
-            "monitor" => {
+            PeerCommand::Monitor => {
                 let monitor = self.context.monitor(other);
                 self.monitors.push(monitor);
                 self.note(&SignalNote::Monitors {
@@ -274,24 +237,60 @@ impl Actor {
                     monitor,
                 });
             }
-            _ => {
+            PeerCommand::Demonitor => {
                 if let Some(monitor) = self.monitors.pop() {
                     self.context.demonitor(monitor);
                     self.note(&SignalNote::Demonitors { process, monitor });
                 }
             }
+            PeerCommand::SendExit(reason) => {
+                self.context.exit(other, &reason);
+                self.is_exiting |= other == process && !self.traps && reason != ExitReason::Normal;
+                self.note(&SignalNote::Asked {
+                    from: Some(process),
+                    process: other,
+                    reason,
+                });
+            }
+            PeerCommand::Kill => {
+                self.context.node().kill(other);
+                self.is_exiting |= other == process;
+                self.note(&SignalNote::Killed { process: other });
+            }
+            PeerCommand::SendMessages { count, method } => {
+                let runtime = self.context.runtime();
+                for index in 0..count {
+                    let number = self.actors.next_message_id();
+                    let command = Command::Sleep(Duration::from_millis(index * 7));
+                    address.send(runtime, number, command, method).await;
+                }
+            }
         }
     }
 
-    /// Spawns a child process.
-    fn spawn(&mut self, value: u64) {
-        let traps = value.is_multiple_of(2);
+    fn trap_exit(&mut self, traps: bool) {
+        if self.context.trap_exit(traps) != self.traps {
+            let text = "failed: trap_exit returns the previous setting: the result differs";
+            self.context.runtime().note(text);
+        }
+        self.traps = traps;
+        self.note(&SignalNote::Traps {
+            process: self.id(),
+            traps,
+        });
+    }
+
+    /// Spawns a child process, unless the actor has too many.
+    fn spawn(&mut self, behavior: ChildBehavior) {
+        if self.children.len() >= CHILDREN_MAX {
+            return;
+        }
         let spec = ProcessSpec::new("child")
-            .trap_exit(traps)
-            .system(value.is_multiple_of(3));
+            .trap_exit(behavior.traps)
+            .system(behavior.is_system);
         let started = self
             .context
-            .spawn_child(spec, move |context| run_child(context, traps, value));
+            .spawn_child(spec, move |context| run_child(context, behavior));
         if let Ok(process) = started {
             self.children.push(process);
         }
@@ -299,10 +298,10 @@ impl Actor {
 
     /// Checks that a mailbox delivers its queued messages and closes when its last address
     /// is dropped.
-    async fn outlive_addresses(&self, value: u64) {
+    async fn drop_last_address(&self, message: u64) {
         let (address, mut mailbox) = self.context.mailbox(2, FullPolicy::Reject);
         let last = address.clone();
-        let sent = address.try_send(value).is_ok();
+        let sent = address.try_send(message).is_ok();
         drop(address);
         let spec = ProcessSpec::new("writer");
         // The last address is dropped while a receive is pending.
@@ -314,38 +313,23 @@ impl Actor {
         let limit = Duration::from_millis(100);
         let first = timeout(runtime, limit, mailbox.receive()).await;
         let end = timeout(runtime, limit, mailbox.receive()).await;
-        if !sent || first != Ok(Some(value)) || end != Ok(None) {
+        if !sent || first != Ok(Some(message)) || end != Ok(None) {
             let note = format!("{first:?}, {end:?}, {writer:?}");
             runtime.note(format!(
                 "failed: a mailbox ends with its last address: {note}"
             ));
         }
     }
-
-    /// Sends a few messages, all with the same send method.
-    async fn write(&self, address: &CheckedAddress<Command>, value: u64) {
-        let runtime = self.context.runtime();
-        let limit = Duration::from_millis(value % 60);
-        let method = match value % 5 {
-            0 => SendMethod::Try,
-            1 | 2 => SendMethod::Within(limit),
-            _ => SendMethod::Call(limit),
-        };
-        for envelope in 0..1 + value % 5 {
-            let number = self.actors.next_message_id();
-            let action = Command("sleep", envelope * 7);
-            address.send(runtime, number, action, method).await;
-        }
-    }
 }
 
 /// Runs a child that exits either by itself or on an exit signal.
-async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> ExitReason {
+async fn run_child(context: Context<SimRuntime>, behavior: ChildBehavior) -> ExitReason {
     let process = context.id();
+    let traps = behavior.traps;
     note(&context, &SignalNote::Begins { process, traps });
-    if value.is_multiple_of(3) {
-        context.sleep(Duration::from_millis(value)).await;
-        return record_exit(&context, reason(value));
+    if let Some((delay, reason)) = behavior.exit {
+        context.sleep(delay).await;
+        return record_exit(&context, reason);
     }
     loop {
         let signal = context.signal().await;
@@ -380,32 +364,32 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-const ACTIONS: [&str; 25] = [
-    "link",
-    "link",
-    "link",
-    "unlink",
-    "monitor",
-    "monitor",
-    "monitor",
-    "demonitor",
-    "exit",
-    "exit",
-    "kill",
-    "trap",
-    "spawn",
-    "spawn",
-    "write",
-    "write",
-    "write",
-    "write",
-    "read",
-    "abandon",
-    "sleep",
-    "close",
-    "return",
-    "panic",
-    "watch",
+const ACTIONS: [Action; 25] = [
+    Action::Link,
+    Action::Link,
+    Action::Link,
+    Action::Unlink,
+    Action::Monitor,
+    Action::Monitor,
+    Action::Monitor,
+    Action::Demonitor,
+    Action::SendExit,
+    Action::SendExit,
+    Action::Kill,
+    Action::TrapExit,
+    Action::Spawn,
+    Action::Spawn,
+    Action::SendMessages,
+    Action::SendMessages,
+    Action::SendMessages,
+    Action::SendMessages,
+    Action::DiscardMessages,
+    Action::DropLastAddress,
+    Action::Sleep,
+    Action::CloseMailbox,
+    Action::Return,
+    Action::Panic,
+    Action::Observe,
 ];
 
 fn plan(plan: &mut Plan) {
@@ -435,41 +419,38 @@ async fn drive(world: World) -> Result<(), TestError> {
     let actors = world.shared_state::<Actors>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let (Some(node), value) = (world.node(operation.node), operation.value) else {
-            continue;
-        };
-        let action = ACTIONS.iter().find(|action| **action == &*operation.action);
-        let (Some(action), Some((process, address))) = (action, actors.get(value / 7)) else {
-            continue;
-        };
-        if *action == "watch" {
-            watch(&world, &node, process, value).await;
-            continue;
+        if let Some((index, step)) = Step::decode(operation)
+            && let Some(node) = world.node(operation.node)
+            && let Some((process, address)) = actors.get(index)
+        {
+            match step {
+                Step::Send { command, method } => {
+                    let number = actors.next_message_id();
+                    let sending = address.send(node.runtime(), number, command, method);
+                    world.within(Duration::from_millis(200), sending).await;
+                }
+                Step::Observe { exit } => observe(&world, &node, process, exit).await,
+            }
         }
-        let number = actors.next_message_id();
-        let method = match value % 4 {
-            0 => SendMethod::Send,
-            1 => SendMethod::Within(Duration::from_millis(value % 50)),
-            _ => SendMethod::Try,
-        };
-        let sending = address.send(node.runtime(), number, Command(action, value), method);
-        world.within(Duration::from_millis(200), sending).await;
     }
     Ok(())
 }
 
 /// Observes a process from outside and sometimes sends it an exit signal.
-async fn watch(world: &World, node: &Node<SimRuntime>, process: ProcessId, value: u64) {
+async fn observe(
+    world: &World,
+    node: &Node<SimRuntime>,
+    process: ProcessId,
+    exit: Option<ExitReason>,
+) {
     let alive = node.is_alive(process);
     if alive != node.path(process).is_some() {
         world.note("failed: a process that is alive has a path: it has not");
     }
-    if value.is_multiple_of(3) {
-        let reason = reason(value);
+    if let Some(reason) = exit {
         node.exit(process, &reason);
-        let from = None;
         let note = SignalNote::Asked {
-            from,
+            from: None,
             process,
             reason,
         };
