@@ -16,7 +16,7 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Mutex, Rng, fault_profiles, generate_latency, panics};
+use crate::common::{Mutex, PlanAction, Rng, actions, fault_profiles, generate_latency, panics};
 
 const DRIVER: &str = "membership";
 /// Polling interval, in simulated time.
@@ -25,6 +25,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A second membership instance on the same nodes, in which each node has its own cluster
 /// name.
 const FOREIGN: &str = "stranger";
+
+actions! {
+    enum Action {
+        Leave = "leave",
+        /// Join through the node whose index is the operation's value.
+        Join = "join",
+        CrashDriver = "crash_driver",
+    }
+}
 
 #[derive(Clone)]
 struct View {
@@ -127,7 +136,7 @@ impl View {
 struct Views(Mutex<SortedMap<NodeId, View>>);
 
 impl Views {
-    fn of(&self, node: NodeId) -> Option<View> {
+    fn get(&self, node: NodeId) -> Option<View> {
         self.0.lock().get(&node).cloned()
     }
 }
@@ -153,7 +162,12 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = nodes;
     generate_latency(plan);
     let count = rng.between(0, 6);
-    let actions = ["leave", "join", "crash_driver", "crash_driver"];
+    let actions = [
+        Action::Leave,
+        Action::Join,
+        Action::CrashDriver,
+        Action::CrashDriver,
+    ];
     let until = Duration::from_secs(9);
     if rng.chance(0.25) {
         // No faults, except that one node may crash and stay down.
@@ -201,7 +215,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let Some(view) = world.shared_state::<Views>().of(operation.node) else {
+        let Some(view) = world.shared_state::<Views>().get(operation.node) else {
             continue;
         };
         let here = operation.node;
@@ -210,11 +224,11 @@ async fn drive(world: World) -> Result<(), TestError> {
             continue;
         }
         view.check()?;
-        match &*operation.action {
-            "leave" => leave(&world, &view).await?,
-            "join" => view.membership.join(NodeId(1 + operation.value as u32))?,
-            "crash_driver" => crash_driver(&world, &view).await,
-            other => return Err(format!("unknown action {other}").into()),
+        match Action::from_name(&operation.action) {
+            Some(Action::Leave) => leave(&world, &view).await?,
+            Some(Action::Join) => view.membership.join(NodeId(1 + operation.value as u32))?,
+            Some(Action::CrashDriver) => crash_driver(&world, &view).await,
+            None => return Err(format!("unknown action {}", operation.action).into()),
         }
     }
     Ok(())
@@ -223,14 +237,14 @@ async fn drive(world: World) -> Result<(), TestError> {
 async fn settle(world: World) -> Result<(), TestError> {
     let quorum = world.core();
     for node in &quorum {
-        while world.shared_state::<Views>().of(*node).is_none() {
+        while world.shared_state::<Views>().get(*node).is_none() {
             world.sleep(POLL_INTERVAL).await;
         }
     }
     while !quorum.iter().all(|node| sees_all(&world, *node, &quorum)) {
         for view in quorum
             .iter()
-            .filter_map(|node| world.shared_state::<Views>().of(*node))
+            .filter_map(|node| world.shared_state::<Views>().get(*node))
         {
             view.check()?;
             // Nodes that have left rejoin at the end.
@@ -242,7 +256,7 @@ async fn settle(world: World) -> Result<(), TestError> {
     }
     let views = quorum
         .iter()
-        .filter_map(|node| world.shared_state::<Views>().of(*node));
+        .filter_map(|node| world.shared_state::<Views>().get(*node));
     for foreign in views.filter_map(|view| view.foreign) {
         while quorum.len() > 1 && foreign.counts().foreign == 0 {
             world.sleep(POLL_INTERVAL).await;
@@ -302,7 +316,7 @@ async fn crash_driver(world: &World, view: &View) {
 
 /// Returns whether `observer` sees the latest incarnation of every node in `quorum` as alive.
 fn sees_all(world: &World, observer: NodeId, quorum: &[NodeId]) -> bool {
-    let Some(view) = world.shared_state::<Views>().of(observer) else {
+    let Some(view) = world.shared_state::<Views>().get(observer) else {
         return false;
     };
     let members = view.membership.members();

@@ -14,9 +14,9 @@ use steadfast_sim::fault::{Episode, Start};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::one_for_one;
-use crate::common::{Handles, Rng, await_safety_end, fault_profiles, panics};
+use crate::common::{Handles, PlanAction, Rng, await_safety_end, fault_profiles, panics};
 use crate::store::workload::{
-    CHANGES, ClientBehavior, ClusterAdmin, HISTORY, register_client, with_short_history,
+    Change, ClientBehavior, ClusterAdmin, HISTORY, register_client, with_short_history,
 };
 
 /// Total number of nodes, and number of initial voters.
@@ -32,6 +32,15 @@ const FAULTS_END: Duration = Duration::from_millis(9_500);
 
 /// Time to watch for disruption by a removed node: several election timeouts.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
+
+const CHANGES: [Change; 6] = [
+    Change::AddLearner,
+    Change::AddVoter,
+    Change::AddVoter,
+    Change::RemoveVoter,
+    Change::RemoveLeader,
+    Change::TransferLeadership,
+];
 
 /// The configuration of a joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,7 +181,8 @@ async fn drive(world: World) -> Result<(), TestError> {
     let admin = ClusterAdmin::new(&world);
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        admin.perform(operation).await;
+        let change = Change::from_name(&operation.action).unwrap_or(Change::RemoveLeader);
+        admin.perform(change, operation.node).await;
     }
     await_safety_end(world).await
 }

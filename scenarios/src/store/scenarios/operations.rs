@@ -106,11 +106,12 @@ async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let node = operation.node;
+        let is_graceful = operation.value == 0;
         let Some(top) = top_supervisor(&world, node) else {
             continue;
         };
         world.note(RESTARTS);
-        if operation.value == 0 {
+        if is_graceful {
             // Restart it as an operator would.
             drop(world.within(TIMEOUT, top.restart_child("store")).await);
         } else if let Some(Ok(child)) = world.within(TIMEOUT, top.which_child("store")).await

@@ -11,7 +11,7 @@ use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::fault::{Episode, Start, Target, Trigger};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::Rng;
+use crate::common::{PlanAction, Rng, actions};
 use crate::store::workload::{
     CRASH, CUT, ClusterAdmin, Load, QuorumProgress, Replicas, SAFETY, boot_replica, scripted,
 };
@@ -30,15 +30,37 @@ const TIMEOUT: Duration = Duration::from_millis(400);
 /// The timeouts of a change, in message delays. Most end between its two phases.
 const CHANGE_TIMEOUTS: [u32; 8] = [2, 3, 4, 5, 6, 8, 12, 400];
 
-const ACTIONS: [&str; 8] = [
-    "change", "change", "retry", "revert", "revert", "revert", "remove", "lead",
+actions! {
+    enum Action {
+        /// Request a set of voters.
+        Change = "change",
+        /// Request a set of voters, and repeat the request while the change is in progress.
+        ChangeAndRetry = "retry",
+        /// Request a set of voters, and then the previous set while the change is in progress.
+        ChangeAndRevert = "revert",
+        RemoveNode = "remove",
+        TransferLeadership = "lead",
+    }
+}
+
+const ACTIONS: [Action; 8] = [
+    Action::Change,
+    Action::Change,
+    Action::ChangeAndRetry,
+    Action::ChangeAndRevert,
+    Action::ChangeAndRevert,
+    Action::ChangeAndRevert,
+    Action::RemoveNode,
+    Action::TransferLeadership,
 ];
 
 /// The number of operations.
 const OPERATIONS: u32 = 50;
 
-/// The notes that precede a request for voters, and a repeated or reverting one.
-const REQUESTS: [&str; 2] = ["requests voters", "insists on voters"];
+/// The note that precedes a request for voters.
+const REQUEST: &str = "requests voters";
+/// The note that precedes a repeated or reverting request.
+const FOLLOW_UP: &str = "insists on voters";
 
 const PROPOSED: &str = "store.stored membership/leader";
 const ELECTED: &str = "store.led";
@@ -97,13 +119,18 @@ fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "voters");
     plan.topology.nodes = rng.one_of(&[4, 5]);
     plan.limits.safety = SAFETY;
-    let values = 64 * CHANGE_TIMEOUTS.len() as u64;
     let nodes = plan.topology.nodes;
-    plan.operations = rng.operations(OPERATIONS.into(), CHANGES_END, nodes, &ACTIONS, values);
+    plan.operations = rng.operations(
+        OPERATIONS.into(),
+        CHANGES_END,
+        nodes,
+        &ACTIONS,
+        Step::VALUES,
+    );
     let outages = rng.one_of(&[0.0, 0.0, 0.05, 0.2]);
     let crashes = rng.one_of(&[0.0, 0.0, 0.2, 0.5]);
     plan.episodes = Vec::new();
-    for request in REQUESTS {
+    for request in [REQUEST, FOLLOW_UP] {
         let note = format!("note {request}");
         let rate = rng.one_of(&[0.1, 0.3, 0.8]);
         for count in 1..=OPERATIONS / 2 {
@@ -167,13 +194,47 @@ async fn drive(world: World) -> Result<(), TestError> {
     };
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        operator.perform(operation).await;
+        operator
+            .perform(Step::decode(operation, world.plan()))
+            .await;
     }
     // A deadlock that the last change has caused needs this long to be detected.
     world.sleep(PROGRESS_MAX + Duration::from_secs(1)).await;
     let all = all_nodes(world.plan()).collect();
     ClusterAdmin::new(&world).force_voters(&all).await;
     Replicas(&world).check_data().await
+}
+
+/// A decoded operation.
+struct Step {
+    action: Action,
+    /// The node to remove, or the next leader.
+    node: NodeId,
+    /// The voters to request.
+    voters: Nodes,
+    /// Whether to omit the current voters from the request, so that the quorums are disjoint.
+    prefers_new_voters: bool,
+    /// The timeout of the first request.
+    timeout: Duration,
+}
+
+impl Step {
+    /// The number of operation values. From its lowest bit, a value holds one bit for each of five
+    /// nodes, `prefers_new_voters`, and an index into [`CHANGE_TIMEOUTS`].
+    const VALUES: u64 = 64 * CHANGE_TIMEOUTS.len() as u64;
+
+    fn decode(operation: &Operation, plan: &Plan) -> Self {
+        let value = operation.value;
+        let delays = CHANGE_TIMEOUTS[(value / 64) as usize % CHANGE_TIMEOUTS.len()];
+        let delay = plan.topology.delay_max + Duration::from_millis(1);
+        Self {
+            action: Action::from_name(&operation.action).unwrap_or(Action::Change),
+            node: operation.node,
+            voters: select(plan, value % 32),
+            prefers_new_voters: value & 32 != 0,
+            timeout: (delay * delays).min(TIMEOUT),
+        }
+    }
 }
 
 /// A script that changes the voters. Any of its requests may fail.
@@ -184,7 +245,7 @@ struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    async fn perform(&mut self, operation: &Operation) {
+    async fn perform(&mut self, step: Step) {
         let admin = ClusterAdmin::new(self.world);
         let Some((_, leader, status)) = admin.leader() else {
             return;
@@ -192,37 +253,33 @@ impl Operator<'_> {
         if status.changing_to.is_none() {
             self.settled.clone_from(&status.voters);
         }
-        let mut voters = select(self.world.plan(), operation.value % 32);
-        // Half of the requests prefer nodes that are not voters, so that quorums are disjoint.
-        if operation.value & 32 != 0 && !voters.is_subset(&self.settled) {
+
+        let mut voters = step.voters;
+        if step.prefers_new_voters && !voters.is_subset(&self.settled) {
             voters = &voters - &self.settled;
         }
-        let follow_up = match operation.action.as_str() {
-            "remove" => return self.call(leader.remove_node(operation.node, TIMEOUT)).await,
-            "lead" => {
-                return self
-                    .call(leader.transfer_lead(operation.node, TIMEOUT))
-                    .await;
+        let follow_up = match step.action {
+            Action::Change => None,
+            Action::ChangeAndRetry => Some(&voters),
+            Action::ChangeAndRevert => Some(&self.settled),
+            Action::RemoveNode => return self.call(leader.remove_node(step.node, TIMEOUT)).await,
+            Action::TransferLeadership => {
+                return self.call(leader.transfer_lead(step.node, TIMEOUT)).await;
             }
-            "retry" => Some(&voters),
-            "revert" => Some(&self.settled),
-            _ => None,
         };
+
         for node in &(&voters - &status.voters) - &status.learners {
             admin.add_learner(&leader, node).await;
         }
-        let delays = CHANGE_TIMEOUTS[(operation.value / 64) as usize % CHANGE_TIMEOUTS.len()];
-        let delay = self.world.plan().topology.delay_max + Duration::from_millis(1);
-        let timeout = (delay * delays).min(TIMEOUT);
-        self.world.note(REQUESTS[0]);
-        self.change(&leader, &voters, timeout).await;
+        self.world.note(REQUEST);
+        self.change(&leader, &voters, step.timeout).await;
         if let Some(voters) = follow_up {
-            self.insist(voters).await;
+            self.follow_up(voters).await;
         }
     }
 
     /// Requests `voters` from whichever node leads, for as long as a change is in progress.
-    async fn insist(&self, voters: &Nodes) {
+    async fn follow_up(&self, voters: &Nodes) {
         let deadline = self.world.time() + TIMEOUT * 2;
         let mut is_noted = false;
         while self.world.time() < deadline {
@@ -231,7 +288,7 @@ impl Operator<'_> {
                     return;
                 }
                 if !std::mem::replace(&mut is_noted, true) {
-                    self.world.note(REQUESTS[1]);
+                    self.world.note(FOLLOW_UP);
                 }
                 self.change(&leader, voters, TIMEOUT).await;
             }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::{RaftStatus, RaftStore};
-use steadfast_sim::{Operation, SimRuntime, World};
+use steadfast_sim::{SimRuntime, World};
 
-use crate::common::Handles;
+use crate::common::{Handles, actions};
 
 /// Timeout of one membership change. A change that times out may still be in progress when
 /// the next one is requested.
@@ -19,8 +19,16 @@ const SLACK: Duration = Duration::from_millis(100);
 /// Interval at which the leader is polled for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The plan actions of the administrator.
-pub(crate) const CHANGES: [&str; 6] = ["follow", "decide", "decide", "leave", "abdicate", "lead"];
+actions! {
+    /// A change to the membership of the store.
+    pub(crate) enum Change {
+        AddLearner = "follow",
+        AddVoter = "decide",
+        RemoveVoter = "leave",
+        RemoveLeader = "abdicate",
+        TransferLeadership = "lead",
+    }
+}
 
 type Replica = RaftStore<SimRuntime>;
 
@@ -47,30 +55,29 @@ impl<'a> ClusterAdmin<'a> {
             .max_by_key(|(node, _, status)| (status.term, *node))
     }
 
-    /// Attempts one membership change from a plan. Skips it if there is no leader.
-    pub(crate) async fn perform(&self, operation: &Operation) {
+    /// Attempts one membership change that concerns `node`. Skips it if there is no leader.
+    pub(crate) async fn perform(&self, change: Change, node: NodeId) {
         let Some((leader, replica, status)) = self.leader() else {
             return;
         };
-        let node = operation.node;
-        let mut voters = status.voters.clone();
-        match operation.action.as_str() {
-            "follow" => drop(self.add_learner(&replica, node).await),
-            "lead" => {
+        let mut voters = status.voters;
+        match change {
+            Change::AddLearner => {
+                self.add_learner(&replica, node).await;
+                return;
+            }
+            Change::TransferLeadership => {
                 let transfer = replica.transfer_lead(node, TIMEOUT);
                 // Any outcome of the transfer is acceptable.
                 drop(self.world.within(TIMEOUT + SLACK, transfer).await);
+                return;
             }
-            action => {
-                match action {
-                    "decide" => voters.insert(node),
-                    "leave" => voters.remove(&node),
-                    _ => voters.remove(&leader),
-                };
-                if !voters.is_empty() {
-                    self.change_voters(&replica, &voters).await;
-                }
-            }
+            Change::AddVoter => voters.insert(node),
+            Change::RemoveVoter => voters.remove(&node),
+            Change::RemoveLeader => voters.remove(&leader),
+        };
+        if !voters.is_empty() {
+            self.change_voters(&replica, &voters).await;
         }
     }
 

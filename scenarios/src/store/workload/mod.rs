@@ -20,7 +20,7 @@ mod writers;
 
 pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
 pub(crate) use availability::{Availability, hold_session};
-pub(crate) use cluster_admin::{CHANGES, ClusterAdmin};
+pub(crate) use cluster_admin::{Change, ClusterAdmin};
 pub(crate) use follower::{Followers, follow};
 pub(crate) use quorum_progress::QuorumProgress;
 pub(crate) use registers::{ClientBehavior, HISTORY, register_client};
