@@ -79,12 +79,18 @@ fn check_order(context: &Context, last: &mut SortedMap<ProcessId, u64>, (sender,
     });
 }
 
-async fn receive(context: Context, name: &'static str) -> Result<(), TestError> {
-    let policy = match name {
-        "waits" => FullPolicy::Wait,
-        "rejects" => FullPolicy::Reject,
-        _ => FullPolicy::DropOldest,
-    };
+/// The name and mailbox policy of each receiver on a node.
+const RECEIVERS: [(&str, FullPolicy); 3] = [
+    ("waits", FullPolicy::Wait),
+    ("rejects", FullPolicy::Reject),
+    ("drops", FullPolicy::DropOldest),
+];
+
+async fn receive(
+    context: Context,
+    name: &'static str,
+    policy: FullPolicy,
+) -> Result<(), TestError> {
     let (address, mut mailbox) = context.mailbox(4, policy);
     // A name that is unique to the node never conflicts with another node's.
     let name = format!("{name}-{}", context.id().node.0);
@@ -114,6 +120,31 @@ async fn subscribe(context: Context) -> Result<(), TestError> {
     Ok(())
 }
 
+/// An operation of a client.
+enum Operation {
+    CastBurst,
+    Send,
+    Call,
+    StallReceiver,
+    Broadcast,
+    CrashReceiver,
+    RunTask,
+}
+
+impl Operation {
+    fn generate(rng: &mut EntropyStream) -> Self {
+        match rng.below(20) {
+            0..4 => Self::CastBurst,
+            4..7 => Self::Send,
+            7..13 => Self::Call,
+            13 => Self::StallReceiver,
+            14 => Self::Broadcast,
+            15 => Self::CrashReceiver,
+            _ => Self::RunTask,
+        }
+    }
+}
+
 struct Client {
     context: Context,
     cluster: Cluster,
@@ -132,19 +163,19 @@ impl Client {
     }
 
     async fn act(&mut self, node: NodeId, to: &ClusterAddress<Request>) -> Result<(), RemoteError> {
-        match self.rng.below(20) {
-            0..4 => {
+        match Operation::generate(&mut self.rng) {
+            Operation::CastBurst => {
                 let len = [0, 0, 300, 40_000][self.rng.below(4) as usize];
                 for _ in 0..=self.rng.below(12) {
                     let note = Request::Note(self.stamp(), " ".repeat(len));
                     to.cast(TIMEOUT, note).await?;
                 }
             }
-            4..7 => {
+            Operation::Send => {
                 to.send(TIMEOUT, Request::Note(self.stamp(), String::new()))
                     .await?;
             }
-            7..13 => {
+            Operation::Call => {
                 let stamp = self.stamp();
                 let echo = to
                     .call(TIMEOUT, |reply| Request::Echo(stamp, reply))
@@ -153,13 +184,13 @@ impl Client {
                     format!("{stamp:?} received {echo:?}")
                 });
             }
-            13 => to.cast(TIMEOUT, Request::Stall(self.up_to(1_500))).await?,
-            14 => {
+            Operation::StallReceiver => to.cast(TIMEOUT, Request::Stall(self.up_to(1_500))).await?,
+            Operation::Broadcast => {
                 let group = self.cluster.address(GROUPS, "all");
                 group.dispatch(TIMEOUT, Broadcast(self.stamp())).await?;
             }
-            15 => self.crash(to).await?,
-            _ => self.run(node).await?,
+            Operation::CrashReceiver => self.crash(to).await?,
+            Operation::RunTask => self.run_task(node).await?,
         }
         Ok(())
     }
@@ -179,7 +210,7 @@ impl Client {
     }
 
     /// Runs a task. Some never finish, and some of those are abandoned before the timeout.
-    async fn run(&mut self, node: NodeId) -> Result<(), RemoteError> {
+    async fn run_task(&mut self, node: NodeId) -> Result<(), RemoteError> {
         let number = self.rng.below(1_000);
         let cancel_after = self.up_to(1_500);
         let duration = match self.rng.chance(0.4) {
@@ -245,8 +276,8 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         .task(work)
         .supervisor(tolerant)
         .worker("subscriber", subscribe);
-    for name in ["waits", "rejects", "drops"] {
-        builder = builder.worker(name, move |context| receive(context, name));
+    for (name, policy) in RECEIVERS {
+        builder = builder.worker(name, move |context| receive(context, name, policy));
     }
     for name in ["a", "b"] {
         let plan = plan.clone();

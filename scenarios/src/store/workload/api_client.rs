@@ -88,7 +88,7 @@ pub(crate) async fn run_api_client(context: Context<SimRuntime>, name: &'static 
             0 => client.watch_briefly().await,
             1 => client.keep_lease_alive().await,
             _ => {
-                let call = client.call();
+                let call = client.next_call();
                 client.perform(call).await;
             }
         }
@@ -98,6 +98,11 @@ pub(crate) async fn run_api_client(context: Context<SimRuntime>, name: &'static 
 impl Client<'_> {
     fn below(&mut self, end: u64) -> u64 {
         self.rng.below(end)
+    }
+
+    /// Returns `true` with a probability of one in `count`.
+    fn one_in(&mut self, count: u64) -> bool {
+        self.below(count) == 0
     }
 
     fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
@@ -124,7 +129,7 @@ impl Client<'_> {
     async fn perform(&mut self, request: Call) -> Option<Response> {
         let call = self.invoke(request.clone());
         let is_cancelled =
-            matches!(request, Call::Change { .. } | Call::Read(_)) && self.below(20) == 0;
+            matches!(request, Call::Change { .. } | Call::Read(_)) && self.one_in(20);
         let cancel_after = match is_cancelled {
             true => Duration::from_micros(self.below(4_000)),
             false => self.store.limit() * 3,
@@ -158,7 +163,7 @@ impl Client<'_> {
     }
 
     fn keys(&mut self) -> Keys {
-        if self.below(40) == 0 {
+        if self.one_in(40) {
             // The maximum key length, or one byte more.
             let long = "k".repeat(16 + self.below(2) as usize);
             return match self.below(3) {
@@ -188,22 +193,22 @@ impl Client<'_> {
         }
     }
 
-    fn search(&mut self, in_transaction: bool) -> ReadRequest {
+    fn read_request(&mut self, in_transaction: bool) -> ReadRequest {
         ReadRequest {
             keys: self.keys(),
-            at: (!in_transaction && self.below(3) == 0).then(|| self.revision()),
-            created_until: (self.below(4) == 0).then(|| self.revision()),
-            limit: (self.below(3) == 0).then(|| self.rng.below(5) as usize),
+            at: (!in_transaction && self.one_in(3)).then(|| self.revision()),
+            created_until: self.one_in(4).then(|| self.revision()),
+            limit: self.one_in(3).then(|| self.rng.below(5) as usize),
             by: self.one_of(&[SortBy::Key, SortBy::Key, SortBy::Created, SortBy::Changed]),
-            descending: self.below(3) == 0,
-            local: !in_transaction && self.below(4) == 0,
+            descending: self.one_in(3),
+            local: !in_transaction && self.one_in(4),
         }
     }
 
     fn lease(&mut self) -> u64 {
         match self.leases.len() as u64 {
             0 => 1 + self.below(8),
-            _ if self.below(8) == 0 => 1 + self.below(8),
+            _ if self.one_in(8) => 1 + self.below(8),
             count => {
                 let recent = self.below(count.min(4));
                 self.leases[(count - 1 - recent) as usize]
@@ -212,7 +217,7 @@ impl Client<'_> {
     }
 
     /// Generates a condition that usually holds according to the client's last reads.
-    fn test(&mut self) -> Condition {
+    fn condition(&mut self) -> Condition {
         let keys = self.keys();
         let row = match &keys {
             Keys::One(key) => self.seen.get(key).cloned(),
@@ -223,15 +228,15 @@ impl Client<'_> {
             1 => number.saturating_sub(1),
             _ => number,
         };
-        let of = |number: fn(&Row) -> u64| row.as_ref().map_or(0, number);
+        let field = |number: fn(&Row) -> u64| row.as_ref().map_or(0, number);
         let property = match self.below(5) {
             0 => Property::Value(
                 row.as_ref()
                     .map_or_else(String::new, |row| row.value.clone()),
             ),
-            1 => Property::Version(near(self, of(|row| row.version))),
-            2 => Property::Created(near(self, of(|row| row.created))),
-            3 => Property::Changed(near(self, of(|row| row.changed))),
+            1 => Property::Version(near(self, field(|row| row.version))),
+            2 => Property::Created(near(self, field(|row| row.created))),
+            3 => Property::Changed(near(self, field(|row| row.changed))),
             _ => Property::Lease(row.as_ref().and_then(|row| row.lease)),
         };
         let is = self.one_of(&[
@@ -257,23 +262,23 @@ impl Client<'_> {
                     Step::Put {
                         key: self.one_of(&KEYS).to_owned(),
                         value: format!("{}.{call}{list}{step}{:filler$}", self.name, ""),
-                        lease: (self.below(4) == 0).then(|| self.lease()),
+                        lease: self.one_in(4).then(|| self.lease()),
                     }
                 }
                 4 => Step::Delete(self.keys()),
                 5 => Step::Delete(Keys::One(self.one_of(&KEYS).to_owned())),
-                _ => Step::Read(self.search(true)),
+                _ => Step::Read(self.read_request(true)),
             });
         }
         steps
     }
 
     /// Generates the next call.
-    fn call(&mut self) -> Call {
+    fn next_call(&mut self) -> Call {
         match self.below(30) {
-            0..=7 => Call::Read(self.search(false)),
+            0..=7 => Call::Read(self.read_request(false)),
             8..=19 => {
-                let tests = (0..self.below(3)).map(|_| self.test()).collect();
+                let tests = (0..self.below(3)).map(|_| self.condition()).collect();
                 let then = self.steps('t');
                 let otherwise = self.steps('o');
                 Call::Change {
@@ -285,7 +290,7 @@ impl Client<'_> {
             20..=22 => {
                 let lease = match self.below(6) {
                     0 | 1 => Some(1_000 + self.below(NAMED_LEASES)),
-                    2 if self.below(4) == 0 => Some(self.one_of(&[0, u64::MAX, i64::MAX as u64])),
+                    2 if self.one_in(4) => Some(self.one_of(&[0, u64::MAX, i64::MAX as u64])),
                     _ => None,
                 };
                 let long = 100 + self.below(2_000);
@@ -403,7 +408,7 @@ impl Client<'_> {
             }
             return self.note(&Note::Lapsed(lease));
         }
-        let wanted = if self.below(2) == 0 {
+        let wanted = if self.one_in(2) {
             handle.orphan();
             LeaseEnd::Orphaned
         } else {

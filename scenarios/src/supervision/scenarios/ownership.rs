@@ -102,21 +102,38 @@ async fn run(
     std::future::pending().await
 }
 
+/// The behaviour of a piece of work.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Behavior {
+    PanicsInDestructor,
+    RunsLong,
+    PanicsWhileStopping,
+    Panics,
+    Returns,
+}
+
 /// Runs work with a random behaviour.
 async fn work(context: Context<SimRuntime>) {
     let mut rng = context.runtime().stream(&format!("work {}", context.id()));
-    let behavior = rng.below(6);
-    let mut destructor = PanicOnDrop::armed_if(behavior == 0);
+    let behavior = match rng.below(6) {
+        0 => Behavior::PanicsInDestructor,
+        1 => Behavior::RunsLong,
+        2 => Behavior::PanicsWhileStopping,
+        3 => Behavior::Panics,
+        _ => Behavior::Returns,
+    };
+
+    let mut destructor = PanicOnDrop::armed_if(behavior == Behavior::PanicsInDestructor);
     context.sleep(Duration::from_millis(rng.below(40))).await;
     match behavior {
-        0 | 1 => context.sleep(LONG).await,
-        2 => {
+        Behavior::PanicsInDestructor | Behavior::RunsLong => context.sleep(LONG).await,
+        Behavior::PanicsWhileStopping => {
             context.trap_exit(true);
             let stop = timeout(context.runtime(), LONG, context.exit_requested()).await;
             assert!(stop.is_err(), "told to panic while stopping");
         }
-        3 => panic!("told to panic"),
-        _ => {}
+        Behavior::Panics => panic!("told to panic"),
+        Behavior::Returns => {}
     }
     destructor.disarm();
 }
@@ -269,7 +286,9 @@ impl Action {
         let task = self.tasks.start_child(&self.context, "detached", work);
         self.context.track_failure(task)?;
         self.pause().await;
-        if let Some(supervisor) = self.tasks.id().filter(|_| self.rng.chance(0.3)) {
+        if let Some(supervisor) = self.tasks.id()
+            && self.rng.chance(0.3)
+        {
             self.context.node().kill(supervisor);
         }
         Ok(())

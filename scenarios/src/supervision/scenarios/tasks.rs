@@ -34,7 +34,10 @@ struct Rounds(AtomicU64);
 struct Running(Mutex<SortedMap<u64, usize>>);
 
 /// A guard that counts one running task of a stream.
-struct RunningGuard(Arc<Running>, u64);
+struct RunningGuard {
+    running: Arc<Running>,
+    stream: u64,
+}
 
 impl RunningGuard {
     fn take(context: &Context<SimRuntime>, stream: u64, max: usize) -> Self {
@@ -47,14 +50,14 @@ impl RunningGuard {
         };
         let detail = || format!("{count} tasks are running, limit is {max}");
         ensure(context, count <= max, "a stream keeps to its bound", detail);
-        Self(running, stream)
+        Self { running, stream }
     }
 }
 
 impl Drop for RunningGuard {
     fn drop(&mut self) {
-        let mut streams = self.0.0.lock();
-        if let Some(count) = streams.get_mut(&self.1) {
+        let mut streams = self.running.0.lock();
+        if let Some(count) = streams.get_mut(&self.stream) {
             *count -= 1;
         }
     }
@@ -116,6 +119,50 @@ async fn run_task(context: Context<SimRuntime>, selector: u64, caller: ProcessId
             selector
         }
         Behavior::Returns => selector,
+    }
+}
+
+/// The way in which a caller uses the handle of a task.
+#[derive(Clone, Copy)]
+enum HandleUse {
+    Wait,
+    Poll,
+    Shutdown,
+    Kill,
+    Ignore,
+    Drop,
+}
+
+impl HandleUse {
+    fn generate(rng: &mut EntropyStream) -> Self {
+        match rng.next_u64() % 6 {
+            0 => Self::Wait,
+            1 => Self::Poll,
+            2 => Self::Shutdown,
+            3 => Self::Kill,
+            4 => Self::Ignore,
+            _ => Self::Drop,
+        }
+    }
+}
+
+/// The work that a caller starts in one round.
+enum Round {
+    Detached,
+    Stream,
+    WaitMany,
+    Single { linked: bool },
+}
+
+impl Round {
+    fn generate(rng: &mut EntropyStream) -> Self {
+        match rng.below(6) {
+            0 => Self::Detached,
+            1 => Self::Stream,
+            2 => Self::WaitMany,
+            3 => Self::Single { linked: true },
+            _ => Self::Single { linked: false },
+        }
     }
 }
 
@@ -213,10 +260,10 @@ impl Caller {
     }
 
     /// Awaits, polls, shuts down, kills, ignores or drops one task.
-    async fn use_task(&mut self, mut task: Task<SimRuntime, u64>, selector: u64, choice: u64) {
+    async fn use_task(&mut self, mut task: Task<SimRuntime, u64>, selector: u64) {
         let started_at = self.context.runtime().now();
-        let (result, stopped) = match choice % 6 {
-            0 => {
+        let (result, stopped) = match HandleUse::generate(&mut self.rng) {
+            HandleUse::Wait => {
                 let limit = Duration::from_millis(60);
                 let result = task.wait(limit).await.map(Some);
                 let after = self.context.runtime().now().since(started_at);
@@ -227,7 +274,7 @@ impl Caller {
                 });
                 (result, false)
             }
-            1 => match task.poll_for(Duration::from_millis(20)).await {
+            HandleUse::Poll => match task.poll_for(Duration::from_millis(20)).await {
                 Some(result) => {
                     let again = task.poll_for(Duration::from_millis(1)).await;
                     self.ensure(
@@ -239,17 +286,17 @@ impl Caller {
                 }
                 None => (task.wait(Duration::from_millis(100)).await.map(Some), false),
             },
-            2 => {
+            HandleUse::Shutdown => {
                 let policy = ShutdownPolicy::Timeout(Duration::from_millis(10));
                 (task.shutdown(policy).await, true)
             }
-            3 => (task.kill().await, true),
-            4 if ends_by_itself(selector) => {
+            HandleUse::Kill => (task.kill().await, true),
+            HandleUse::Ignore if ends_by_itself(selector) => {
                 task.ignore();
                 (Ok(None), true)
             }
             // Dropping the handle must not leave the task running.
-            _ => {
+            HandleUse::Ignore | HandleUse::Drop => {
                 drop(task);
                 (Ok(None), true)
             }
@@ -406,8 +453,8 @@ async fn run_tasks(
             return Ok(reason);
         }
         let selector = caller.rng.next_u64() >> 1;
-        match caller.rng.below(6) {
-            0 => {
+        match Round::generate(&mut caller.rng) {
+            Round::Detached => {
                 let id = caller.context.id();
                 // Nothing stops this task, so it must exit by itself.
                 let selector = if ends_by_itself(selector) {
@@ -421,12 +468,11 @@ async fn run_tasks(
                 let started = caller.tasks.start_child(&caller.context, "errand", work);
                 caller.started(started)?;
             }
-            1 => caller.run_stream(selector).await?,
-            2 => caller.wait_for_many(selector).await?,
-            choice => {
-                if let Some(task) = caller.spawn(selector, choice == 3)? {
-                    let choice = caller.rng.next_u64();
-                    caller.use_task(task, selector, choice).await;
+            Round::Stream => caller.run_stream(selector).await?,
+            Round::WaitMany => caller.wait_for_many(selector).await?,
+            Round::Single { linked } => {
+                if let Some(task) = caller.spawn(selector, linked)? {
+                    caller.use_task(task, selector).await;
                 }
             }
         }
