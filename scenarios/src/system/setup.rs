@@ -60,7 +60,7 @@ struct Settings {
 }
 
 impl Settings {
-    fn of(plan: &Plan) -> Self {
+    fn generate(plan: &Plan) -> Self {
         let mut rng = Rng::new(plan.seed, "settings");
         let engines = [Engine::Memory, Engine::Raft, Engine::Raft, Engine::Etcd];
         let engine = rng.one_of(&engines[usize::from(plan.topology.nodes > 1)..]);
@@ -105,7 +105,7 @@ impl Settings {
 
 /// Returns whether the system's own Raft cluster holds the store.
 pub(super) fn has_raft(plan: &Plan) -> bool {
-    Settings::of(plan).engine == Engine::Raft
+    Settings::generate(plan).engine == Engine::Raft
 }
 
 pub(super) fn plan(plan: &mut Plan) {
@@ -121,7 +121,7 @@ pub(super) fn plan(plan: &mut Plan) {
     plan.episodes = swarm(plan, &mut rng).draw(plan.seed, &plan.topology);
     gather_operations(plan, &mut rng);
     fault_profiles::limit_drift(&mut plan.episodes);
-    if Settings::of(plan).engine != Engine::Memory && rng.chance(0.3) {
+    if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
         plan.episodes.push(Episode {
             fault: Fault::Crash { wipe_disk: false },
             target: Target::All,
@@ -146,7 +146,7 @@ pub(super) fn plan(plan: &mut Plan) {
 fn capacity(plan: &Plan) -> u64 {
     let delay = plan.topology.delay_max;
     // An actor that is passivated within a round trip is activated again for each batch of messages.
-    let is_thrashing = Settings::of(plan).idle_limit < delay * 2;
+    let is_thrashing = Settings::generate(plan).idle_limit < delay * 2;
     let call = delay * if is_thrashing { 30 } else { 12 };
     BUSY_UNTIL.div_duration_f64(call) as u64
 }
@@ -201,7 +201,7 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
         .sequences(0.3);
     let swarm = match rng.between(0, 6) {
         // This store does not survive its node.
-        _ if Settings::of(plan).engine == Engine::Memory => Swarm::of(&stalls)
+        _ if Settings::generate(plan).engine == Engine::Memory => Swarm::of(&stalls)
             .intensity(1.0)
             .extended(1.0, &[StoreErrors]),
         0 => Swarm::of(&[]),
@@ -232,7 +232,7 @@ pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), 
 
 /// Starts the node's system, which waits for a quorum of the store, and watches it.
 async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let settings = Settings::of(plan);
+    let settings = Settings::generate(plan);
     let nodes = plan.topology.nodes;
     let mut builder = settings.builder(node.runtime()).id(node.runtime().node().0);
     if nodes > 1 || settings.engine == Engine::Raft {

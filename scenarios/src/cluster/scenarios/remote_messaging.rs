@@ -213,9 +213,10 @@ impl Client {
     async fn run_task(&mut self, node: NodeId) -> Result<(), RemoteError> {
         let number = self.rng.below(1_000);
         let cancel_after = self.up_to(1_500);
-        let duration = match self.rng.chance(0.4) {
-            true => Duration::from_secs(3_600),
-            false => self.up_to(50),
+        let duration = if self.rng.chance(0.4) {
+            Duration::from_secs(3_600)
+        } else {
+            self.up_to(50)
         };
         let run = self.cluster.run(node, TIMEOUT, Work(duration, number));
         let is_correct = match timeout(self.context.runtime(), cancel_after, run).await {

@@ -116,9 +116,10 @@ async fn client(context: Context, length: Duration) -> Result<(), TestError> {
         context.sleep(Duration::from_millis(rng.below(100))).await;
         let number = rng.below(2 * KEPT + 1);
         let name = number.to_string();
-        let (address, is_counter) = match number == 2 * KEPT {
-            true => (cluster.singleton(SINGLETON), false),
-            false => (cluster.address(COUNTERS, &*name), true),
+        let (address, is_counter) = if number == 2 * KEPT {
+            (cluster.singleton(SINGLETON), false)
+        } else {
+            (cluster.address(COUNTERS, &*name), true)
         };
         let short = TIMEOUT / 5;
         match rng.below(20) {

@@ -222,9 +222,10 @@ pub(crate) fn compare<T: PartialEq + Debug>(
     found: T,
     expected: T,
 ) -> Checked {
-    match found == expected {
-        true => Ok(()),
-        false => mismatch(what, expression, &found, &format!("{expected:?}")),
+    if found == expected {
+        Ok(())
+    } else {
+        mismatch(what, expression, &found, &format!("{expected:?}"))
     }
 }
 

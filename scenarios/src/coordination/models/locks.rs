@@ -308,12 +308,11 @@ impl Model {
             }
             Some(Guard::Leader(leadership)) => {
                 first.value = rng.between(0, 999).to_string().into();
-                match rng.chance(0.5) {
-                    true => leadership.proclaim(first.value.clone()).await?,
-                    false => {
-                        let election = Election::new(leadership.session(), NAME);
-                        drop(election.campaign(first.value.clone(), SETTLED).await?);
-                    }
+                if rng.chance(0.5) {
+                    leadership.proclaim(first.value.clone()).await?;
+                } else {
+                    let election = Election::new(leadership.session(), NAME);
+                    drop(election.campaign(first.value.clone(), SETTLED).await?);
                 }
                 Some(Guard::Leader(leadership))
             }

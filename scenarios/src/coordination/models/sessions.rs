@@ -170,17 +170,18 @@ impl Model<'_> {
         self.store.inner.revoke(self.other.id()).await?;
         self.world.sleep(SETTLED).await;
         // The watch missed this revocation; the session's next request detects it.
-        match rng.chance(0.5) {
-            true => expect_matches!(
+        if rng.chance(0.5) {
+            expect_matches!(
                 "a lock",
                 Mutex::new(&self.other, NAME).lock(LONG).await,
                 Err(LockError::SessionEnded { .. })
-            )?,
-            false => expect_matches!(
+            )?;
+        } else {
+            expect_matches!(
                 "a barrier",
                 DoubleBarrier::new(&self.other, NAME, 1).enter(LONG).await,
                 Err(BarrierError::SessionEnded { .. })
-            )?,
+            )?;
         }
         self.store.inner.revoke(session.id()).await?;
         expect_eq!(

@@ -41,7 +41,7 @@ struct Decided(Mutex<SortedMap<String, Decision>>);
 
 impl Decided {
     /// Returns the decision that is known before a call starts.
-    fn of(coordinator: &Coordinator<SimRuntime>, instance: &str) -> Option<Decision> {
+    fn get(coordinator: &Coordinator<SimRuntime>, instance: &str) -> Option<Decision> {
         let decided = coordinator.node().runtime().shared_state::<Self>();
         let known = decided.0.lock();
         known.get(instance).cloned()
@@ -84,7 +84,7 @@ impl ConsensusImpl {
         match self {
             Self::Library => {
                 let consensus = Consensus::new(coordinator, instance);
-                let before = Decided::of(coordinator, instance);
+                let before = Decided::get(coordinator, instance);
                 let result = consensus.propose(value, within).await;
                 if let Ok(decision) = &result {
                     Decided::record(coordinator, instance, before.as_ref(), Some(decision));
@@ -105,7 +105,7 @@ impl ConsensusImpl {
         match self {
             Self::Library => {
                 let consensus = Consensus::new(coordinator, instance);
-                let before = Decided::of(coordinator, instance);
+                let before = Decided::get(coordinator, instance);
                 let result = consensus.learn(within).await;
                 if let Ok(decision) = &result {
                     Decided::record(coordinator, instance, before.as_ref(), decision.as_ref());

@@ -189,7 +189,9 @@ impl Model {
             if self.tiers.contains_key(&(scope, name.clone(), holder)) {
                 continue;
             }
-            if let Some(holder) = self.holder_of(scope, &name).filter(|_| scope == NAMES) {
+            if let Some(holder) = self.holder_of(scope, &name)
+                && scope == NAMES
+            {
                 let taken = RegistryError::AlreadyRegistered {
                     key: registration.key.clone(),
                     holder,

@@ -109,9 +109,10 @@ fn backend(store: &Arc<FaultyStore>, on_loss: OnLoss) -> Checked<BackendSpec> {
 }
 
 fn workers(tree: &Tree) -> Vec<ProcessId> {
-    match tree.children.is_empty() {
-        true => tree.process.into_iter().collect(),
-        false => tree.children.iter().flat_map(workers).collect(),
+    if tree.children.is_empty() {
+        tree.process.into_iter().collect()
+    } else {
+        tree.children.iter().flat_map(workers).collect()
     }
 }
 

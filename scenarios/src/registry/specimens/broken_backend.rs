@@ -171,7 +171,7 @@ impl BrokenBackend {
 
     /// Returns the error for registering a name that has a stale row.
     fn stale_conflict(&self, key: &RegistryKey) -> Option<RegistryError> {
-        let stale = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
+        let stale = self.host_filter.stale_rows.get(&key.scope, &key.name)?;
         let key = key.clone();
         let holder = stale.process;
         Some(RegistryError::AlreadyRegistered { key, holder })
@@ -179,7 +179,7 @@ impl BrokenBackend {
 
     /// Returns the error for modifying a name that has a stale row.
     fn stale_not_local(&self, key: &RegistryKey) -> Option<RegistryError> {
-        let stale = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
+        let stale = self.host_filter.stale_rows.get(&key.scope, &key.name)?;
         let process = stale.process;
         Some(RegistryError::NotLocal { process })
     }
@@ -321,7 +321,7 @@ impl Backend for BrokenBackend {
         if let Some(entry) = self.cached(scope, name) {
             return Ok(Some(entry));
         }
-        if let Some(stale) = self.host_filter.stale_rows.of(scope, name) {
+        if let Some(stale) = self.host_filter.stale_rows.get(scope, name) {
             return Ok(Some(stale));
         }
         let entry = self.inner.lookup(scope, name)?;
@@ -342,7 +342,7 @@ impl Backend for BrokenBackend {
 
     fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
         let cached = self.cached(scope, name);
-        if let Some(entry) = cached.or_else(|| self.host_filter.stale_rows.of(scope, name)) {
+        if let Some(entry) = cached.or_else(|| self.host_filter.stale_rows.get(scope, name)) {
             return Ok(vec![entry]);
         }
         if self.bug == RegistryBug::TwoTables && *scope != *GROUPS {

@@ -33,7 +33,9 @@ pub(super) fn open(
         parts = Some((inner.clone(), host_filter.clone()));
         BrokenBackend::wrapping(inner, host_filter, bug)
     })?;
-    if let Some((inner, host_filter)) = parts.filter(|_| bug == RegistryBug::Resurrection) {
+    if let Some((inner, host_filter)) = parts
+        && bug == RegistryBug::Resurrection
+    {
         let body = move |context| reregister_losers(context, inner.clone(), host_filter.clone());
         opened.children.push(ChildSpec::worker("revival", body));
     }

@@ -26,7 +26,7 @@ impl StaleRows {
     }
 
     /// Returns the stale row for a name.
-    pub(super) fn of(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
+    pub(super) fn get(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
         let rows = self.rows.lock();
         let mut rows = rows.values();
         rows.find(|row| *row.key.scope == *scope && *row.key.name == *name)

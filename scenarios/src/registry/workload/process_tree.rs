@@ -85,7 +85,7 @@ impl ProcessTree {
         if self.late_node == Some(id) && runtime.incarnation() == Incarnation(1) {
             runtime.sleep(shape.delay).await;
         }
-        let setup = Setup::of(seed, plan.topology.nodes);
+        let setup = Setup::generate(seed, plan.topology.nodes);
         let Opened { registry, children } = open.registry(node, &setup).await?;
         open_scopes(&registry).await.map_err(|e| e.to_string())?;
         let spec = || one_for_one(10_000);
@@ -201,7 +201,7 @@ pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Durat
     let Some(registry) = world.shared_state::<Fixture>().registry(node) else {
         return;
     };
-    let mut setup = Setup::of(world.plan().seed, world.plan().topology.nodes);
+    let mut setup = Setup::generate(world.plan().seed, world.plan().topology.nodes);
     setup.partitions = 1 + value as usize % 5;
     let switch_target = world.shared_state::<Fixture>().switch_target(node, value);
     let backend = switch_target

@@ -117,7 +117,7 @@ pub(crate) struct Setup {
 
 impl Setup {
     /// Generates the setup for a seed.
-    pub(crate) fn of(seed: u64, nodes: u32) -> Self {
+    pub(crate) fn generate(seed: u64, nodes: u32) -> Self {
         let mut rng = Rng::new(seed, "registry");
         let indexes: [&[&str]; 3] = [&[], &["tier"], &["roles", "tier"]];
         Self {

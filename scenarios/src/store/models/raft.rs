@@ -349,9 +349,10 @@ impl<'a> Model<'a> {
                     // The removed node is not notified of elections and must query for the
                     // new leader.
                     let third = self.members[(index + 2) % 3].clone();
-                    let (from, to) = match other.status()?.leader == Some(other.id) {
-                        true => (&other, &third),
-                        false => (&third, &other),
+                    let (from, to) = if other.status()?.leader == Some(other.id) {
+                        (&other, &third)
+                    } else {
+                        (&third, &other)
                     };
                     from.handle.transfer_lead(to.id, TIMEOUT).await?;
                     self.write(&member, 1, TIMEOUT).await?;

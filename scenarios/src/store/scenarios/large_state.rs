@@ -46,7 +46,7 @@ enum Case {
 }
 
 impl Case {
-    fn of(plan: &Plan) -> Self {
+    fn generate(plan: &Plan) -> Self {
         [Self::Join, Self::Open, Self::Overwrite, Self::Snapshot][(plan.seed % 4) as usize]
     }
 }
@@ -83,7 +83,7 @@ fn plan(plan: &mut Plan) {
     };
     let follower = Target::Node(FOLLOWER);
     let down_time = Duration::from_millis(100);
-    plan.episodes = match Case::of(plan) {
+    plan.episodes = match Case::generate(plan) {
         Case::Join => {
             let mut slow_network = ten_megabits(plan);
             slow_network.start = cue.start();
@@ -102,7 +102,7 @@ fn plan(plan: &mut Plan) {
 fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
     let is_replaced = node.runtime().incarnation().0 > 1;
     let joins = is_replaced && Rng::new(plan.seed, "join").chance(0.5);
-    match Case::of(plan) {
+    match Case::generate(plan) {
         Case::Join if joins => RaftOptions::join(VOTERS),
         Case::Join | Case::Open => RaftOptions::new(VOTERS),
         Case::Overwrite => RaftOptions::new(VOTERS)
@@ -114,7 +114,7 @@ fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
 
 async fn drive(world: World) -> Result<(), TestError> {
     let replicas = Replicas(&world);
-    let case = Case::of(world.plan());
+    let case = Case::generate(world.plan());
     replicas.converge().await?;
     replicas.lead(LEADER).await?;
     let before = replicas.converge().await?;

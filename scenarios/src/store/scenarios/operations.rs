@@ -65,7 +65,7 @@ fn plan(plan: &mut Plan) {
 }
 
 fn store(node: &Node<SimRuntime>, plan: &Plan) -> (ChildSpec<SimRuntime>, Store) {
-    let small = SmallLimits::of(plan.seed);
+    let small = SmallLimits::generate(plan.seed);
     let mut rng = Rng::new(plan.seed, "options");
     small.record(node.runtime(), WATCHES);
     let limits = small.0;

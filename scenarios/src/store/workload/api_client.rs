@@ -130,9 +130,10 @@ impl Client<'_> {
         let call = self.invoke(request.clone());
         let is_cancelled =
             matches!(request, Call::Change { .. } | Call::Read(_)) && self.one_in(20);
-        let cancel_after = match is_cancelled {
-            true => Duration::from_micros(self.below(4_000)),
-            false => self.store.limit() * 3,
+        let cancel_after = if is_cancelled {
+            Duration::from_micros(self.below(4_000))
+        } else {
+            self.store.limit() * 3
         };
         let response = timeout(self.runtime, cancel_after, perform(&self.store, &request)).await;
         let Ok(response) = response else {
@@ -575,7 +576,7 @@ pub(crate) struct SmallLimits(pub(crate) Limits);
 
 impl SmallLimits {
     /// Generates the limits for a seed.
-    pub(crate) fn of(seed: u64) -> Self {
+    pub(crate) fn generate(seed: u64) -> Self {
         let mut rng = Rng::new(seed, "limits");
         let mut limits = Limits::default()
             .history_len_max(rng.one_of(&[30, 150, 100_000]))

@@ -125,9 +125,12 @@ impl Graph {
         let mut spec = BootSpec::new(PHASES).backoff(backoff);
         for &service in &self.declared {
             let broken = self.broken.clone();
-            let works = move || match broken.load(Ordering::Relaxed) == service {
-                true => Err(ExitReason::failed("broken")),
-                false => Ok(Health::Good),
+            let works = move || {
+                if broken.load(Ordering::Relaxed) == service {
+                    Err(ExitReason::failed("broken"))
+                } else {
+                    Ok(Health::Good)
+                }
             };
             let starts = works.clone();
             let child = ChildSpec::worker(NAMES[service], move |context: Context| {

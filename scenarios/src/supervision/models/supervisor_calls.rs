@@ -170,9 +170,10 @@ async fn upgrade_waiting(context: &Context, rng: &mut Rng) -> Checked {
     );
     let top = Supervisor::start(context.node(), "top", old.backoff(BACKOFF)).await?;
     let by_caller = rng.chance(0.5);
-    match by_caller {
-        true => top.terminate_child("b").await?,
-        false => kill(context.node(), &top, "a").await?,
+    if by_caller {
+        top.terminate_child("b").await?;
+    } else {
+        kill(context.node(), &top, "a").await?;
     }
     context.sleep(ms(5)).await;
     top.upgrade(spec(
@@ -220,7 +221,11 @@ async fn tree(context: &Context) -> Checked {
         "│  └─ a ",
         "└─ pool ",
     ];
-    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(prefixes).all(|(line, prefix)| line.starts_with(prefix)))?;
+    let has_prefixes = lines
+        .iter()
+        .zip(prefixes)
+        .all(|(line, prefix)| line.starts_with(prefix));
+    expect_matches!("a tree", &lines, lines if lines.len() == 7 && has_prefixes)?;
     expect_eq!(
         "its first line",
         lines[0],
@@ -419,10 +424,11 @@ async fn exceed_restart_limit(context: &Context, rng: &mut Rng) -> Checked {
         intensity: 1,
         period: LONG,
     });
-    let spec = match rng.chance(0.5) {
-        true => spec(Strategy::OneForOne, [child]).stop_when_all_ended(),
-        false => spec(Strategy::OneForOne, [child.significant(true), idle("b")])
-            .auto_shutdown(AutoShutdown::AnySignificant),
+    let spec = if rng.chance(0.5) {
+        spec(Strategy::OneForOne, [child]).stop_when_all_ended()
+    } else {
+        spec(Strategy::OneForOne, [child.significant(true), idle("b")])
+            .auto_shutdown(AutoShutdown::AnySignificant)
     };
     let top = Supervisor::start(context.node(), "top", spec).await?;
     for is_alive in [true, false] {

@@ -360,9 +360,10 @@ async fn task_link(context: &Context, rng: &mut Rng) -> Checked {
     let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
     let is_linked = rng.chance(0.7);
     let work = |_| pending::<()>();
-    let task = match is_linked {
-        true => tasks.spawn_async(context, "task", work)?,
-        false => tasks.spawn_async_nolink(context, "task", work)?,
+    let task = if is_linked {
+        tasks.spawn_async(context, "task", work)?
+    } else {
+        tasks.spawn_async_nolink(context, "task", work)?
     };
     let signal = Signal::Exit {
         from: Some(task.id()),

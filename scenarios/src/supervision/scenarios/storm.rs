@@ -29,7 +29,7 @@ struct Shape {
 }
 
 impl Shape {
-    fn of(seed: u64) -> Self {
+    fn generate(seed: u64) -> Self {
         let mut rng = Rng::new(seed, "shape");
         Self {
             children: rng.between(2, 6),
@@ -111,7 +111,7 @@ fn scenario(
 
 fn plan(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "storm");
-    let shape = Shape::of(plan.seed);
+    let shape = Shape::generate(plan.seed);
     let nodes = rng.between(1, 3) as u32;
     plan.topology.nodes = nodes;
     let count = rng.between(4, 40);
@@ -140,7 +140,7 @@ async fn boot(
     plan: Arc<Plan>,
     strategy: Strategy,
 ) -> Result<(), TestError> {
-    let shape = Shape::of(plan.seed);
+    let shape = Shape::generate(plan.seed);
     let mut group = SupervisorSpec::new(strategy).intensity(shape.intensity, shape.period);
     for index in 0..shape.children {
         group = group.child(child(plan.seed, index));

@@ -87,7 +87,7 @@ fn backoff(rng: &mut Rng) -> Backoff {
 }
 
 impl Group {
-    fn of(seed: u64) -> Self {
+    fn generate(seed: u64) -> Self {
         let mut rng = Rng::new(seed, "group");
         let auto_shutdown = rng.one_of(&[
             AutoShutdown::Never,
@@ -341,7 +341,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     if plan.seed.is_multiple_of(8) {
         invalid_specs::check_rejected(&node).await?;
     }
-    let group = Group::of(plan.seed);
+    let group = Group::generate(plan.seed);
     let pool = pool_flags(plan.seed);
     let supervisor = |id: &str| {
         let rules = ChildRules {
@@ -398,7 +398,7 @@ async fn drive(world: World) -> Result<(), TestError> {
         let world = world.clone();
         Box::pin(async move {
             let plan = world.plan().clone();
-            let group = Group::of(plan.seed);
+            let group = Group::generate(plan.seed);
             let pool = pool_flags(plan.seed);
             for operation in plan.operations.iter().skip(caller).step_by(CALLERS) {
                 world.sleep_until(operation.at).await;
