@@ -199,8 +199,17 @@ impl<'a> Host<'a> {
         if matches!(self.leaving, Some(Cause::Suspended))
             && self.settings.hub().outbox.holds_casts()
         {
-            let mark = Transaction::of([Operation::put(lost_key(self.record.node), "")]);
+            let key = lost_key(self.record.node);
             let store = self.settings.directory.store();
+            // An earlier mark may name a child whose loss a drain must still return.
+            let value = match Box::pin(store.get(&key)).await {
+                Ok(earlier) => earlier.map(|mark| mark.value),
+                Err(error) => {
+                    self.context.node().failure(error).report(Severity::Warning);
+                    None
+                }
+            };
+            let mark = Transaction::of([Operation::put(key, value.unwrap_or_else(|| "".into()))]);
             if let Err(error) = Box::pin(store.transact_with_reserve(Reserve::Records, mark)).await
             {
                 self.context.node().failure(error).report(Severity::Warning);
