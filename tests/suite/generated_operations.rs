@@ -84,6 +84,7 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         ],
         "needs the states of an earlier release of the service; see `conformance/actor_states.rs`",
     ),
+    (&["System::__stop"], "`System::stop` calls it"),
 ];
 
 fn read_all(folder: &Path, text: &mut String) {

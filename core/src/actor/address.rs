@@ -12,12 +12,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::definition::{Actor, ClusterActor};
+use super::evidence::check_encoding;
 use crate::cluster::{
     Cluster, ClusterAddress, Interruption, Message, ReceiverError, Rejection, RemoteError, Timer,
 };
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, ExitReason, Node, Reply};
+use crate::runtime::audit::Owner;
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
 use crate::types::Key;
@@ -93,10 +95,14 @@ type Sending<'a, T> = BoxFuture<'a, Result<T, ActorError>>;
 
 impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
     fn call(&self, limit: Duration, message: A::Message) -> Sending<'_, Response<A>> {
+        check_encoding::<A, _>(self.runtime(), &message);
         Box::pin(self.call(limit, |reply| Envelope::Call(message, reply)))
     }
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()> {
+        if let Envelope::Send(message) = &envelope {
+            check_encoding::<A, _>(self.runtime(), message);
+        }
         Box::pin(self.send(limit, envelope))
     }
 }
@@ -136,6 +142,8 @@ enum Route<A: Actor> {
 pub struct ActorRef<A: Actor> {
     route: Route<A>,
     limit: Duration,
+    /// In simulation, shared by the address that `spawn` returns and its clones.
+    pub(super) owner: Option<Arc<Owner>>,
 }
 
 impl<A: ClusterActor> ActorRef<A> {
@@ -150,6 +158,7 @@ impl<A: Actor> ActorRef<A> {
         Self {
             route,
             limit: Duration::from_secs(30),
+            owner: None,
         }
     }
 
@@ -327,6 +336,7 @@ impl<A: Actor> Clone for ActorRef<A> {
         Self {
             route,
             limit: self.limit,
+            owner: self.owner.clone(),
         }
     }
 }

@@ -16,6 +16,7 @@ use super::address::{ActorRef, Envelope};
 use super::cluster::Prepare;
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::{ActorResult, ClusterActor};
+use super::evidence::{Step, check_encoding};
 use super::format::{self, Draft, Layout};
 use super::runner::{Request, Runner};
 use super::saver::Saver;
@@ -179,12 +180,25 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn start(&mut self) -> ActorResult {
-        let loaded = Shape::of(&self.actor).map_err(boxed)?;
+        let origin = match self.runner.context.resumed() {
+            Resumed::New => "starts without a stored state, as",
+            Resumed::Handover => "starts from a handover, as",
+            Resumed::Checkpoint => "starts from its last checkpoint, as",
+        };
+        self.step()
+            .value(origin, &self.actor)
+            .attest(&self.runner.context);
+        let mut loaded = Shape::default();
         if self.layout.is_some() {
+            loaded = Shape::of(&self.actor).unwrap_or_default();
             self.saved = self.fingerprint();
             self.prepare();
         } else {
             self.prepare_default();
+        }
+        if self.saved.is_none() {
+            // An actor that can never be stored must not accept messages.
+            Shape::of(&self.actor).map_err(boxed)?;
         }
         let runtime = self.runner.context.runtime().clone();
         {
@@ -273,6 +287,8 @@ impl<A: ClusterActor> Instance<A> {
         self.converted = None;
         self.activity.is_saved.store(false, Ordering::Relaxed);
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
+        let step = self.step().value("handles", &request.message);
+        step.attest(&self.runner.context);
         let mut result = self
             .actor
             .handle(request.message, &mut self.runner.context)
@@ -282,9 +298,23 @@ impl<A: ClusterActor> Instance<A> {
         {
             result = Err(error);
         }
-        // One save has shown that the store works, and another could delay the move for ever.
+        // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && format::encode(&self.actor).is_ok();
-        request.reply.respond(result)
+        if request.reply.has_caller()
+            && let Ok(reply) = &result
+        {
+            check_encoding::<A, _>(self.runner.context.runtime(), reply);
+            let mut step = self.step().value("replies", reply);
+            if !self.activity.is_saved.load(Ordering::Relaxed) {
+                step = step.text("without a checkpoint");
+            }
+            step.attest(&self.runner.context);
+        }
+        request.reply.respond(&self.runner.context, result)
+    }
+
+    fn step(&self) -> Step {
+        Step::new(&self.runner.context)
     }
 
     fn prepare(&mut self) {
@@ -336,7 +366,14 @@ impl<A: ClusterActor> Instance<A> {
         self.saved = None;
         self.converted = None;
         self.activity.is_saving.store(true, Ordering::Relaxed);
+        let is_deletion = value.is_none();
         let result = self.slot.save(value, urgency).await;
+        let step = match &result {
+            Ok(()) if is_deletion => self.step().text("has deleted its state"),
+            Ok(()) => self.step().value("has saved", &self.actor),
+            Err(error) => self.step().value("cannot save:", &error.to_string()),
+        };
+        step.attest(&self.runner.context);
         self.activity.is_saving.store(false, Ordering::Relaxed);
         result?;
         self.saved = fingerprint;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::address::{ActorRef, Envelope, LocalState, reject};
 use super::context::ActorContext;
 use super::definition::Actor;
+use super::evidence::Step;
 use super::runner::Runner;
 use super::spawned::Registration;
 use crate::failure::Severity;
@@ -179,8 +180,16 @@ async fn run<A: Actor>(
         let Some(request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;
         };
+        let step = if request.reply.has_caller() {
+            "handles a call"
+        } else {
+            "handles a message"
+        };
+        Step::new(&runner.context)
+            .text(step)
+            .attest(&runner.context);
         let result = actor.handle(request.message, &mut runner.context).await;
-        request.reply.respond(result)?;
+        request.reply.respond(&runner.context, result)?;
     }
     actor.stop(&mut runner.context).await?;
     Ok(runner.exit_reason())

@@ -45,12 +45,14 @@
 //! | `format/` | the encoding of a state |
 //! | `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
 //! | `survey.rs` | the check and conversion of all states of a type |
+//! | `evidence.rs` | the facts that the simulator checks and reports |
 
 mod address;
 mod checkpoint;
 mod cluster;
 mod context;
 mod definition;
+mod evidence;
 mod format;
 mod instance;
 mod local;

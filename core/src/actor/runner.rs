@@ -1,5 +1,6 @@
 //! The inputs of an instance: its mailbox, its timers and its signals.
 
+use std::any::type_name;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,9 +9,12 @@ use std::task::{self, Poll};
 use super::address::{Envelope, NoResult, Response, reject};
 use super::context::ActorContext;
 use super::definition::{Actor, ActorResult};
+use super::evidence;
 use crate::cluster::{Activity, truncated};
-use crate::process::{ExitReason, Mailbox, Reply, Signal};
+use crate::process::{Context, ExitReason, Mailbox, Reply, Signal};
+use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
 use crate::runtime::{Clock as _, Timestamp};
+use crate::telemetry;
 
 /// The number of inputs after which an actor yields.
 const BURST_MAX: u8 = 128;
@@ -26,11 +30,23 @@ pub(super) struct Request<A: Actor> {
 pub(super) struct Responder<A: Actor>(Option<Reply<Response<A>>>);
 
 impl<A: Actor> Responder<A> {
+    pub(super) const fn has_caller(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Sends the result of a handler to the caller, and returns the reason if it is a failure.
-    pub(super) fn respond(self, result: ActorResult<A::Reply>) -> Result<(), ExitReason> {
+    pub(super) fn respond(
+        self,
+        context: &Context,
+        result: ActorResult<A::Reply>,
+    ) -> Result<(), ExitReason> {
         match (result.map_err(ExitReason::from), self.0) {
             (Ok(value), Some(reply)) => reply.answer(Ok(value)),
-            (Ok(_), None) => {}
+            (Ok(value), None) => {
+                if let Some(error) = error_in(&value) {
+                    report_dropped_error(context, type_name::<A>(), error);
+                }
+            }
             (Err(reason), reply) => {
                 let text = reason.to_string();
                 let shown = if text.len() > 1_024 {
@@ -46,6 +62,14 @@ impl<A: Actor> Responder<A> {
         }
         Ok(())
     }
+}
+
+/// Reports an `Err` in a reply that has no caller.
+#[cold]
+fn report_dropped_error(context: &Context, actor: &'static str, error: String) {
+    let runtime = context.runtime();
+    telemetry::system::reply_dropped(runtime, context.path(), &error);
+    runtime.attest(|| Evidence::Actor(ActorEvidence::ErrorDropped { actor, error }));
 }
 
 pub(super) struct Runner<A: Actor> {
@@ -64,11 +88,12 @@ pub(super) struct Runner<A: Actor> {
 }
 
 impl<A: Actor> Runner<A> {
-    pub(super) const fn new(
+    pub(super) fn new(
         context: ActorContext<A>,
         mailbox: Mailbox<Envelope<A>>,
         activity: Option<Arc<Activity>>,
     ) -> Self {
+        evidence::started::<A>(&context);
         Self {
             context,
             mailbox,

@@ -14,7 +14,8 @@ use super::local::{Shared, Stoppable};
 use crate::cluster::STOP_GRACE;
 use crate::collections::SortedMap;
 use crate::process::Node;
-use crate::runtime::timeout;
+use crate::runtime::audit::{ActorEvidence, Evidence, Owner};
+use crate::runtime::{Observer as _, timeout};
 use crate::supervision::ChildSpec;
 use crate::sync::{Mutex, Notify};
 
@@ -36,29 +37,54 @@ pub(crate) struct Spawned {
 }
 
 /// A guard that removes an actor when its supervisor drops its spec.
-pub(super) struct Registration(Arc<Spawned>, Position);
+pub(super) struct Registration {
+    spawned: Arc<Spawned>,
+    position: Position,
+    _stopped: Owner,
+}
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.0.state.lock().actors.remove(&self.1);
-        self.0.removed.notify_all();
+        self.spawned.state.lock().actors.remove(&self.position);
+        self.spawned.removed.notify_all();
     }
 }
 
 impl Spawned {
     pub(crate) fn child_spec<A: Actor>(
         self: &Arc<Self>,
+        node: &Node,
         new: impl Fn() -> A + Send + Sync + 'static,
     ) -> (ChildSpec, ActorRef<A>) {
         let path = type_name::<A>().split('<').next().unwrap_or_default();
         let shared = Shared::new(new);
         let actor = Arc::downgrade(&shared);
-        let registration = self.register(TypeId::of::<A>(), actor);
+        let position = self.register(TypeId::of::<A>(), actor);
+        let (_, number) = position;
+        let runtime = node.runtime();
+        let marker = |evidence| Owner::attesting(runtime, Evidence::Actor(evidence));
+        let registration = Registration {
+            spawned: self.clone(),
+            position,
+            _stopped: marker(ActorEvidence::Stopped(number)),
+        };
         let name = path.rsplit("::").next().unwrap_or(path);
-        shared.into_spec(name.into(), Some(registration))
+        let (spec, mut address) = shared.into_spec(name.into(), Some(registration));
+        if runtime.is_audited()
+            && let Some(by) = node.current_process()
+        {
+            let actor = type_name::<A>();
+            runtime.audit(&Evidence::Actor(ActorEvidence::Spawned {
+                actor,
+                number,
+                by,
+            }));
+            address.owner = Some(Arc::new(marker(ActorEvidence::Unreferenced(number))));
+        }
+        (spec, address)
     }
 
-    fn register(self: &Arc<Self>, actor_type: TypeId, actor: Weak<dyn Stoppable>) -> Registration {
+    fn register(&self, actor_type: TypeId, actor: Weak<dyn Stoppable>) -> Position {
         let mut state = self.state.lock();
         let known = state.types.iter().position(|known| *known == actor_type);
         state.last_number += 1;
@@ -67,7 +93,7 @@ impl Spawned {
             state.types.push(actor_type);
         }
         state.actors.insert(position, actor);
-        Registration(self.clone(), position)
+        position
     }
 
     /// Stops the actors, and kills those that take longer than `limit`. Any that are spawned

@@ -20,7 +20,7 @@ use super::messaging::{
 use crate::collections::CompactSort;
 use crate::process::{DeliveryError, ProcessId, Reply};
 use crate::registry::RegistryError;
-use crate::runtime::Identity as _;
+use crate::runtime::{AnyRuntime, Identity as _};
 use crate::types::Key;
 
 /// The address of a name, a group or a cluster child. Cheap to clone.
@@ -92,6 +92,10 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, RemoteError> {
 }
 
 impl<M: Message> ClusterAddress<M> {
+    pub(crate) fn runtime(&self) -> &AnyRuntime {
+        self.name.cluster.0.hub.runtime()
+    }
+
     pub(super) fn new(cluster: Cluster, key: Key, is_on_demand: bool) -> Self {
         let name = Name {
             cluster,
@@ -236,7 +240,7 @@ impl<M: Message> ClusterAddress<M> {
     }
 
     fn deadline(&self, limit: Duration) -> Deadline<'_> {
-        Deadline::new(self.name.cluster.0.hub.runtime(), limit)
+        Deadline::new(self.runtime(), limit)
     }
 
     /// Delivers to `member`, or else to the holder of the name.

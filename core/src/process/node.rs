@@ -222,6 +222,11 @@ impl<R: Runtime> Node<R> {
         self.erased().stop_within(limit).await
     }
 
+    /// Returns the process of this node that is being polled.
+    pub(crate) fn current_process(&self) -> Option<ProcessId> {
+        current(self.table_address())
+    }
+
     pub(crate) fn stopping(&self) -> &Stop {
         &self.0.stop
     }
@@ -681,7 +686,7 @@ impl FailureBook for Node {
     }
 
     fn current_process(&self) -> Option<ProcessId> {
-        current(self.table_address())
+        Self::current_process(self)
     }
 }
 

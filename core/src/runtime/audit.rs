@@ -15,6 +15,11 @@ use super::identity::Observer as _;
 use crate::label::Label;
 use crate::types::{ExitReason, FailureId, Incarnation, Key, LeaseId, Member, NodeId, ProcessId};
 
+pub use super::result::error_in;
+
+/// The `tracing` target that turns on [`ActorEvidence::Step`].
+pub const STEPS_TARGET: &str = "steadfast::simulation";
+
 /// One piece of evidence, grouped by the guarantee that it serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Evidence {
@@ -26,6 +31,56 @@ pub enum Evidence {
     Coordination(CoordinationEvidence),
     /// Evidence for the guarantees of messages, tasks and children across nodes.
     Cluster(ClusterEvidence),
+    /// Evidence about the user's actors.
+    Actor(ActorEvidence),
+}
+
+/// Evidence about the user's actors. `actor` is the name of a Rust type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ActorEvidence {
+    /// An instance has started.
+    Started {
+        /// The actor.
+        actor: &'static str,
+        /// The instance.
+        process: ProcessId,
+    },
+    /// The reply to a message without a caller was an `Err`.
+    ErrorDropped {
+        /// The actor.
+        actor: &'static str,
+        /// The error.
+        error: String,
+    },
+    /// A message or a reply can be encoded, but not decoded.
+    Undecodable {
+        /// The actor.
+        actor: &'static str,
+        /// The type of the value, and the error.
+        error: String,
+    },
+    /// A process has spawned an actor.
+    Spawned {
+        /// The actor.
+        actor: &'static str,
+        /// Its number on the node.
+        number: u64,
+        /// The process.
+        by: ProcessId,
+    },
+    /// The address that `spawn` returned for this actor was dropped, with all its clones.
+    Unreferenced(u64),
+    /// This spawned actor has stopped for good.
+    Stopped(u64),
+    /// An actor has made a step. Emitted only if [`STEPS_TARGET`] is enabled in `tracing`.
+    Step {
+        /// The actor.
+        actor: &'static str,
+        /// The key of a cluster actor.
+        key: Label,
+        /// Phrases, each followed by a value in MessagePack, which may be empty.
+        parts: Vec<(&'static str, Vec<u8>)>,
+    },
 }
 
 /// Evidence about requests between nodes, and about cluster children. A request is
@@ -255,6 +310,11 @@ pub(crate) struct Owner(Option<Box<(AnyRuntime, Evidence)>>);
 impl Owner {
     pub(crate) fn new(runtime: &AnyRuntime, process: ProcessId, owner: &'static str) -> Self {
         let dropped = Evidence::Work(WorkEvidence::OwnerDropped { process, owner });
+        Self::attesting(runtime, dropped)
+    }
+
+    /// Returns a marker that emits `dropped`.
+    pub(crate) fn attesting(runtime: &AnyRuntime, dropped: Evidence) -> Self {
         let is_audited = runtime.is_audited();
         Self(is_audited.then(|| Box::new((runtime.clone(), dropped))))
     }

@@ -43,6 +43,7 @@ mod inbox;
 mod network;
 mod one_line;
 mod request;
+mod result;
 mod spawner;
 mod storage;
 mod task;

@@ -410,6 +410,7 @@ impl SystemBuilder {
         for add in &self.actor_types {
             add(self.messaging.get_or_insert_default());
         }
+        self.config.validate_components()?;
         self.validate_messaging()?;
         if self.store_choice == StoreChoice::Kept && self.store.is_none() {
             store_checks::refuse_unused_raft_data(node, &self.config).await?;

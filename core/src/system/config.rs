@@ -188,32 +188,40 @@ impl SystemConfig {
     ///
     /// Returns [`SystemError::Config`] with the first invalid field.
     pub fn validate(&self) -> Result<(), SystemError> {
-        let alone = self.peers.is_empty();
-        let raft = matches!(self.store, Some(StoreSettings::Raft { .. }));
-        let invalid = |field, problem: &str| {
-            let problem = problem.into();
-            Err(SystemError::Config { field, problem })
-        };
-        if !alone && !self.peers.contains_key(&self.id) {
-            let id = self.id.0;
-            invalid("peers", &format!("has no address for this node ({id})"))
-        } else if alone && self.listen.is_some() {
-            let problem = "is set, but `peers` is empty: no node would connect";
-            invalid("listen", problem)
-        } else if raft && self.data.is_none() {
-            let problem = "is not set, but a replicated store needs a directory";
-            invalid("data", problem)
-        } else if !raft && self.start == StartMode::Join {
+        reject(self.machine_problem())?;
+        self.validate_components()
+    }
+
+    /// Validates the settings that also apply to a node whose caller supplies the runtime.
+    pub(super) fn validate_components(&self) -> Result<(), SystemError> {
+        reject(if !self.is_replicated() && self.start == StartMode::Join {
             let problem = "is `join`, but `store` is not replicated: there is nothing to join";
-            invalid("start", problem)
+            Some(("start", problem.to_owned()))
         } else if self.session_ttl.is_zero() {
-            invalid("session_ttl_ms", "must not be zero")
-        } else if let Some((field, problem)) =
-            self.shared_address().or_else(|| self.store_problem())
-        {
-            invalid(field, &problem)
+            Some(("session_ttl_ms", "must not be zero".to_owned()))
         } else {
-            Ok(())
+            self.store_problem()
+        })
+    }
+
+    const fn is_replicated(&self) -> bool {
+        matches!(self.store, Some(StoreSettings::Raft { .. }))
+    }
+
+    /// Returns the first problem with the addresses or the data directory.
+    fn machine_problem(&self) -> Option<(&'static str, String)> {
+        let is_alone = self.peers.is_empty();
+        if !is_alone && !self.peers.contains_key(&self.id) {
+            let id = self.id.0;
+            Some(("peers", format!("has no address for this node ({id})")))
+        } else if is_alone && self.listen.is_some() {
+            let problem = "is set, but `peers` is empty: no node would connect";
+            Some(("listen", problem.to_owned()))
+        } else if self.is_replicated() && self.data.is_none() {
+            let problem = "is not set, but a replicated store needs a directory";
+            Some(("data", problem.to_owned()))
+        } else {
+            self.shared_address()
         }
     }
 
@@ -272,6 +280,14 @@ impl SystemConfig {
             None
         }
     }
+}
+
+fn reject(problem: Option<(&'static str, String)>) -> Result<(), SystemError> {
+    let Some((field, problem)) = problem else {
+        return Ok(());
+    };
+    let problem = problem.into();
+    Err(SystemError::Config { field, problem })
 }
 
 /// Returns `later`, with the scopes of both, and the settings of `earlier` in place of defaults.

@@ -175,7 +175,7 @@ impl System {
         &self,
         new: impl Fn() -> A + Send + Sync + 'static,
     ) -> Result<ActorRef<A>, SystemError> {
-        let (spec, address) = self.0.spawned.child_spec(new);
+        let (spec, address) = self.0.spawned.child_spec(&self.0.node, new);
         self.start_actor(spec).await?;
         Ok(address)
     }
@@ -380,10 +380,17 @@ impl System {
 
     /// Like [`stop`](Self::stop), but returns what was lost.
     pub(super) async fn try_stop(&self) -> Result<(), SystemError> {
+        self.__stop(self.0.config.stop_limit).await.1
+    }
+
+    /// Stops the node with `limit` in place of `stop_limit`. Returns whether it stopped in time, and
+    /// what was lost. For the simulator.
+    #[doc(hidden)]
+    pub async fn __stop(&self, limit: Duration) -> (bool, Result<(), SystemError>) {
         let runtime = self.0.node.runtime();
         let started_at = runtime.now();
         telemetry::system::stopping(runtime);
-        let is_in_time = self.0.node.stop(self.0.config.stop_limit).await;
+        let is_in_time = self.0.node.stop(limit).await;
         let result = match self.0.node.stopping().losses() {
             Losses {
                 states: 0,
@@ -405,7 +412,7 @@ impl System {
         #[cfg(feature = "tokio")]
         super::production::close(&self.0.node).await;
         telemetry::system::stopped(runtime, result.is_ok(), runtime.now().since(started_at));
-        result
+        (is_in_time, result)
     }
 }
 

@@ -59,6 +59,12 @@ pub(crate) fn store_usage_unknown(runtime: &AnyRuntime, error: &str) {
         what = "this node cannot warn before etcd is full: monitor etcd's own metrics");
 }
 
+/// Logs that an actor has replied with an error to a message without a caller.
+pub(crate) fn reply_dropped(runtime: &AnyRuntime, path: &str, error: &str) {
+    let source = Source::of(runtime);
+    emit!(source warn "actor.error_dropped" path, error);
+}
+
 /// Logs that the node is stopping.
 pub(crate) fn stopping(runtime: &AnyRuntime) {
     let source = Source::of(runtime);

@@ -13,7 +13,6 @@ use super::peer::{Outcome, PENDING_MAX, Peer};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::collections::SortedMap;
-use crate::failure::FailureBook as _;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ClusterEvidence, Evidence};

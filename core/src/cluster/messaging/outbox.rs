@@ -23,7 +23,6 @@ use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::cluster::jobs::WakeList;
 use crate::cluster::message;
 use crate::collections::{SortedMap, SortedSet};
-use crate::failure::FailureBook as _;
 use crate::process::ProcessId;
 use crate::process::reply::{ReplySender, reply};
 use crate::runtime::audit::ClusterEvidence;
