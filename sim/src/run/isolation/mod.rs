@@ -16,6 +16,7 @@
 mod child;
 mod isolate;
 mod libc_io;
+mod output;
 mod real_io;
 mod relay;
 #[cfg(test)]

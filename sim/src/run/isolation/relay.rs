@@ -4,8 +4,9 @@
 //! fork safely. The calling test is therefore re-executed alone, in an *inner process* of
 //! the same test executable. When the inner process reaches the same call, its main thread
 //! is only waiting, so it can fork the calling thread. The closure runs in that fork, and
-//! its result is sent to the outer process. The test's earlier calls are not run again: the
-//! outer process supplies their results.
+//! its result is sent to the outer process. The inner process then waits, and continues to its next
+//! call when the outer one does. One process thus executes all calls, so a loop over a hash map runs
+//! each of its cases, although the two processes iterate in different orders.
 //!
 //! This is correct only if the test behaves the same on every execution. A test that
 //! generates random cases, as proptest does, reaches a different call in another process.
@@ -13,13 +14,11 @@
 
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::convert::Infallible;
-use std::io::{self, PipeReader, Read};
+use std::io::{self, PipeReader};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::process::{self, Command, ExitStatus};
+use std::process::{self, Child, Command, ExitStatus};
 use std::time::Duration;
 use std::{env, thread};
 
@@ -30,32 +29,34 @@ use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
 use super::isolate::{
     Ending, IsolationError, decode_response, encode_response, is_single_threaded,
 };
-use crate::isolation::Stopwatch;
+use super::output::Output;
 use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 use crate::run::panic::payload_text;
 
-/// The environment variable that marks an inner process. Its value is the number of the
-/// call to execute.
+/// The environment variable that marks an inner process.
 const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 
 /// The first byte of the message in which an inner process identifies its next call. No
-/// result starts with this byte. The response is the stored result of that call, or an
-/// empty message if the inner process is to execute it.
+/// result starts with this byte. The response is the stored result of that call, an
+/// empty message if the inner process is to execute it, or [`FINISH`].
 const QUERY: u8 = u8::MAX;
+
+/// The response after which an inner process runs the rest of its test by itself.
+const FINISH: [u8; 1] = [u8::MAX];
 
 /// Libraries that generate random test cases, as they appear in backtraces.
 const CASE_GENERATORS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
 
-/// The maximum number of bytes kept of an inner process's output.
-const OUTPUT_MAX: usize = 64 * 1024;
-
-/// The maximum time to wait for an inner process's output after its result.
+/// The maximum time to wait for an inner process's output after its exit.
 const EXIT_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
-    /// The calls made by this thread, which runs one test. The inner process of the next
-    /// call repeats them.
+    /// The calls made by this thread, which runs one test. An inner process receives the results
+    /// of those that another one has executed.
     static CALLS: RefCell<Vec<Call>> = const { RefCell::new(Vec::new()) };
+
+    /// The inner process that is waiting for this thread's next call.
+    static INNER: Cell<Option<Inner>> = const { Cell::new(None) };
 
     /// Additional environment variables for the next inner process.
     static ENVIRONMENT: Cell<&'static [(&'static str, &'static str)]> = const { Cell::new(&[]) };
@@ -119,7 +120,7 @@ pub enum RelayError {
     Ended {
         /// The exit status.
         status: ExitStatus,
-        /// The end of its output.
+        /// Its output.
         output: String,
     },
     /// The result could not be sent or decoded. Retrying cannot succeed.
@@ -158,38 +159,24 @@ where
     if is_single_threaded() {
         return Ok(work(Separation::Process));
     }
-    let wanted = inner_call();
-    if wanted.is_none() && varies() {
-        return Ok(work(Separation::Thread));
-    }
-    let call = CALLS.with_borrow_mut(|calls| {
-        let response = None;
-        calls.push(Call {
-            input_digest,
-            response,
-        });
-        calls.len()
-    });
-    let frame = match wanted {
-        Some(wanted) => match query_outer(input_digest)? {
-            Some(frame) => frame,
-            None if call < wanted => run_in_fork(work)?,
-            None => match send_result_and_exit(&run_in_fork(work)?)? {},
-        },
-        None => {
-            let inner = test_name().map(|test| execute_inner(&test, call));
-            match inner.transpose()?.unwrap_or(InnerOutcome::UnknownTest) {
-                InnerOutcome::Completed(frame) => frame,
-                InnerOutcome::UnknownTest => return Ok(work(Separation::Thread)),
-                InnerOutcome::DifferentCall => {
-                    VARIES.set(Some(true));
-                    return Ok(work(Separation::Thread));
-                }
-            }
+    let frame = if is_inner() {
+        if VARIES.get() == Some(true) {
+            return Ok(work(Separation::Thread));
         }
+        match query_outer(input_digest)? {
+            frame if frame.is_empty() => send_result(run_in_fork(work)?)?,
+            frame if frame == FINISH => {
+                VARIES.set(Some(true));
+                return Ok(work(Separation::Thread));
+            }
+            frame => frame,
+        }
+    } else if let Some(frame) = execute_inner(input_digest)? {
+        frame
+    } else {
+        return Ok(work(Separation::Thread));
     };
     let response = decode_response(&frame)?;
-    CALLS.with_borrow_mut(|calls| calls[call - 1].response = Some(frame));
     match response {
         Ending::Returned(value) => Ok(value),
         Ending::Panicked(text) => panic!("{text}"),
@@ -216,8 +203,8 @@ fn varies() -> bool {
     clippy::disallowed_methods,
     reason = "an inner process is configured only through its environment"
 )]
-fn inner_call() -> Option<usize> {
-    env::var(INNER_CALL).ok()?.parse().ok()
+fn is_inner() -> bool {
+    env::var(INNER_CALL).is_ok()
 }
 
 /// Returns the name of the test that the calling thread runs.
@@ -258,21 +245,25 @@ fn outer() -> io::Result<UnixStream> {
     Ok(io::stdin().as_fd().try_clone_to_owned()?.into())
 }
 
-/// Sends the result to the outer process and exits the inner one.
-fn send_result_and_exit(frame: &[u8]) -> Result<Infallible, RelayError> {
-    write_frame(&mut outer()?, frame)?;
-    process::exit(0)
+/// Sends a result to the outer process, and returns it when that makes its next call. Exits if there
+/// is none.
+fn send_result(frame: Vec<u8>) -> Result<Vec<u8>, RelayError> {
+    let mut outer = outer()?;
+    write_frame(&mut outer, &frame)?;
+    if read_frame(&mut outer, None).is_err() {
+        process::exit(0);
+    }
+    Ok(frame)
 }
 
-/// Requests the outer process's result for the same call. Returns `None` if the inner
-/// process must execute the call itself.
-fn query_outer(input_digest: u128) -> Result<Option<Vec<u8>>, RelayError> {
+/// Returns the outer process's response to a [`QUERY`].
+fn query_outer(input_digest: u128) -> Result<Vec<u8>, RelayError> {
     // If the outer process is already gone, the exchange below fails.
     end_with_parent(nix::unistd::getppid());
     let mut outer = outer()?;
     write_frame(&mut outer, &query(input_digest))?;
     match read_frame(&mut outer, None) {
-        Ok(frame) => Ok((!frame.is_empty()).then_some(frame)),
+        Ok(frame) => Ok(frame),
         Err(FrameError::Io(error)) => Err(error.into()),
         Err(error) => Err(io::Error::other(error).into()),
     }
@@ -282,98 +273,146 @@ fn query(input_digest: u128) -> Vec<u8> {
     [&[QUERY], &input_digest.to_le_bytes()[..]].concat()
 }
 
-/// The outcome of an inner process.
-enum InnerOutcome {
-    /// The result of the call.
-    Completed(Vec<u8>),
-    /// The executable has no test of that name and did nothing.
-    UnknownTest,
-    /// The re-executed test reached a different call.
-    DifferentCall,
+/// Executes this thread's next call in an inner process. Returns `None` if that is impossible.
+fn execute_inner(input_digest: u128) -> Result<Option<Vec<u8>>, RelayError> {
+    if varies() {
+        return Ok(None);
+    }
+    let Some(test) = test_name() else {
+        return Ok(None);
+    };
+    let is_reusable = ENVIRONMENT.get().is_empty();
+    let mut inner = match is_reusable.then(|| INNER.take()).flatten() {
+        Some(inner) => inner,
+        None => Inner::spawn(&test)?,
+    };
+    let response = CALLS.with_borrow_mut(|calls| {
+        let position = calls.len();
+        calls.push(Call {
+            input_digest,
+            response: None,
+        });
+        let response = inner.execute_last(calls)?;
+        calls[position].response.clone_from(&response);
+        Ok::<_, RelayError>(response)
+    })?;
+    if response.is_some() {
+        relay_output(&inner.output.take_text());
+        if is_reusable {
+            INNER.set(Some(inner));
+        }
+    }
+    Ok(response)
 }
 
-/// Re-executes the test in an inner process.
-fn execute_inner(test: &str, call: usize) -> Result<InnerOutcome, RelayError> {
-    let (mut responses, inner_socket) = UnixStream::pair()?;
-    let (mut printed, output) = io::pipe()?;
-    let mut inner = Command::new(env::current_exe()?)
-        .args([test, "--exact", "--include-ignored"])
-        .args(["--test-threads=1", "--nocapture"])
-        .envs(ENVIRONMENT.get().iter().copied())
-        .env(INNER_CALL, call.to_string())
-        .stdin(OwnedFd::from(inner_socket))
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .spawn()?;
-    let mut tail = Tail::default();
-    let frame = await_response(&mut responses, &mut printed, &mut tail);
-    if !matches!(frame, Ok(Some(InnerOutcome::Completed(_)) | None)) {
-        inner.kill()?;
-    }
-    let status = inner.wait()?;
-    tail.drain(&mut printed)?;
-    let text = tail.into_text(test);
-    match frame? {
-        Some(InnerOutcome::Completed(frame)) => {
-            relay_output(&text);
-            Ok(InnerOutcome::Completed(frame))
-        }
-        Some(other) => Ok(other),
-        None if status.success() => Ok(InnerOutcome::UnknownTest),
-        None => Err(RelayError::Ended {
-            status,
-            output: text,
-        }),
-    }
+/// An inner process. Dropping it kills the process.
+struct Inner {
+    process: Child,
+    socket: UnixStream,
+    printed: PipeReader,
+    output: Output,
+    /// The number of calls that it has reached.
+    reached: usize,
+    /// Whether it has sent a result, and is waiting for the signal to continue.
+    is_paused: bool,
 }
 
-/// Waits for the inner process's result, while draining its output so that neither pipe
-/// fills up, and supplying the results of earlier calls. Returns `None` if it exits without
-/// a result.
-fn await_response(
-    responses: &mut UnixStream,
-    printed: &mut PipeReader,
-    tail: &mut Tail,
-) -> Result<Option<InnerOutcome>, RelayError> {
-    let mut reader = FrameReader::default();
-    let mut prints = true;
-    let mut next = 0;
-    loop {
-        let ready = if prints {
-            wait_readable(&[responses.as_fd(), printed.as_fd()], None)?
-        } else {
-            wait_readable(&[responses.as_fd()], None)?
-        };
-        if ready.get(1) == Some(&true) {
-            prints = tail.take_from(printed)?;
-        }
-        if ready[0] {
-            match reader.read(responses) {
-                Ok(Some(frame)) if frame.first() == Some(&QUERY) => {
-                    let is_same = CALLS.with_borrow(|calls| {
-                        let same = calls.get(next);
-                        let Some(call) = same.filter(|call| query(call.input_digest) == frame)
-                        else {
-                            return Ok(false);
-                        };
-                        write_frame(responses, call.response.as_deref().unwrap_or_default())?;
-                        Ok::<_, io::Error>(true)
-                    })?;
-                    if !is_same {
-                        return Ok(Some(InnerOutcome::DifferentCall));
-                    }
-                    next += 1;
+impl Inner {
+    fn spawn(test: &str) -> io::Result<Self> {
+        let (socket, inner_socket) = UnixStream::pair()?;
+        let (printed, output) = io::pipe()?;
+        let process = Command::new(env::current_exe()?)
+            .args([test, "--exact", "--include-ignored"])
+            .args(["--test-threads=1", "--nocapture"])
+            .envs(ENVIRONMENT.get().iter().copied())
+            .env(INNER_CALL, "1")
+            .stdin(OwnedFd::from(inner_socket))
+            .stdout(output.try_clone()?)
+            .stderr(output)
+            .spawn()?;
+        Ok(Self {
+            process,
+            socket,
+            printed,
+            output: Output::new(test),
+            reached: 0,
+            is_paused: false,
+        })
+    }
+
+    /// Returns the result of the last of `calls`, or `None` if the process does not reach that call.
+    fn execute_last(&mut self, calls: &[Call]) -> Result<Option<Vec<u8>>, RelayError> {
+        let has_executed = self.is_paused;
+        while let Some(frame) = self.receive()? {
+            if frame.first() != Some(&QUERY) {
+                self.is_paused = true;
+                if self.reached == calls.len() {
+                    self.output.drain(&mut self.printed, Duration::ZERO)?;
+                    return Ok(Some(frame));
                 }
-                Ok(Some(frame)) => return Ok(Some(InnerOutcome::Completed(frame))),
-                Ok(None) => {}
-                Err(FrameError::Closed) => return Ok(None),
-                Err(FrameError::TooLong { bytes }) => {
-                    return Err(IsolationError::AnswerTooLong { bytes }.into());
+            } else if let Some(call) = calls.get(self.reached)
+                && query(call.input_digest) == frame
+            {
+                self.reached += 1;
+                write_frame(
+                    &mut self.socket,
+                    call.response.as_deref().unwrap_or_default(),
+                )?;
+            } else {
+                VARIES.set(Some(true));
+                if !has_executed {
+                    return Ok(None);
                 }
-                Err(FrameError::Io(error)) => return Err(error.into()),
-                Err(FrameError::TimedOut) => unreachable!("this read has no timeout"),
+                // Its earlier calls may have been other cases than ours, which it has yet to run.
+                write_frame(&mut self.socket, &FINISH)?;
             }
         }
+        let status = self.process.wait()?;
+        if status.success() {
+            return Ok(None);
+        }
+        self.output.drain(&mut self.printed, EXIT_MAX)?;
+        let output = self.output.take_text();
+        Err(RelayError::Ended { status, output })
+    }
+
+    /// Waits for the next message, while reading the output so that its pipe does not fill up. Returns
+    /// `None` if the process exits.
+    fn receive(&mut self) -> Result<Option<Vec<u8>>, RelayError> {
+        if std::mem::take(&mut self.is_paused) {
+            write_frame(&mut self.socket, &[])?;
+        }
+        let mut reader = FrameReader::default();
+        let mut prints = true;
+        loop {
+            let ready = if prints {
+                wait_readable(&[self.socket.as_fd(), self.printed.as_fd()], None)?
+            } else {
+                wait_readable(&[self.socket.as_fd()], None)?
+            };
+            if ready.get(1) == Some(&true) {
+                prints = self.output.read_from(&mut self.printed)?;
+            }
+            if ready[0] {
+                match reader.read(&mut self.socket) {
+                    Ok(Some(frame)) => return Ok(Some(frame)),
+                    Ok(None) => {}
+                    Err(FrameError::Closed) => return Ok(None),
+                    Err(FrameError::TooLong { bytes }) => {
+                        return Err(IsolationError::AnswerTooLong { bytes }.into());
+                    }
+                    Err(FrameError::Io(error)) => return Err(error.into()),
+                    Err(FrameError::TimedOut) => unreachable!("this read has no timeout"),
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        // If this fails, the process exits when its socket closes.
+        drop(self.process.kill().and_then(|()| self.process.wait()));
     }
 }
 
@@ -385,46 +424,5 @@ fn await_response(
 fn relay_output(text: &str) {
     if !text.is_empty() {
         print!("{text}");
-    }
-}
-
-/// The last bytes of a process's output.
-#[derive(Debug, Default)]
-struct Tail(VecDeque<u8>);
-
-impl Tail {
-    /// Performs one read and returns whether there may be more.
-    fn take_from(&mut self, pipe: &mut PipeReader) -> io::Result<bool> {
-        let mut buffer = [0; 4_096];
-        let count = match pipe.read(&mut buffer) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(true),
-            count => count?,
-        };
-        self.0.extend(&buffer[..count]);
-        let excess = self.0.len().saturating_sub(OUTPUT_MAX);
-        self.0.drain(..excess);
-        Ok(count > 0)
-    }
-
-    /// Reads until EOF, for at most `EXIT_MAX`.
-    fn drain(&mut self, pipe: &mut PipeReader) -> io::Result<()> {
-        let since = Stopwatch::start();
-        while wait_readable(&[pipe.as_fd()], Some(since.left(EXIT_MAX)))?[0] {
-            if !self.take_from(pipe)? {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the output without the preamble of the inner process's harness.
-    fn into_text(self, test: &str) -> String {
-        let bytes: Vec<u8> = self.0.into();
-        let text = String::from_utf8_lossy(&bytes).into_owned();
-        let preamble = format!("\nrunning 1 test\ntest {test} ... ");
-        match text.strip_prefix(&preamble) {
-            Some(rest) => rest.to_owned(),
-            None => text,
-        }
     }
 }

@@ -104,6 +104,21 @@ fn each_relayed_call_runs_once() {
 }
 
 #[test]
+#[expect(
+    clippy::disallowed_types,
+    reason = "the order must differ between processes"
+)]
+fn loop_over_a_hash_set_runs_each_case() {
+    let cases = std::collections::HashSet::<u8>::from_iter(0..12);
+    let mut ran: Vec<u8> = cases
+        .into_iter()
+        .map(|case| relay(|_| case).unwrap())
+        .collect();
+    ran.sort_unstable();
+    assert_eq!(ran, Vec::from_iter(0..12));
+}
+
+#[test]
 fn panic_reaches_the_outer_test() {
     let outer = std::panic::catch_unwind(|| relay(|_| -> u8 { panic!("inside") }));
     let payload = outer.unwrap_err();
