@@ -119,6 +119,8 @@ pub use run::real;
 pub use run::runtime::tokio_support as __tokio;
 pub use run::runtime::{SimRuntime, sockets};
 pub use run::{BoxFuture, Incident, Scenario, ScenarioBuilder, TestError, World, run_plan};
+#[doc(hidden)]
+pub use search::AnnotatedRun;
 pub use search::capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
 #[doc(hidden)]
 pub use search::guided;

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
-use steadfast_sim::{Capsule, CapsuleError, Plan, Run, RunReport, Scenario, SimulationModel};
+use steadfast_sim::{
+    AnnotatedRun, Capsule, CapsuleError, Plan, Run, RunReport, Scenario, SimulationModel,
+};
 
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
@@ -175,6 +177,16 @@ pub(crate) fn run_once(
 ) -> Result<PlannedRun, CommandError> {
     run_isolated(scenario, source, keep, watchdog)
         .map_err(|error| CommandError::internal("cannot execute the run", &error))
+}
+
+/// Replays a run to collect its programs' own events.
+pub(crate) fn annotate(
+    scenario: &dyn Scenario,
+    run: &PlannedRun,
+    watchdog: Watchdog,
+) -> Result<AnnotatedRun, CommandError> {
+    AnnotatedRun::replay(scenario, run, watchdog)
+        .map_err(|error| CommandError::internal("cannot replay the run", &error))
 }
 
 /// Reads a trace file.

@@ -52,6 +52,14 @@ impl Subject {
         Some(subjects)
     }
 
+    /// Returns a detail without the line of its subjects.
+    pub(crate) fn strip_line(detail: &str) -> &str {
+        match detail.rsplit_once('\n') {
+            Some((text, _)) if Self::of_detail(detail).is_some() => text,
+            Some(_) | None => detail,
+        }
+    }
+
     /// Returns the first subject of a list, and its length.
     pub(crate) fn parse_first(text: &str) -> Option<(Self, usize)> {
         if text.starts_with('"') {

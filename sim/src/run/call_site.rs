@@ -25,6 +25,14 @@ const STANDARD: &Crates = &[
     ("test", "/library/test/"),
 ];
 
+const LIBRARIES: &Crates = &[
+    ("tokio", "/tokio-1."),
+    ("tokio_util", "/tokio-util-"),
+    ("futures_core", "/futures-core-"),
+    ("futures_util", "/futures-util-"),
+    ("steadfast_tokio", "/sim/tokio/src/"),
+];
+
 struct Frame<'a> {
     /// With only line tables as debug information, it may lack its module path.
     function: &'a str,
@@ -38,7 +46,13 @@ impl Frame<'_> {
     }
 
     fn is_in(&self, crates: &Crates) -> bool {
-        let path = self.function.trim_start_matches(['<', '&']);
+        let mut path = self.function.trim_start_matches(['<', '&']);
+        // A blanket implementation, such as `<&mut F as core::future::Future>`, belongs to its trait.
+        if let Some((implementor, rest)) = path.split_once(" as ")
+            && !implementor.contains("::")
+        {
+            path = rest;
+        }
         let path = path.split('<').next().unwrap_or(path);
         crates
             .iter()
@@ -49,11 +63,8 @@ impl Frame<'_> {
     }
 }
 
-/// Returns one line for each of the innermost frames of `backtrace`, in the format of
-/// [`std::backtrace::Backtrace`]. Of the standard library's frames, only the function that
-/// other code called is kept.
-#[must_use]
-pub fn call_site(backtrace: &str) -> String {
+/// Returns the frames of Rust code outside the simulator, innermost first.
+fn frames(backtrace: &str) -> Vec<Frame<'_>> {
     let mut frames: Vec<Frame<'_>> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         if let (Some(place), Some(frame)) = (line.strip_prefix("at "), frames.last_mut()) {
@@ -64,6 +75,43 @@ pub fn call_site(backtrace: &str) -> String {
         }
     }
     frames.retain(|frame| frame.is_rust() && !frame.is_in(SIMULATOR));
+    frames
+}
+
+/// Splits the backtrace of a task at the program's innermost frame. Returns the paths of the library
+/// code within it, with `/` as the separator, and that frame as `at FILE:LINE` or `in FUNCTION`.
+pub(crate) fn library_call(backtrace: &str) -> (String, Option<String>) {
+    // The frames outside the task's wrapper belong to the executor.
+    let wrapper = ["ownership::tracked", "ownership/tracked.rs"].map(|name| backtrace.find(name));
+    let end = wrapper
+        .into_iter()
+        .flatten()
+        .min()
+        .unwrap_or(backtrace.len());
+    let mut paths = String::new();
+    for frame in frames(&backtrace[..end]) {
+        let is_dependency = frame.place.contains("/registry/src/");
+        if !is_dependency && !frame.is_in(STANDARD) && !frame.is_in(LIBRARIES) {
+            let caller = match frame.place.trim_start_matches("./").rsplit_once(':') {
+                Some((line, _column)) => format!("at {}", portable_path(line)),
+                None => format!("in `{}`", frame.function.trim_end_matches("::{{closure}}")),
+            };
+            return (paths, Some(caller));
+        }
+        if frame.place.is_empty() {
+            paths.push_str(&frame.function.replace("::", "/"));
+        }
+        paths.push_str(frame.place);
+    }
+    (paths, None)
+}
+
+/// Returns one line for each of the innermost frames of `backtrace`, in the format of
+/// [`std::backtrace::Backtrace`]. Of the standard library's frames, only the function that
+/// other code called is kept.
+#[must_use]
+pub fn call_site(backtrace: &str) -> String {
+    let frames = frames(backtrace);
     let caller = frames.iter().position(|frame| !frame.is_in(STANDARD));
     let (called, callers) = frames.split_at(caller.unwrap_or(0));
     let callers = callers.iter().filter(|frame| !frame.is_in(STANDARD));

@@ -15,8 +15,10 @@ use steadfast::runtime::TaskEnd;
 
 use super::driver::IS_PROCESS_RUNNING;
 use super::panic::{catch, portable_path};
-use super::runtime::{SimRuntime, sockets, start_detached};
+use super::runtime::ownership::track_program;
+use super::runtime::{SimRuntime, annotate_node, sockets, start_detached};
 use crate::record::{Outcome, target_directory};
+use crate::trace::annotation::ProgramEvent;
 
 // The `steadfast-host` of release `6771922a` calls this.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
@@ -38,8 +40,16 @@ pub fn spawn_thread(runtime: &SimRuntime, name: String, task: impl Future<Output
             Poll::Ready(TaskEnd::Aborted)
         }
     };
-    let task = std::future::poll_fn(poll);
+    let task = track_program(runtime, None, std::future::poll_fn(poll));
     start_detached(&runtime.0, name.into(), Location::caller(), task, || true);
+}
+
+/// Records a line of the output of the program `name`.
+pub fn record_output(runtime: &SimRuntime, name: &str, line: &str) {
+    annotate_node(runtime, || ProgramEvent::Output {
+        line: line.to_owned(),
+    });
+    runtime.note(format!("[{name}] {line}"));
 }
 
 /// Makes reports describe the calling task as a thread of an operating-system process.

@@ -37,16 +37,17 @@ mod script;
 mod watchdog;
 mod world;
 
+pub(crate) use driver::AFTERMATH;
 pub use driver::run_plan;
 pub use history_recorder::{HistoryRecorder, RecordedCall};
 pub use incident::Incident;
 pub use os::Reachability;
-pub(crate) use os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
+pub(crate) use os::{FrameError, FrameReader, SharedList, read_frame, wait_readable, write_frame};
 pub(crate) use panic::{Quiet, catch};
 pub(crate) use scenario::error_chain;
 pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 #[cfg(test)]
 pub(crate) use script::script;
 pub use watchdog::{Keep, Source, Watchdog, run_isolated};
-pub(crate) use watchdog::{diagnose_hang, run_reseeded};
+pub(crate) use watchdog::{diagnose_hang, run_annotated, run_reseeded};
 pub use world::World;

@@ -2,19 +2,22 @@
 
 use std::fs::File;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use nix::unistd::{dup2_stderr, dup2_stdout};
 
 use super::driver::{busy_tasks, run_plan_reseeded};
 use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
-use super::runtime::Reseed;
+use super::os::SharedList;
+use super::runtime::{Reseed, Verbosity, collect_annotations};
 use super::scenario::Scenario;
 use crate::explain::explain;
 use crate::plan::{Plan, SimulationModel};
 use crate::record::{Outcome, PlannedRun, Run, RunReport, WALL_CLOCK};
 use crate::report::explanation_lines_max;
 use crate::trace::Capture;
+use crate::trace::annotation::Annotation;
 use crate::trace::render::{Options, Renderer};
 
 /// The source of a run's plan.
@@ -103,7 +106,8 @@ pub fn run_isolated(
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    run_in_isolation(scenario, source, None, keep, watchdog)
+    let work = || run_on_this_thread(scenario, source, watchdog.model, None, keep);
+    run_in_isolation(scenario, source, keep != Keep::Report, watchdog, work)
 }
 
 /// Runs a plan like [`run_isolated`], optionally switching to another seed partway through.
@@ -114,17 +118,34 @@ pub(crate) fn run_reseeded(
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    run_in_isolation(scenario, Source::Plan(plan), reseed, keep, watchdog)
+    let source = Source::Plan(plan);
+    let work = || run_on_this_thread(scenario, source, watchdog.model, reseed, keep);
+    run_in_isolation(scenario, source, keep != Keep::Report, watchdog, work)
+}
+
+/// Runs a plan like [`run_isolated`], and returns its trace and its annotations. A run that is killed
+/// has no trace, but keeps its annotations.
+pub(crate) fn run_annotated(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    verbosity: Verbosity,
+    watchdog: Watchdog,
+) -> Result<(PlannedRun, Vec<Annotation>), IsolationError> {
+    let source = Source::Plan(plan);
+    let list = Arc::new(SharedList::new().map_err(IsolationError::Pipe)?);
+    let run = || run_on_this_thread(scenario, source, watchdog.model, None, Keep::Trace);
+    let work = || collect_annotations(list.clone(), verbosity, run);
+    let planned = run_in_isolation(scenario, source, false, watchdog, work)?;
+    Ok((planned, list.read().map_err(IsolationError::Pipe)?))
 }
 
 fn run_in_isolation(
     scenario: &dyn Scenario,
     source: Source<'_>,
-    reseed: Option<Reseed>,
-    keep: Keep,
+    diagnoses_hang: bool,
     watchdog: Watchdog,
+    work: impl FnOnce() -> PlannedRun + Send,
 ) -> Result<PlannedRun, IsolationError> {
-    let work = || run_on_this_thread(scenario, source, watchdog.model, reseed, keep);
     let ending = match watchdog.separation {
         Separation::Process => isolate(watchdog.limit, || {
             if watchdog.is_silent {
@@ -141,9 +162,10 @@ fn run_in_isolation(
         Ending::TimedOut => Outcome::Stalled {
             bound: WALL_CLOCK.to_owned(),
             // Diagnosing the hang takes as long again.
-            live: match keep {
-                Keep::Report => Vec::new(),
-                Keep::Tail(_) | Keep::Trace => diagnose_hang(scenario, source, watchdog)?,
+            live: if diagnoses_hang {
+                diagnose_hang(scenario, source, watchdog)?
+            } else {
+                Vec::new()
             },
         },
         Ending::Signalled {

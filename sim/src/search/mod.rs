@@ -7,9 +7,11 @@
 //! | `coverage`, `guided` | the features that runs reach, and plans that reach new ones |
 //! | `sweep` | parallel runs over many seeds |
 //! | `shrink` | minimization of failing plans |
+//! | `annotated` | replaying a run to collect its programs' own events |
 //! | `strategy` | proptest strategies for plans |
 //! | `nearest`, `curve` | the most similar passing run, and when a failure became inevitable |
 
+mod annotated;
 pub(crate) mod capsule;
 mod comparison;
 pub mod coverage;
@@ -21,5 +23,6 @@ pub mod shrink;
 pub mod strategy;
 pub mod sweep;
 
+pub use annotated::AnnotatedRun;
 pub use curve::{CurvePoint, chance_after, curve, steepest};
 pub use nearest::{Nearest, nearest_passing};

@@ -21,9 +21,6 @@ pub(super) const DURATION: Duration = Duration::from_secs(60);
 /// The timeout of a call, which outlasts a failover.
 const CALL_LIMIT: Duration = Duration::from_secs(15);
 
-/// The time limit of a graceful stop. Without a quorum, each component waits for the store.
-pub(super) const STOP_LIMIT: Duration = Duration::from_secs(30);
-
 /// The clock drift that leases tolerate.
 const DRIFT_PPM_MAX: i64 = 40_000;
 

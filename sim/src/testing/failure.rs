@@ -1,20 +1,25 @@
 //! The report and the files produced for a failed run.
 
-use std::io::{self, Write};
 use std::time::Duration;
 
-use super::failure_directory::FailureDirectory;
+use super::failure_directory::{FailureDirectory, FailureFiles};
 use super::test_id::{TestId, sanitize};
 use crate::isolation::{Monitor, Separation};
 use crate::plan::Plan;
 use crate::record::{Build, InstalledFiles};
 use crate::report::FailureReport;
 use crate::run::Scenario;
+use crate::search::AnnotatedRun;
 use crate::search::capsule::{Capsule, CapsuleOrigin};
 use crate::shrink::{ShrinkLimits, shrink};
-use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
-use crate::trace::render::{Options, Renderer};
-use crate::view::html;
+use crate::sweep::{PlannedRun, Watchdog};
+
+/// The default time limit for shrinking.
+const SHRINK_TIME: Duration = Duration::from_secs(5);
+
+/// The number of runs for which that limit is extended, and the time at which the extension ends.
+const SHRINK_RUNS_MIN: u64 = 50;
+const SHRINK_TIME_MAX: Duration = Duration::from_secs(180);
 
 /// A failed run and the context of its test.
 pub(super) struct Failure<'a> {
@@ -27,7 +32,7 @@ pub(super) struct Failure<'a> {
     pub(super) monitor: &'a Monitor,
     /// Additional lines for the report.
     pub(super) remarks: Vec<String>,
-    pub(super) shrink: Duration,
+    pub(super) shrink: Option<Duration>,
     pub(super) watchdog: Watchdog,
 }
 
@@ -36,86 +41,96 @@ pub(super) struct Failure<'a> {
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
     let mut remarks = failure.remarks.clone();
-    let mut is_shrunk = false;
     // A property test does its own shrinking and fails many times in the process.
-    if failure.watchdog.separation == Separation::Process {
-        if !failure.shrink.is_zero() {
-            let limits = ShrinkLimits::default().time(failure.shrink);
-            match shrink(failure.scenario, &planned, limits, failure.watchdog) {
-                Ok(shrunk) => {
-                    let before = shrunk.before;
-                    if before != shrunk.after && before.episodes + before.operations > 0 {
-                        remarks.push(format!("shrunk: {shrunk}"));
-                    } else if planned.plan.episodes != shrunk.planned.plan.episodes {
-                        let text = "shrunk: the faults are earlier, shorter or simpler";
-                        remarks.push(text.to_owned());
-                    } else if !shrunk.finished && before.episodes + before.operations > 0 {
-                        let limit = failure.shrink;
-                        remarks.push(format!(
-                            "not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
-                        ));
-                    }
-                    is_shrunk = planned.plan != shrunk.planned.plan;
-                    planned = shrunk.planned;
-                }
-                Err(error) => remarks.push(format!("shrinking failed: {error}")),
-            }
-        }
-        remarks.extend(write_files(failure, &planned));
+    if failure.watchdog.separation == Separation::Thread {
+        return failure_text(&planned, None, &remarks, &failure.command);
     }
-    let text = failure_text(&planned, &remarks, &failure.command);
-    if is_shrunk {
+    if failure.shrink != Some(Duration::ZERO) {
+        remarks.extend(shrink_run(failure, &mut planned));
+    }
+    failure.monitor.forget_installed_files();
+    let replay = AnnotatedRun::replay(failure.scenario, &planned, failure.watchdog);
+    if let Err(error) = &replay {
+        remarks.push(format!("cannot capture the full trace: {error}"));
+    }
+    let replay = replay.as_ref().ok();
+    remarks.extend(write_files(failure, &planned, replay));
+    let text = failure_text(&planned, replay, &remarks, &failure.command);
+    if planned.plan != failure.planned.plan {
         return text.replacen('\n', " (shrunk run)\n", 1);
     }
     text
 }
 
+/// Replaces a run with a smaller one, and returns a line for the report.
+fn shrink_run(failure: &Failure<'_>, planned: &mut PlannedRun) -> Option<String> {
+    let limits = match failure.shrink {
+        Some(limit) => ShrinkLimits::default().time(limit),
+        None => ShrinkLimits::default()
+            .time(SHRINK_TIME)
+            .at_least(SHRINK_RUNS_MIN, SHRINK_TIME_MAX),
+    };
+    let shrunk = match shrink(failure.scenario, planned, limits, failure.watchdog) {
+        Ok(shrunk) => shrunk,
+        Err(error) => return Some(format!("shrinking failed: {error}")),
+    };
+    let has_inputs = shrunk.before.episodes + shrunk.before.operations > 0;
+    let remark = if has_inputs && shrunk.before != shrunk.after {
+        Some(format!("shrunk: {shrunk}"))
+    } else if planned.plan.episodes != shrunk.planned.plan.episodes {
+        Some("shrunk: the faults are earlier, shorter or simpler".to_owned())
+    } else if has_inputs && !shrunk.finished {
+        let limit = failure
+            .shrink
+            .unwrap_or(Duration::from_secs(shrunk.elapsed.as_secs()));
+        Some(format!(
+            "not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
+        ))
+    } else {
+        None
+    };
+    *planned = shrunk.planned;
+    remark
+}
+
 /// Returns the failure report with `remarks` inserted before the command.
-pub(super) fn failure_text(planned: &PlannedRun, remarks: &[String], command: &str) -> String {
+pub(super) fn failure_text(
+    planned: &PlannedRun,
+    replay: Option<&AnnotatedRun>,
+    remarks: &[String],
+    command: &str,
+) -> String {
     let report = FailureReport {
         planned,
         capsule: None,
         trace: None,
         command,
     };
-    report.text_with(remarks)
+    match replay {
+        Some(replay) => replay.report(report, remarks),
+        None => report.text_with(remarks),
+    }
 }
 
-/// Writes the capsule, trace and HTML page of a run, and returns report lines with their
-/// paths.
-fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
+/// Writes the capsule of a run and the files of its replay, and returns report lines with their paths.
+fn write_files(
+    failure: &Failure<'_>,
+    planned: &PlannedRun,
+    replay: Option<&AnnotatedRun>,
+) -> Vec<String> {
     let written = FailureDirectory::open(failure.id).and_then(|directory| {
         let build = Build::current()?;
         let capsule = Capsule::new(build, planned.plan.clone(), &planned.run)
             .with_model(failure.watchdog.model);
-        // A run that was killed or crashed has no trace, and would take as long again.
-        let traced = planned.run.report.known_digest().map(|_| {
-            failure.monitor.forget_installed_files();
-            let source = Source::Plan(&planned.plan);
-            let watchdog = failure.watchdog.silent();
-            run_isolated(failure.scenario, source, Keep::Trace, watchdog)
-        });
-        let run = traced.as_ref().and_then(|traced| traced.as_ref().ok());
+        let traced = replay.map_or(planned, |replay| &replay.planned);
         let original = failure.original.unwrap_or(&failure.planned.plan);
-        let mut origin = CapsuleOrigin::of_run(original.clone(), &run.unwrap_or(planned).run);
+        let mut origin = CapsuleOrigin::of_run(original.clone(), &traced.run);
         origin.installed_files = InstalledFiles::read(failure.monitor.installed_files());
         let stem = format!("{}-{}", sanitize(&planned.plan.scenario), planned.plan.seed);
         let files = directory.files(&stem, &capsule.to_text_with(Some(&origin)))?;
         let mut lines = vec![format!("capsule: {}", files.capsule().display())];
-        if let Some(Err(error)) = &traced {
-            lines.push(format!("cannot capture the full trace: {error}"));
-        }
-        if let Some(traced) = run.filter(|traced| !traced.run.trace.is_empty()) {
-            let path = files.write("txt", |out| write_trace(out, traced))?;
-            lines.push(format!("full trace: {}", path.display()));
-            let outcome = &traced.run.report.outcome;
-            let page = files.write("html", |out| {
-                html(out, &traced.plan, &traced.run.trace, outcome)
-            });
-            lines.push(match page {
-                Ok(path) => format!("HTML page: {}", path.display()),
-                Err(error) => format!("cannot write the HTML page: {error}"),
-            });
+        if let Some(replay) = replay {
+            lines.extend(write_replay(&files, replay));
         }
         lines.push(format!(
             "to keep it as a test: cp {} {}/ and `.replay(include_str!(\"{}\"))`",
@@ -128,13 +143,28 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
     written.unwrap_or_else(|error| vec![format!("no files were written: {error}")])
 }
 
-/// Writes one line per record, prefixed with its index.
-fn write_trace(out: &mut dyn Write, planned: &PlannedRun) -> io::Result<()> {
-    let mut renderer = Renderer::new(Options::FULL);
-    for record in &planned.run.trace {
-        if let Some(line) = renderer.line(record) {
-            writeln!(out, "{:>7} {line}", record.index)?;
-        }
+/// Writes the trace, the HTML page and the logs, and returns report lines with their paths.
+fn write_replay(files: &FailureFiles, replay: &AnnotatedRun) -> Vec<String> {
+    let timeline = replay.timeline();
+    let mut written = Vec::new();
+    if !timeline.records.is_empty() {
+        let trace = files.write("txt", |out| {
+            timeline.write(out)?;
+            writeln!(out, "{}", replay.planned.run.report.outcome.key())
+        });
+        written.push(("full trace", trace));
+        written.push(("HTML page", files.write("html", |out| replay.html(out))));
     }
-    writeln!(out, "{}", planned.run.report.outcome.key())
+    let names = Vec::from_iter(timeline.log_names());
+    if !names.is_empty() {
+        written.push((
+            "logs",
+            files.write_logs(&names, |name, out| timeline.write_log(name, out)),
+        ));
+    }
+    let lines = written.into_iter().map(|(name, result)| match result {
+        Ok(path) => format!("{name}: {}", path.display()),
+        Err(error) => format!("cannot write the {name}: {error}"),
+    });
+    lines.collect()
 }

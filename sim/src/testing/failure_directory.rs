@@ -5,9 +5,10 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::{env, process};
 
+use steadfast::Label;
 use steadfast::collections::CompactSort;
 
-use super::test_id::TestId;
+use super::test_id::{TestId, sanitize};
 use crate::record::target_directory;
 
 /// The name of the directory inside the target directory.
@@ -24,6 +25,9 @@ const FILES_MAX: usize = 30;
 
 /// The number of files per failure.
 const FILES_PER_FAILURE: usize = 3;
+
+/// The extension of the directory with the logs of a failure.
+const LOGS: &str = "logs";
 
 /// The maximum file size, in bytes.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -71,13 +75,11 @@ impl FailureDirectory {
             .iter()
             .filter(|old| **old != directory)
         {
-            oldest(old, 0)?
-                .iter()
-                .for_each(|file| drop(fs::remove_file(file)));
+            oldest(old, 0)?.iter().for_each(|file| remove(file));
             drop(fs::remove_dir(old));
         }
         let files = oldest(&directory, FILES_MAX - FILES_PER_FAILURE)?;
-        files.iter().for_each(|file| drop(fs::remove_file(file)));
+        files.iter().for_each(|file| remove(file));
         Ok(Self(directory))
     }
 
@@ -133,18 +135,49 @@ impl FailureFiles {
         extension: &str,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<PathBuf> {
-        let path = self.0.with_extension(extension);
-        let mut out = LimitedWriter {
-            file: BufWriter::new(File::create(&path)?),
-            remaining: BYTES_MAX,
-        };
-        let written = write(&mut out).and_then(|()| out.file.flush());
-        if let Err(error) = written {
-            drop(fs::remove_file(&path));
-            return Err(error);
-        }
-        Ok(path)
+        write_file(self.0.with_extension(extension), write)
     }
+
+    /// Writes one log for each name into a directory, and returns its path.
+    pub(super) fn write_logs(
+        &self,
+        names: &[&Label],
+        write: impl Fn(&Label, &mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<PathBuf> {
+        let directory = self.0.with_extension(LOGS);
+        drop(fs::remove_dir_all(&directory));
+        fs::create_dir(&directory)?;
+        for (number, name) in names.iter().enumerate() {
+            let mut path = directory.join(format!("{}.log", sanitize(name)));
+            if path.exists() {
+                path.set_extension(format!("{number}.log"));
+            }
+            write_file(path, |out| write(name, out))?;
+        }
+        Ok(directory)
+    }
+}
+
+/// Removes a file of a failure, and the logs of that failure.
+fn remove(file: &Path) {
+    drop(fs::remove_file(file));
+    drop(fs::remove_dir_all(file.with_extension(LOGS)));
+}
+
+fn write_file(
+    path: PathBuf,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<PathBuf> {
+    let mut out = LimitedWriter {
+        file: BufWriter::new(File::create(&path)?),
+        remaining: BYTES_MAX,
+    };
+    let written = write(&mut out).and_then(|()| out.file.flush());
+    if let Err(error) = written {
+        drop(fs::remove_file(&path));
+        return Err(error);
+    }
+    Ok(path)
 }
 
 /// A file writer with a size limit.
@@ -171,12 +204,12 @@ impl Write for LimitedWriter {
     }
 }
 
-/// Returns the entries of a directory, excluding the newest `kept` and the marker file.
+/// Returns the entries of a directory, excluding the newest `kept`, logs and the marker file.
 fn oldest(directory: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.file_name() != MARKER {
+        if entry.file_name() != MARKER && entry.path().extension() != Some(LOGS.as_ref()) {
             entries.push((entry.metadata()?.modified()?, entry.path()));
         }
     }

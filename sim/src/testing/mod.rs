@@ -6,6 +6,7 @@ mod clients;
 mod determinism;
 mod failure;
 mod failure_directory;
+mod findings;
 mod kept;
 mod programs;
 mod replay;

@@ -12,6 +12,7 @@ use steadfast::runtime::Identity as _;
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::test::Test;
+use crate::run::runtime::ownership::track_program;
 use crate::run::runtime::tokio_support::{Interest, panic_is_seen, spawn};
 use crate::run::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
 use crate::run::{BoxFuture, TestError};
@@ -80,19 +81,6 @@ impl Programs {
         self.hosts.iter().map(|host| host.name).collect()
     }
 
-    /// Returns a report line that maps node names to programs, or `None` if there are no
-    /// programs.
-    pub(super) fn machines(&self) -> Option<String> {
-        let hosts = (1..).zip(&self.hosts);
-        let hosts = hosts.map(|(node, host)| format!("n{node} is {}", host.name));
-        let clients = self.clients.iter().map(|client| client.name);
-        let clients = clients.collect::<Vec<_>>().join(", ");
-        let clients =
-            (!clients.is_empty()).then(|| format!("workload (\"world\" in events) is {clients}"));
-        let machines: Vec<_> = hosts.chain(clients).collect();
-        (!machines.is_empty()).then(|| format!("machines: {}", machines.join("; ")))
-    }
-
     /// Returns a function that names a node after its program, if it has one, and returns a
     /// closure that starts the program.
     pub(super) fn starter(
@@ -142,7 +130,8 @@ fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
         };
         let interest = Interest::default();
         let start = |set: &tokio::task::LocalSet, main| set.spawn_local(main);
-        let handle = spawn(&runtime, &interest, main(), start, JoinHandle::id);
+        let main = track_program(&runtime, Some(name.into()), main());
+        let handle = spawn(&runtime, &interest, main, start, JoinHandle::id);
         name_main_task(&runtime, name.into());
         let _guard = AbortOnDrop(handle.abort_handle());
         match handle.await {
@@ -233,7 +222,11 @@ impl Test {
     ///     .run_programs();
     /// ```
     pub const fn restart_on_failure(mut self, limit: u32, delay: Duration) -> Self {
-        self.services.restart = Some(RestartPolicy { limit, delay });
+        self.services.restart = Some(RestartPolicy {
+            limit,
+            delay,
+            is_default: false,
+        });
         self
     }
 
@@ -260,6 +253,41 @@ impl Test {
         F: Future<Output: ProgramEnd> + 'static,
     {
         self.programs.clients.push(Program::new(name, main));
+        self
+    }
+
+    /// Fails a run that orphans a task or swallows an error. By default, the test passes with one
+    /// warning for each `spawn` site.
+    ///
+    /// - An error is *swallowed* if a task of `steadfast-tokio` returns `Err` and no code reads its
+    ///   result, or if an actor replies with `Err` to a message without a caller.
+    /// - A task is an *orphan* if its owner has stopped waiting for it, or its connection has ended, and
+    ///   it still waits 150 simulated seconds after the faults and the clients. So is an actor whose
+    ///   spawner and address are gone.
+    ///
+    /// It also fails a run in which actors of one type panic three times.
+    ///
+    /// ```
+    /// # async fn server() {}
+    /// steadfast_sim::test("no_leaks")
+    ///     .seeds(0..3)
+    ///     .host("server", server)
+    ///     .check_tasks()
+    ///     .allow_site("send_metrics")
+    ///     .run_programs();
+    /// ```
+    pub const fn check_tasks(mut self) -> Self {
+        self.policy.checks_tasks = true;
+        self
+    }
+
+    /// Ignores the findings of a site, both as warnings and under [`check_tasks`](Self::check_tasks).
+    ///
+    /// `site` is the `file:line` of a `spawn`, its file, the spawned function, an actor's type, or an
+    /// operation of [`Clients`](crate::Clients). An `async` block has the name of the function that
+    /// contains it. Leading directories and modules may be omitted.
+    pub fn allow_site(mut self, site: &'static str) -> Self {
+        self.policy.allowed.push(site);
         self
     }
 

@@ -82,7 +82,7 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
     let text = match kept {
         Kept::Passed { warning, .. } => return warning.iter().for_each(|text| warn(text)),
         Kept::Failed { planned, remark } => {
-            failure_text(&planned, remark.as_slice(), &id.command(None))
+            failure_text(&planned, None, remark.as_slice(), &id.command(None))
         }
     };
     if is_property {

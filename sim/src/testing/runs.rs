@@ -9,14 +9,19 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::clients::Tally;
 use super::failure::{Failure, describe};
+use super::findings::{confirm_suspects, first_findings, warnings};
 use super::kept::{Kept, run_kept};
 use super::stored_plan::StoredPlan;
 use super::summary::Summary;
 use super::test_id::TestId;
 use crate::isolation::{Monitor, Separation};
 use crate::record::Outcome;
+use crate::run::runtime::ownership::Policy;
 use crate::run::{Quiet, Scenario, catch};
-use crate::sweep::{PlannedRun, Reachability, Seeds, Sweep, Watchdog, run_seed};
+use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
+
+/// The maximum number of findings that the report of another failure mentions.
+const FINDINGS_MAX: usize = 2;
 
 /// The runs of a test and their settings.
 pub(super) struct Runs {
@@ -28,15 +33,14 @@ pub(super) struct Runs {
     pub(super) jobs: usize,
     /// The wall-clock timeout of a run.
     pub(super) limit: Duration,
-    /// The time limit for shrinking a failed run.
-    pub(super) shrink: Duration,
+    /// The time limit for shrinking a failed run, unless it is the default.
+    pub(super) shrink: Option<Duration>,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
     /// Whether the test has process hosts.
     pub(super) has_processes: bool,
     pub(super) id: TestId,
-    /// A report line that maps node names to programs.
-    pub(super) machines: Option<String>,
+    pub(super) policy: Arc<Policy>,
     /// The kinds of the faults that the test scheduled by name.
     pub(super) scheduled: Vec<&'static str>,
 }
@@ -96,7 +100,28 @@ impl Runs {
             .collect();
         summary.scheduled = self.scheduled.iter().map(ToString::to_string).collect();
         summary.run_warnings = self.monitor.warnings();
+        // A replay on a thread would repeat the test's side effects in its own process.
+        if separation == Separation::Process {
+            confirm_suspects(
+                &self.policy,
+                &*self.scenario,
+                |seed| self.source(seed),
+                watchdog,
+            )?;
+        }
+        summary.run_warnings.extend(warnings(&self.policy)?);
         Ok(TestResult::Passed(Box::new(summary)))
+    }
+
+    /// Returns a seed of the test, or else the stored plan with that seed.
+    fn source(&self, seed: u64) -> Source<'_> {
+        let is_own = self
+            .seeds
+            .is_some_and(|seeds| seeds.range().contains(&seed));
+        match self.stored.iter().find(|stored| stored.plan.seed == seed) {
+            Some(stored) if !is_own => Source::Plan(&stored.plan),
+            Some(_) | None => Source::Seed(seed),
+        }
     }
 
     /// Runs every seed, continuing after failures.
@@ -155,10 +180,17 @@ impl Runs {
     }
 
     fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
-        let warnings = self.monitor.warnings();
+        let mut warnings = self.monitor.warnings();
+        let findings =
+            first_findings(&self.policy, |seed| seed == planned.plan.seed).unwrap_or_default();
+        warnings.extend(
+            findings
+                .iter()
+                .take(FINDINGS_MAX)
+                .map(|(_, finding)| finding.to_string()),
+        );
         let warnings = warnings.iter().filter_map(|text| text.lines().next());
-        let warnings = warnings.map(|line| format!("warning: {line}"));
-        let remarks = self.machines.iter().cloned().chain(warnings);
+        let remarks = warnings.map(|line| format!("warning: {line}"));
         Failure {
             scenario: &*self.scenario,
             planned,

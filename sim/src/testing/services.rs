@@ -13,6 +13,7 @@ use crate::run::runtime::{Recovered, RestartPolicy, Service, SimRuntime};
 const SYSTEM_RESTARTS: RestartPolicy = RestartPolicy {
     limit: 3,
     delay: Duration::from_secs(1),
+    is_default: true,
 };
 
 /// The code that every node of a test runs when it starts.

@@ -1,13 +1,93 @@
 //! Snapshot testing of traces.
 
+use super::failure::failure_text;
+use super::runs::{Runs, plan_digest};
 use crate::fault::{Episode, Fault};
+use crate::isolation::relay_with_digest;
 use crate::plan::SimulationModel;
+use crate::record::Outcome;
 use crate::run::{Quiet, Scenario, catch};
+use crate::search::AnnotatedRun;
+use crate::sweep::{Keep, Source, Watchdog, run_isolated};
+use crate::trace::StableTrace;
+use crate::trace::annotation::{Annotation, ProgramEvent};
+use crate::trace::render::{Options, render};
+
+/// Runs one seed and returns its event log, as described in [`Test::trace`](crate::Test::trace).
+#[track_caller]
+pub(super) fn event_log(
+    runs: &Runs,
+    seed: u64,
+    stable: Option<&StableTrace>,
+    options: Options,
+) -> String {
+    let scenario = &*runs.scenario;
+    let model = match stable {
+        Some(_) => SimulationModel::default(),
+        None => exact_snapshot_model(scenario, seed),
+    };
+    let not_run = |error| format!("seed {seed} could not be run: {error}");
+    let text = relay_with_digest(plan_digest(scenario, seed), |separation| {
+        let watchdog = Watchdog::new(runs.limit).with(separation).with_model(model);
+        let planned =
+            run_isolated(scenario, Source::Seed(seed), Keep::Trace, watchdog).map_err(not_run)?;
+        let replay = || AnnotatedRun::replay(scenario, &planned, watchdog);
+        if planned.run.report.outcome != Outcome::Passed {
+            let command = runs.id.command(Some(seed));
+            return Err(format!(
+                "\n{}\n",
+                failure_text(&planned, replay().ok().as_ref(), &[], &command)
+            ));
+        }
+        let Some(stable) = stable else {
+            return Ok(render(&planned.run.trace, options));
+        };
+        let text = if stable.log_targets().is_empty() {
+            stable.render(&planned.run.trace)
+        } else {
+            let replay = replay().map_err(not_run)?;
+            check_logs(stable, &replay)
+                .map_err(|error| format!("cannot select the logs of seed {seed}: {error}"))?;
+            stable.render_annotated(&replay.planned.run.trace, &replay.annotations)
+        };
+        match text {
+            Ok(text) if !text.is_empty() => Ok(text),
+            Ok(_) => Err(format!("the stable trace of seed {seed} selects no event")),
+            Err(error) => Err(format!(
+                "cannot select the stable trace of seed {seed}: {error}"
+            )),
+        }
+    });
+    match text {
+        Ok(Ok(text)) => text,
+        Ok(Err(error)) => panic!("{error}"),
+        Err(error) => panic!("seed {seed} could not be run: {error}"),
+    }
+}
+
+/// Fails if the logs are incomplete, or if a selected target has none.
+fn check_logs(stable: &StableTrace, replay: &AnnotatedRun) -> Result<(), String> {
+    if let Some(omission) = replay.omission {
+        return Err(omission.to_owned());
+    }
+    let mut missing: Vec<&String> = stable.log_targets().iter().collect();
+    for Annotation { event, .. } in &replay.annotations {
+        if let ProgramEvent::Log(log) = event {
+            missing.retain(|target| !log.is_within(target));
+        } else if let ProgramEvent::Truncated(text) = event {
+            return Err(text.clone());
+        }
+    }
+    match missing.first() {
+        Some(target) => Err(format!("no event has the target {target:?}")),
+        None => Ok(()),
+    }
+}
 
 /// Returns the model for a snapshot in the exact form, where any new decision would shift
 /// every timestamp. It is the first model, unless the plan has a fault whose effect differs
 /// between the models.
-pub(super) fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
+fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
     let differs = |episode: &Episode| {
         matches!(
             episode.fault,

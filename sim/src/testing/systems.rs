@@ -1,7 +1,7 @@
 //! Complete systems in a simulated test, configured as in production.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemError};
 
 use crate::plan::Plan;
-use crate::run::runtime::{Recovered, SimRuntime};
-use crate::run::{TestError, World};
+use crate::run::runtime::{ManagedSystem, Recovered, SimRuntime};
+use crate::run::{BoxFuture, TestError, World, error_chain};
 
 /// The delay before a failed start is retried.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -51,10 +51,13 @@ pub(super) async fn start(
         match service(runtime.node(), builder).start_on(&node).await {
             Ok(system) => {
                 let systems = runtime.shared_state::<Systems>();
+                let managed = Managed {
+                    systems: Arc::downgrade(&systems),
+                    node: runtime.node(),
+                    stop_limit: system.config().stop_limit,
+                };
                 systems.insert(runtime, system);
-                if !plan.episodes.is_empty() {
-                    install_probe(runtime, &systems);
-                }
+                manage(runtime, managed);
                 return Ok(());
             }
             Err(error @ SystemError::Start { .. }) if !plan.episodes.is_empty() => {
@@ -75,25 +78,56 @@ pub(super) async fn start(
     }
 }
 
-/// Lets the recovery check detect that the node's system has given up.
-fn install_probe(runtime: &SimRuntime, systems: &Arc<Systems>) {
-    let (node, systems) = (runtime.node(), Arc::downgrade(systems));
-    let probe = move || {
-        let (_, system) = systems.upgrade()?.get(node)?;
-        let ended = pin!(system.ended()).poll(&mut Context::from_waker(Waker::noop()));
-        match ended {
-            Poll::Ready(Err(error)) => Some(format!("{error:?}")),
-            Poll::Ready(Ok(())) | Poll::Pending => None,
+/// A reference to a node's system. It is weak, because the world's lock is held when it is dropped.
+struct Managed {
+    systems: Weak<Systems>,
+    node: NodeId,
+    stop_limit: Duration,
+}
+
+impl Managed {
+    fn system(&self) -> Option<System> {
+        let (_, system) = self.systems.upgrade()?.get(self.node)?;
+        Some(system)
+    }
+}
+
+impl ManagedSystem for Managed {
+    fn end(&self) -> Option<Result<(), String>> {
+        let system = self.system()?;
+        match pin!(system.ended()).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => Some(result.map_err(|error| error_chain(&error))),
+            Poll::Pending => None,
         }
-    };
+    }
+
+    fn stop_limit(&self) -> Duration {
+        self.stop_limit
+    }
+
+    fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)> {
+        let system = self.system();
+        Box::pin(async move {
+            let Some(system) = system else {
+                return (true, Ok(()));
+            };
+            let (is_in_time, result) = system.__stop(limit).await;
+            (is_in_time, result.map_err(|error| error_chain(&error)))
+        })
+    }
+}
+
+/// Hands a system that has started to the simulator.
+fn manage(runtime: &SimRuntime, system: Managed) {
     let now = runtime.0.shared.now();
     let mut state = runtime.0.shared.lock();
-    let program = &mut state.node_mut(node).program;
+    state.must_check_systems = true;
+    let program = &mut state.node_mut(runtime.node()).program;
     let service = program.service.as_ref();
-    if service.is_some_and(|it| !it.may_fail && it.recovered == Recovered::BootedAndRunning) {
+    if service.is_some_and(|service| service.recovered == Recovered::BootedAndRunning) {
         program.undisturbed_since = now;
-        program.probe = Some(Arc::new(probe));
     }
+    program.system = Some(Arc::new(system));
 }
 
 impl World {

@@ -19,12 +19,11 @@ use steadfast::runtime::NodeId;
 use super::actors;
 use super::clients::{ClientWorkload, Clients, OperationMix, Tally};
 use super::determinism::first_difference;
-use super::failure::failure_text;
 use super::programs::{Programs, both};
-use super::runs::{Runs, TestResult, plan_digest};
+use super::runs::{Runs, TestResult};
 use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
-use super::snapshot::exact_snapshot_model;
+use super::snapshot;
 use super::stored_plan::{self, StoredPlan};
 #[cfg(not(steadfast_minimal))]
 use super::systems::{Configure, start};
@@ -32,12 +31,12 @@ use super::test_id::{TestId, variable};
 use crate::check::Checker;
 use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
 use crate::isolation::{Monitor, RealIo, relay_with_digest, test_name};
-use crate::plan::{Plan, SimulationModel};
-use crate::record::Outcome;
+use crate::plan::Plan;
+use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
-use crate::run::{BoxFuture, Scenario, ScenarioBuilder, TestError, World};
-use crate::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
-use crate::trace::render::{Domain, Options, render};
+use crate::run::{BoxFuture, Scenario, ScenarioBuilder, SharedList, TestError, World};
+use crate::sweep::Seeds;
+use crate::trace::render::{Domain, Options};
 use crate::trace::{Digest, StableTrace};
 
 /// The environment variable that makes every simulated test run only the given seed.
@@ -59,9 +58,6 @@ type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 
 type ChangeFn = Box<dyn Fn(&mut Plan) + Send + Sync>;
 
-/// The default time limit for shrinking.
-const SHRINK: Duration = Duration::from_secs(5);
-
 /// A simulated test. Created by [`test()`] and executed by [`Test::run`] or
 /// [`Test::trace`].
 #[must_use = "a test runs when `run` or `trace` is called"]
@@ -74,6 +70,7 @@ pub struct Test {
     nodes: Option<u32>,
     pub(super) programs: Programs,
     pub(super) services: Services,
+    pub(super) policy: Policy,
     duration: Option<Duration>,
     ends_early: bool,
     faults: Option<Box<FaultsFn>>,
@@ -86,7 +83,7 @@ pub struct Test {
     stored: Vec<StoredPlan>,
     seeds: Range<u64>,
     jobs: usize,
-    shrink: Duration,
+    shrink: Option<Duration>,
     check_determinism: bool,
     limit: Duration,
     render_options: Options,
@@ -129,7 +126,8 @@ pub struct Test {
 /// and code that depends on process-wide state may behave differently from seed to seed.
 /// Random cases are detected by the names of the libraries that generate them, and by plans
 /// that differ between the two executions. Random values that only the test's closures use
-/// cannot be detected, and must come from a fixed seed.
+/// cannot be detected, and must come from a fixed seed. A loop over a `HashMap` runs each of its
+/// cases, but a call may then return the result of another case.
 #[track_caller]
 pub fn test(name: &'static str) -> Test {
     Test {
@@ -139,6 +137,7 @@ pub fn test(name: &'static str) -> Test {
         nodes: None,
         programs: Programs::default(),
         services: Services::default(),
+        policy: Policy::default(),
         duration: None,
         ends_early: false,
         faults: None,
@@ -151,7 +150,7 @@ pub fn test(name: &'static str) -> Test {
         stored: Vec::new(),
         seeds: 0..100,
         jobs: jobs_default(),
-        shrink: SHRINK,
+        shrink: None,
         check_determinism: false,
         limit: WATCHDOG,
         render_options: Options::STORY,
@@ -345,12 +344,12 @@ impl Test {
             let nodes = self.node_count();
             self = self.system(move |builder| builder.nodes(1..=nodes).actors::<A>());
         }
+        self.policy.denies_panics = true;
         self.duration.get_or_insert(actors::DURATION);
         let has_faults =
             self.faults.is_some() || self.swarm.is_some() || !self.scheduled.is_empty();
         let change = self.change.take();
         let test = self.plan(move |plan| {
-            plan.limits.stop = plan.limits.stop.max(actors::STOP_LIMIT);
             if !has_faults {
                 actors::add_faults(plan);
             }
@@ -455,8 +454,8 @@ impl Test {
     /// if the [plan](Self::plan) has no faults or the configuration is invalid.
     ///
     /// After the faults have healed, a node that crashed or failed to start must start
-    /// within 90 seconds. A system whose supervision tree has given up is then restarted,
-    /// and fails the test if it keeps giving up. See
+    /// within 90 seconds. A system whose supervision tree gives up is stopped. That fails the
+    /// test unless a fault has started; then it is restarted, and must not keep giving up. See
     /// [`restart_on_failure`](Self::restart_on_failure) and
     /// [`allow_failure`](Self::allow_failure).
     #[cfg(not(steadfast_minimal))]
@@ -556,9 +555,10 @@ impl Test {
     }
 
     /// Sets the wall-clock time limit for shrinking a failing seed to fewer faults and
-    /// operations that fail the same way. Defaults to 5 seconds; zero disables shrinking.
+    /// operations that fail the same way. Zero disables shrinking. By default, it takes 5 seconds, or
+    /// up to 3 minutes if that is needed for 50 runs.
     pub fn shrink(mut self, limit: Duration) -> Self {
-        self.shrink = limit;
+        self.shrink = Some(limit);
         self
     }
 
@@ -718,8 +718,10 @@ impl Test {
         }
     }
 
-    fn into_runs(self, id: TestId, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
+    fn into_runs(mut self, id: TestId, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
         let monitor = Monitor::new(self.real_io);
+        self.policy.observations = SharedList::new().ok();
+        let policy = Arc::new(std::mem::take(&mut self.policy));
         Runs {
             stored,
             seeds,
@@ -728,14 +730,14 @@ impl Test {
             shrink: self.shrink,
             tally: self.tally.clone(),
             id,
-            machines: self.programs.machines(),
             has_processes: self.programs.has_processes,
             scheduled: self
                 .scheduled
                 .iter()
                 .map(|scheduled| scheduled.fault.word())
                 .collect(),
-            scenario: self.into_scenario(monitor.clone()),
+            scenario: self.into_scenario(monitor.clone(), policy.clone()),
+            policy,
             monitor,
         }
     }
@@ -789,7 +791,8 @@ impl Test {
     /// [`assert_trace_snapshot!`](crate::assert_trace_snapshot).
     ///
     /// Unless the test is [`stable`](Self::stable) or its plan has a crash or a clock fault, it
-    /// runs under [`SimulationModel::V1`], so that upgrades do not shift its timestamps.
+    /// runs under [`SimulationModel::V1`](crate::SimulationModel::V1), so that upgrades do not
+    /// shift its timestamps.
     ///
     /// # Panics
     ///
@@ -805,38 +808,18 @@ impl Test {
     #[track_caller]
     fn trace_seed(mut self, seed: u64) -> String {
         self.services.is_snapshot = true;
-        let (limit, render_options, stable) =
-            (self.limit, self.render_options, self.stable.clone());
-        let command = TestId::of(self.location).command(Some(seed));
-        let monitor = Monitor::new(self.real_io);
-        let scenario = self.into_scenario(monitor);
-        let model = match stable {
-            Some(_) => SimulationModel::default(),
-            None => exact_snapshot_model(&*scenario, seed),
-        };
-        let run = relay_with_digest(plan_digest(&*scenario, seed), |separation| {
-            let watchdog = Watchdog::new(limit).with(separation).with_model(model);
-            run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
-                .map_err(|error| error.to_string())
-        });
-        match run {
-            Ok(Ok(planned)) if planned.run.report.outcome == Outcome::Passed => {
-                let Some(stable) = stable else {
-                    return render(&planned.run.trace, render_options);
-                };
-                match stable.render(&planned.run.trace) {
-                    Ok(text) if !text.is_empty() => text,
-                    Ok(_) => panic!("the stable trace of seed {seed} selects no event"),
-                    Err(error) => panic!("cannot select the stable trace of seed {seed}: {error}"),
-                }
-            }
-            Ok(Ok(planned)) => panic!("\n{}\n", failure_text(&planned, &[], &command)),
-            Ok(Err(error)) => panic!("seed {seed} could not be run: {error}"),
-            Err(error) => panic!("seed {seed} could not be run: {error}"),
-        }
+        let options = self.render_options;
+        let stable = self.stable.take();
+        let id = TestId::of(self.location);
+        snapshot::event_log(
+            &self.into_runs(id, Vec::new(), None),
+            seed,
+            stable.as_ref(),
+            options,
+        )
     }
 
-    fn into_scenario(self, monitor: Arc<Monitor>) -> Arc<dyn Scenario> {
+    fn into_scenario(self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
         let (nodes, duration) = (self.node_count(), self.duration);
         let (hosts, start) = (self.programs.nodes(), self.programs.starter());
         let (faults, swarm, operations) = (self.faults, self.swarm, self.operations);
@@ -868,6 +851,7 @@ impl Test {
         let file_system = self.file_system;
         let prepare = move |runtime: &SimRuntime| {
             monitor.install();
+            runtime.0.shared.lock().findings.policy = Some(policy.clone());
             if file_system != FileSystem::default() {
                 runtime.files().set_file_system(file_system);
             }

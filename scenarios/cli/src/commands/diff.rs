@@ -27,7 +27,7 @@ pub(crate) struct DiffArguments {
     /// Seed of the scenario. Pass it twice to compare two seeds.
     #[arg(long = "seed", value_name = "N")]
     seeds: Vec<u64>,
-    /// Run a capsule's plan even if another build wrote the capsule.
+    /// Omit the note about a capsule of another build.
     #[arg(long)]
     any_build: bool,
     #[command(flatten)]

@@ -9,7 +9,7 @@ use steadfast_sim::explain::{CurvePoint, chance_after, curve, steepest, story_be
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, compare, compare_with_capsule, run_isolated};
 use steadfast_sim::trace::file;
-use steadfast_sim::{Build, Outcome, Run, RunReport};
+use steadfast_sim::{AnnotatedRun, Build, Outcome, Run, RunReport};
 
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
@@ -17,7 +17,7 @@ use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
 use crate::output::{Output, describe_outcome};
 use crate::shell::{further_commands, program, shell_quote};
-use crate::target::{Target, recorded_run, run_once};
+use crate::target::{Target, annotate, recorded_run, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
@@ -27,8 +27,8 @@ pub(crate) struct ReplayArguments {
     /// Seed of the scenario.
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Run a capsule's plan even if another build wrote the capsule, and skip the
-    /// comparison with its recorded result.
+    /// Omit the note about a capsule of another build, and the comparison with a capsule's
+    /// recorded result.
     #[arg(long, conflicts_with = "seed")]
     any_build: bool,
     /// Repeat a failing run with the scheduler, network and disks reseeded after this
@@ -91,7 +91,18 @@ pub(super) fn replay(
     {
         difference = compare_with_capsule(capsule, &first);
     }
-    Ok(write_result(arguments, &mut first, difference, output))
+    let has_failed =
+        has_digest && difference.is_none() && first.run.report.outcome != Outcome::Passed;
+    let annotated = has_failed
+        .then(|| annotate(scenario, &first, watchdog))
+        .transpose()?;
+    Ok(write_result(
+        arguments,
+        &mut first,
+        annotated.as_ref(),
+        difference,
+        output,
+    ))
 }
 
 /// Repeats the run in a newly executed process, which shares no state with this one, not
@@ -159,6 +170,7 @@ fn quoted_target(arguments: &ReplayArguments) -> String {
 fn write_result(
     arguments: &ReplayArguments,
     first: &mut PlannedRun,
+    annotated: Option<&AnnotatedRun>,
     difference: Option<Outcome>,
     output: &mut Output,
 ) -> ExitCode {
@@ -200,7 +212,10 @@ fn write_result(
             more.push(format!("shrink: {program} shrink {target}"));
             more.extend(further_commands(&target, &stem));
         }
-        output.line(report.text_with(&more));
+        output.line(match annotated {
+            Some(annotated) => annotated.report(report, &more),
+            None => report.text_with(&more),
+        });
     }
     ExitCode::of(&report.outcome)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use steadfast::runtime::NodeId;
+use steadfast_sim::AnnotatedRun;
 use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{Keep, PlannedRun};
 use steadfast_sim::trace::file::{self, Footer, Header, TraceFile};
@@ -20,7 +21,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
 use crate::output::{Output, describe_outcome};
-use crate::target::{Target, read_trace, run_once};
+use crate::target::{Target, annotate, read_trace, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct TraceArguments {
@@ -30,8 +31,8 @@ pub(crate) struct TraceArguments {
     /// Seed of the scenario.
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Run a capsule's plan even if another build wrote the capsule, and skip the
-    /// comparison with its recorded result.
+    /// Omit the note about a capsule of another build, and the comparison with a capsule's
+    /// recorded result.
     #[arg(long, conflicts_with = "seed")]
     any_build: bool,
     /// Output format.
@@ -228,19 +229,17 @@ pub(super) fn trace(
         arguments.any_build,
     )?;
     let Some(path) = &arguments.output else {
-        let selection = Selection::new(load(&target, arguments)?, arguments)?;
+        let selection = load(&target, arguments)?;
         output.write(|mut stream| selection.write(&mut stream));
         return Ok(ExitCode::Passed);
     };
     // Create the file first, so that a name collision fails before the run.
     let created = File::create_new(path).map_err(|error| CommandError::unwritable(path, &error))?;
-    let written = load(&target, arguments)
-        .and_then(|trace| Selection::new(trace, arguments))
-        .and_then(|selection| {
-            let mut file = BufWriter::new(created);
-            let written = selection.write(&mut file).and_then(|()| file.flush());
-            written.map_err(|error| CommandError::unwritable(path, &error))
-        });
+    let written = load(&target, arguments).and_then(|selection| {
+        let mut file = BufWriter::new(created);
+        let written = selection.write(&mut file).and_then(|()| file.flush());
+        written.map_err(|error| CommandError::unwritable(path, &error))
+    });
     if written.is_err() {
         // Remove the incomplete file. If that fails, the original error is enough.
         drop(fs::remove_file(path));
@@ -287,13 +286,20 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
 }
 
 /// Reads the trace from a file, or runs the target to record it.
-fn load(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, CommandError> {
+fn load<'a>(target: &Target, arguments: &'a TraceArguments) -> Result<Selection<'a>, CommandError> {
     let Some((scenario, source)) = target.source() else {
-        return read_trace(Path::new(&arguments.target));
+        return Selection::new(read_trace(Path::new(&arguments.target))?, arguments);
     };
     let watchdog = arguments.watchdog.build().with_model(target.model());
     let planned = run_once(scenario, source, Keep::Trace, watchdog)?;
-    into_trace(planned)
+    let is_whole_page = arguments.format == TraceFormat::Html && arguments.filter().is_none();
+    let annotated = is_whole_page
+        .then(|| annotate(scenario, &planned, watchdog))
+        .transpose()?;
+    Ok(Selection {
+        annotated,
+        ..Selection::new(into_trace(planned)?, arguments)?
+    })
 }
 
 fn into_trace(planned: PlannedRun) -> Result<TraceFile, CommandError> {
@@ -320,6 +326,8 @@ struct Selection<'a> {
     indices: Option<Vec<usize>>,
     /// The text for `--format stable`, or empty for any other format.
     stable: String,
+    /// The run with its programs' own events, for an HTML page.
+    annotated: Option<AnnotatedRun>,
 }
 
 impl<'a> Selection<'a> {
@@ -342,6 +350,7 @@ impl<'a> Selection<'a> {
             arguments,
             indices,
             stable,
+            annotated: None,
         })
     }
 
@@ -359,7 +368,10 @@ impl<'a> Selection<'a> {
             TraceFormat::Text => self.write_lines(out),
             TraceFormat::Stable => out.write_all(self.stable.as_bytes()),
             TraceFormat::Json => file::write(&mut out, header, records, footer),
-            TraceFormat::Html => diagram.html(out),
+            TraceFormat::Html => match &self.annotated {
+                Some(annotated) => annotated.html(out),
+                None => diagram.html(out),
+            },
             TraceFormat::Mermaid => diagram.mermaid(out),
             TraceFormat::Perfetto => diagram.perfetto(out),
             TraceFormat::Shiviz => {

@@ -3,9 +3,10 @@
 use steadfast::Label;
 use steadfast::collections::{CompactSort, SortedMap};
 
-use super::relevance::Ranked;
+use super::relevance::{NAMED, Ranked};
 use crate::check::Claims;
 use crate::history::{Kind, event_of_note, history_of};
+use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{Domain, Domains, Options, Renderer, domain, rounded};
 use crate::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
@@ -38,6 +39,7 @@ impl Explanation {
         mut ranked: Vec<Ranked>,
         remarks: &SortedMap<usize, String>,
         ids: bool,
+        names: &ProgramNames,
     ) -> Self {
         ranked.truncate(RECORDS_MAX);
         ranked.compact_sort_by_key(|ranked| ranked.position);
@@ -46,7 +48,7 @@ impl Explanation {
             ids,
             ..Options::STORY.only(Domains::ALL)
         };
-        let mut renderer = Renderer::new(options).quoted();
+        let mut renderer = Renderer::new(options).quoted().with_programs(names);
         let (mut shown, mut indices, mut counts) = (Vec::new(), Vec::new(), SortedMap::new());
         for (position, record) in records.iter().enumerate() {
             let domain = domain(&record.event);
@@ -82,6 +84,16 @@ impl Explanation {
         &self.indices
     }
 
+    /// Returns the index and the line of each record, most relevant first, and whether the failure
+    /// refers to that record itself.
+    pub(crate) fn ranked(&self) -> impl Iterator<Item = (u64, &str, bool)> {
+        let mut ranked: Vec<_> = self.indices.iter().zip(&self.shown).collect();
+        ranked.compact_sort_by_key(|(_, shown)| std::cmp::Reverse(shown.score));
+        ranked
+            .into_iter()
+            .map(|(index, shown)| (*index, &*shown.line, shown.score >= NAMED / 2))
+    }
+
     /// Returns at most `max` lines: the most relevant records in trace order, each with its
     /// index, followed by a count of the omitted records.
     #[must_use]
@@ -107,7 +119,7 @@ impl Explanation {
 }
 
 /// Renders a record, or returns `None` if it only carries machine-readable data.
-pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
+pub(crate) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
     let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
         let mut record = record.clone();
         if let TraceEvent::Fault(FaultEvent::Fired { fault, .. }) = &mut record.event {

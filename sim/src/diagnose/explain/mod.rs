@@ -25,10 +25,12 @@ use steadfast::collections::SortedMap;
 use self::mentions::Mentions;
 use crate::history::history_of;
 use crate::record::Outcome;
+use crate::trace::annotation::ProgramNames;
 use crate::trace::{Record, TraceEvent};
 
 pub use divergence::{Divergence, parting, story_between};
 pub use explanation::Explanation;
+pub(crate) use explanation::line;
 #[doc(hidden)]
 pub use step::objects;
 
@@ -38,6 +40,15 @@ pub use step::objects;
 /// events from that record on.
 #[must_use]
 pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
+    explain_named(records, outcome, &ProgramNames::default())
+}
+
+/// Like [`explain`], with nodes under the names of their hosts.
+pub(crate) fn explain_named(
+    records: &[Record],
+    outcome: &Outcome,
+    names: &ProgramNames,
+) -> Explanation {
     let mut mentions = Mentions::of(outcome);
     let position = |index: &u64| {
         records
@@ -84,7 +95,7 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     };
     mark_invisible(records, end, &ranked, &mut remarks);
     // Show process IDs only if the failure message contains some.
-    Explanation::new(records, ranked, &remarks, mentions.has_processes())
+    Explanation::new(records, ranked, &remarks, mentions.has_processes(), names)
 }
 
 /// Adds a remark to the records that cannot have influenced the one at `end`.

@@ -29,7 +29,7 @@ const SEEDS_MAX: usize = 6;
 const RARITY_MAX: u32 = 8;
 
 /// Score of a record that the failure mentions by index.
-const NAMED: u32 = 10_000;
+pub(super) const NAMED: u32 = 10_000;
 
 /// A record is noise if the best record's score exceeds its own by more than this factor.
 const NOISE: u32 = 5;

@@ -4,10 +4,13 @@ use std::fmt;
 use std::path::Path;
 
 use super::description::description;
-use super::plan::{describe_episode, describe_plan};
+use super::plan::{describe_named_episode, describe_run};
 use crate::plan::Plan;
-use crate::record::{EpisodeReport, Outcome, PlannedRun, RunReport, WAITING_FOR, WALL_CLOCK};
+use crate::record::{
+    EpisodeReport, Outcome, PlannedRun, RunReport, Subject, Violation, WAITING_FOR, WALL_CLOCK,
+};
 use crate::trace::Recorder;
+use crate::trace::annotation::ProgramNames;
 
 /// Maximum number of lines in a failure report.
 pub const LINES_MAX: usize = 40;
@@ -52,9 +55,22 @@ impl FailureReport<'_> {
     /// contain paths.
     #[must_use]
     pub fn text_with(&self, more: &[String]) -> String {
-        let (plan, report) = (&self.planned.plan, &self.planned.run.report);
+        let tail = &self.planned.run.report.tail;
+        let events = |max: usize| tail[tail.len().saturating_sub(max)..].to_vec();
+        self.text_with_events(more, &ProgramNames::default(), &events)
+    }
+
+    /// Like [`text_with`](Self::text_with). `events` returns at most the given number of lines.
+    pub(crate) fn text_with_events(
+        &self,
+        more: &[String],
+        names: &ProgramNames,
+        events: &dyn Fn(usize) -> Vec<String>,
+    ) -> String {
+        let plan = &self.planned.plan;
+        let report = &self.planned.run.report;
         let mut lines = failure(plan, report);
-        let plan_lines = plan_lines(plan, report);
+        let plan_lines = plan_lines(plan, report, names);
         let mut commands = Vec::new();
         if let Some(capsule) = self.capsule {
             commands.push(format!("  capsule: {}", capsule.display()));
@@ -68,7 +84,7 @@ impl FailureReport<'_> {
         // Add one line for the heading.
         let taken = lines.len() + plan_lines.len() + commands.len() + 1;
         let available = LINES_MAX.saturating_sub(taken);
-        let events = &report.tail[report.tail.len().saturating_sub(available)..];
+        let events = events(available);
         // The last line may only count the omitted records.
         if events.iter().any(|line| !line.starts_with('…')) {
             lines.push("  relevant events, by record number:".to_owned());
@@ -83,7 +99,8 @@ impl FailureReport<'_> {
 
 /// Returns the number of lines that the rest of the report leaves for the relevant events.
 pub(crate) fn explanation_lines_max(plan: &Plan, report: &RunReport) -> usize {
-    let rest = failure(plan, report).len() + plan_lines(plan, report).len();
+    let rest =
+        failure(plan, report).len() + plan_lines(plan, report, &ProgramNames::default()).len();
     LINES_MAX.saturating_sub(rest + COMMANDS_LINES + 1)
 }
 
@@ -100,20 +117,16 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     let mut lines = vec![heading];
     lines.extend(capped(&detail, DETAIL_LINES_MAX, "  "));
     lines.push(format!("  {}", failure_time(report)));
-    if let Outcome::Violated(violation) = &report.outcome
-        && description(&violation.checker, &violation.invariant).is_some()
-    {
-        lines.push(format!(
-            "  stored key: {}: {}",
-            violation.checker, violation.invariant
-        ));
-    }
     lines
 }
 
 /// Describes the plan and its fault episodes.
-fn plan_lines(plan: &Plan, report: &RunReport) -> Vec<String> {
-    let mut lines = vec![format!("  plan: {}", describe_plan(plan))];
+fn plan_lines(plan: &Plan, report: &RunReport, names: &ProgramNames) -> Vec<String> {
+    let shows_duration = report.simulated <= plan.limits.safety;
+    let mut lines = vec![format!(
+        "  plan: {}",
+        describe_run(plan, names, shows_duration)
+    )];
     if plan.episodes.is_empty() {
         return lines;
     }
@@ -129,7 +142,7 @@ fn plan_lines(plan: &Plan, report: &RunReport) -> Vec<String> {
         let status = status(index).map_or("unknown", status_text);
         format!(
             "{index} {} ({status})",
-            describe_episode(&plan.episodes[index])
+            describe_named_episode(&plan.episodes[index], names)
         )
     };
     // List effective episodes first: the others cannot have caused the failure.
@@ -156,26 +169,38 @@ const fn status_text(episode: &EpisodeReport) -> &'static str {
     }
 }
 
+/// Returns the standard names of a violation's checker and invariant, and its detail for a reader. It
+/// has no names if the detail is the user's error, or states the invariant itself.
+pub(crate) fn violation_text(violation: &Violation) -> (Option<(&str, &str)>, &str) {
+    let checker = violation.checker.as_str();
+    let invariant = violation.invariant.as_str();
+    if matches!(checker, "workload" | "program") && !violation.detail.trim().is_empty() {
+        return (None, &violation.detail);
+    }
+    let names = description(checker, invariant).unwrap_or((checker, invariant));
+    (Some(names), Subject::strip_line(&violation.detail))
+}
+
 /// Returns the detail lines of an outcome.
 fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
     match &report.outcome {
         Outcome::Passed => Vec::new(),
         Outcome::Violated(violation) => {
-            let stored = (violation.checker.as_str(), violation.invariant.as_str());
-            let (checker, invariant) = description(stored.0, stored.1).unwrap_or(stored);
-            let mut lines = vec![format!("{checker}: {invariant}")];
-            lines.extend(violation.detail.lines().map(str::to_owned));
-            lines
+            let (invariant, detail) = violation_text(violation);
+            let heading = invariant.map(|(checker, invariant)| format!("{checker}: {invariant}"));
+            heading
+                .into_iter()
+                .chain(detail.lines().map(str::to_owned))
+                .collect()
         }
         Outcome::Stalled { bound, live } if bound == WALL_CLOCK => {
             let killed = "the run was killed at its wall-clock timeout (`.watchdog(…)` in a test)";
-            let mut lines = vec![format!("bound: {bound}"), killed.to_owned()];
+            let mut lines = vec![killed.to_owned()];
             lines.extend(live.iter().cloned());
             lines
         }
         Outcome::Stalled { bound, live } => {
-            let mut lines = vec![format!("bound: {bound}")];
-            lines.extend(remedy(bound, plan, report));
+            let mut lines = remedy(bound, plan, report);
             if !live.is_empty() {
                 let more = if live.len() < Outcome::TASKS_MAX {
                     ""
@@ -236,7 +261,7 @@ fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
             "the trace has more than {} records: plan.limits.records_max",
             limits.records_max
         )],
-        _ => Vec::new(),
+        _ => vec![bound.to_owned()],
     }
 }
 

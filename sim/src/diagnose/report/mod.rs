@@ -8,7 +8,7 @@ mod tests;
 
 #[doc(hidden)]
 pub use description::describe_key;
-pub(crate) use description::description;
-pub(crate) use failure::explanation_lines_max;
 pub use failure::{FailureReport, LINE_CHARS_MAX, LINES_MAX};
+pub(crate) use failure::{explanation_lines_max, violation_text};
+pub(crate) use plan::describe_run;
 pub use plan::{describe_episode, describe_plan};

@@ -6,12 +6,18 @@ use steadfast::collections::SortedMap;
 
 use crate::fault::{Episode, Start, Trigger};
 use crate::plan::{Limits, Plan, Topology};
+use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{describe_parameters, describe_target, rounded};
 
 /// Describes a plan in one line: its nodes and operations, then any non-default settings.
 #[must_use]
 pub fn describe_plan(plan: &Plan) -> String {
-    let mut text = count(u64::from(plan.topology.nodes), "node");
+    describe_run(plan, &ProgramNames::default(), true)
+}
+
+/// Like [`describe_plan`], with the names of the programs, and optionally without the duration.
+pub(crate) fn describe_run(plan: &Plan, names: &ProgramNames, shows_duration: bool) -> String {
+    let mut text = describe_machines(plan, names);
     if !plan.operations.is_empty() {
         let mut actions: SortedMap<&str, u64> = SortedMap::new();
         for operation in &plan.operations {
@@ -38,7 +44,7 @@ pub fn describe_plan(plan: &Plan) -> String {
         ("liveness", limits.liveness, default.liveness),
         ("stop", limits.stop, default.stop),
     ];
-    for (name, limit, default) in durations {
+    for (name, limit, default) in durations.into_iter().skip(usize::from(!shows_duration)) {
         if limit != default {
             append(&mut text, &format!("{name} {limit:?}"));
         }
@@ -61,8 +67,12 @@ pub fn describe_plan(plan: &Plan) -> String {
 /// Describes an episode in one line, such as `crash on n2 at 1.2s for 3s`.
 #[must_use]
 pub fn describe_episode(episode: &Episode) -> String {
+    describe_named_episode(episode, &ProgramNames::default())
+}
+
+pub(super) fn describe_named_episode(episode: &Episode, names: &ProgramNames) -> String {
     let word = episode.fault.word_on(&episode.target);
-    let mut text = format!("{word} {}", describe_target(&episode.target));
+    let mut text = format!("{word} {}", describe_target(&episode.target, names));
     if let Some(strength) = describe_parameters(&rounded(episode.fault)) {
         write!(text, " ({strength})").expect("writing to a String cannot fail");
     }
@@ -74,6 +84,19 @@ pub fn describe_episode(episode: &Episode) -> String {
         text.push_str(", permanent");
     }
     text
+}
+
+fn describe_machines(plan: &Plan, names: &ProgramNames) -> String {
+    let hosts = names
+        .hosts
+        .iter()
+        .map(|(node, name)| format!("host {name} ({node})"));
+    let clients = names.clients.iter().map(|name| format!("client {name}"));
+    let mut machines: Vec<String> = hosts.chain(clients).collect();
+    if machines.is_empty() || names.has_other_nodes {
+        machines.insert(0, count(u64::from(plan.topology.nodes), "node"));
+    }
+    machines.join(", ")
 }
 
 fn append(text: &mut String, part: &str) {

@@ -6,6 +6,7 @@ use steadfast::collections::SortedMap;
 use super::chart::{call, history_entry};
 use crate::history::{Entry, Kind};
 use crate::trace::Record;
+use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{Marks, Name, Options, Renderer};
 
 /// Renders events like trace lines, but spells out client operations and labels session IDs
@@ -22,6 +23,11 @@ impl Describer {
             renderer: Renderer::new(options),
             invocations: SortedMap::new(),
         }
+    }
+
+    pub(super) fn with_programs(mut self, names: &ProgramNames) -> Self {
+        self.renderer = self.renderer.with_programs(names);
+        self
     }
 
     /// Describes a record, with [`Marks`] around names.

@@ -6,6 +6,7 @@ use super::{html, mermaid, perfetto};
 use crate::plan::Plan;
 use crate::record::Outcome;
 use crate::trace::Record;
+use crate::trace::annotation::Annotation;
 
 /// A run, or part of one, that can be rendered in several formats.
 ///
@@ -27,6 +28,7 @@ pub struct Diagram<'a> {
     pub(super) plan: &'a Plan,
     pub(super) records: &'a [Record],
     pub(super) outcome: &'a Outcome,
+    pub(super) annotations: &'a [Annotation],
     /// The positions of the records to show, in ascending order.
     pub(super) selected: Option<Vec<usize>>,
 }
@@ -40,6 +42,7 @@ impl<'a> Diagram<'a> {
             plan,
             records,
             outcome,
+            annotations: &[],
             selected: None,
         }
     }
@@ -50,6 +53,12 @@ impl<'a> Diagram<'a> {
     #[must_use]
     pub fn only(mut self, positions: Vec<usize>) -> Self {
         self.selected = Some(positions);
+        self
+    }
+
+    /// Adds the programs' own events to the HTML page.
+    pub(crate) const fn annotated(mut self, annotations: &'a [Annotation]) -> Self {
+        self.annotations = annotations;
         self
     }
 

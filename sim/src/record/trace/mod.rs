@@ -1,5 +1,6 @@
 //! Traces: one record per event of a run, in a canonical order.
 
+pub(crate) mod annotation;
 mod clock;
 mod difference;
 mod digest;
@@ -44,6 +45,9 @@ pub struct Record {
 
 /// The start of a note about a change to a directory that a crash has undone.
 pub(crate) const UNDONE_PREFIX: &str = "the crash undid ";
+
+/// The name of every tokio task in the records.
+pub(crate) const TOKIO_TASK: &str = "tokio task";
 
 /// Trace builders for tests.
 #[cfg(test)]

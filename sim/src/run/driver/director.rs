@@ -13,12 +13,14 @@ use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
 use super::hosted::{Boot, Workload};
+use super::systems::{handle_failure, stop_limit, stop_processes};
 use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
+use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
 use crate::run::runtime::{
     NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
     begin_stop, crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core,
-    heal_rest, nanoseconds, pauses_at_start, program_failed, recovering, request_exit, run_on,
+    heal_rest, nanoseconds, pauses_at_start, recovering, request_exit, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -30,6 +32,9 @@ const BOOT_MAX: Duration = Duration::from_secs(1);
 /// The grace period after the safety phase for a workload that must complete, in simulated
 /// time. The workload started later than the run and may have a request in flight.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
+
+/// The simulated time in which woken tasks determine what they are waiting for.
+const INSPECTION_TIME: Duration = Duration::from_millis(10);
 
 /// The run ended early. The journal holds the outcome.
 pub(super) struct Aborted;
@@ -76,15 +81,20 @@ impl<'a> Director<'a> {
         std::future::poll_fn(|context| {
             loop {
                 let now = self.shared.now();
+                let must_check_systems;
                 let must_poll_phases = {
                     let mut state = self.shared.lock();
                     state.event_queue.set_pump(context.waker());
                     dispatch_due(&mut state, now, &mut wakers, &mut commands);
+                    must_check_systems = std::mem::take(&mut state.must_check_systems);
                     std::mem::take(&mut state.must_poll_phases)
                 };
                 wakers.drain(..).for_each(Waker::wake);
                 self.shared.tokio.wakers_ran();
                 commands.drain(..).for_each(|command| self.execute(command));
+                if must_check_systems {
+                    self.check_systems();
+                }
                 if !must_poll_phases {
                     return Poll::Pending;
                 }
@@ -112,7 +122,72 @@ impl<'a> Director<'a> {
         self.safety().await?;
         self.liveness().await?;
         self.recovery().await?;
-        self.stop().await
+        let suspects = Suspects::new(&self.shared.lock());
+        let policy = self.shared.lock().findings.policy.clone();
+        if !policy.is_some_and(|policy| policy.lingers()) {
+            suspects.defer(&mut self.shared.lock());
+            return self.stop().await;
+        }
+        self.linger(&suspects).await?;
+        self.stop().await?;
+        suspects.report_unread_errors(&mut self.shared.lock());
+        Ok(())
+    }
+
+    /// Gives the suspects time to finish without faults, and reports the orphans among the rest.
+    async fn linger(&self, suspects: &Suspects) -> Result<(), Aborted> {
+        self.apply(heal_rest);
+        // Leave half of the remaining records for the stop.
+        let records = self.shared.lock().journal.records();
+        let records_max = records.midpoint(self.shared.plan.limits.records_max);
+        let mut waited = Duration::ZERO;
+        while waited < LINGER && self.shared.lock().journal.records() < records_max {
+            if suspects.is_empty(&self.shared.lock()) {
+                return Ok(());
+            }
+            let step = (waited / 4)
+                .max(RECOVERY_POLL_INTERVAL)
+                .min(LINGER - waited);
+            self.wait(self.after(step), |_| false).await?;
+            waited += step;
+        }
+        suspects.inspect(&self.shared);
+        self.wait(self.after(INSPECTION_TIME), |_| false).await?;
+        let now = self.shared.now();
+        suspects.report_orphans(&mut self.shared.lock(), now, waited);
+        Ok(())
+    }
+
+    /// In the replay of a stalled run, records what its tasks are waiting for.
+    async fn inspect_stall(&self) {
+        let now = self.shared.now();
+        if self.shared.lock().annotator.is_none() {
+            return;
+        }
+        self.shared.lock().conclude(now);
+        inspect_all(&self.shared);
+        let deadline = nanoseconds(self.after(INSPECTION_TIME));
+        self.shared
+            .lock()
+            .event_queue
+            .push(now, deadline, QueuedEvent::PollPhases);
+        std::future::poll_fn(|_| {
+            if self.shared.now() < deadline {
+                Poll::Pending
+            } else {
+                Poll::Ready(())
+            }
+        })
+        .await;
+        describe_waits(&mut self.shared.lock(), now);
+    }
+
+    /// Stops the systems that have given up.
+    fn check_systems(&self) {
+        let ids = self.shared.lock().ids();
+        for stop in ids.filter_map(|node| handle_failure(&self.shared, node)) {
+            self.spawn(stop);
+        }
     }
 
     async fn boot(&self) -> Result<(), Aborted> {
@@ -144,12 +219,16 @@ impl<'a> Director<'a> {
             let limit = limit.saturating_add(GRACE_PERIOD);
             self.wait(limit, |state| state.workload.is_some()).await?;
         }
+        let result = if must_end && self.shared.lock().workload.is_none() {
+            let stalled = self.stall("safety");
+            self.inspect_stall().await;
+            stalled
+        } else {
+            self.take_workload_result("workload", "the workload sees what it must")
+                .map(drop)
+        };
         workload.abort();
-        let ended = self.take_workload_result("workload", "the workload sees what it must")?;
-        if ended || !must_end {
-            return Ok(());
-        }
-        self.stall("safety")
+        result
     }
 
     async fn liveness(&self) -> Result<(), Aborted> {
@@ -174,7 +253,7 @@ impl<'a> Director<'a> {
         }
         let mut deadline = None;
         loop {
-            probe_programs(&self.shared);
+            self.check_systems();
             self.check_programs()?;
             let now = self.shared.now();
             let Some(node) = recovering(&self.shared.lock(), now) else {
@@ -378,10 +457,11 @@ impl<'a> Director<'a> {
         let Some((instance, processes)) = running else {
             return;
         };
-        let limit = self.shared.plan.limits.stop;
+        let limit = stop_limit(&instance);
         self.spawn(async move {
             request_exit(&instance, limit).await;
-            let is_late = instance.is_alive() && !processes.stop(limit).await;
+            let is_late =
+                instance.is_alive() && !stop_processes(&instance, &processes, limit).await;
             let now = instance.shared.now();
             let mut state = instance.shared.lock();
             // Other faults can delay a stop, so this is not a violation.
@@ -469,7 +549,13 @@ async fn stop_node(
         state.wake_director();
         return;
     }
-    let orderly = processes.stop(limit).await && has_exited;
+    // After faults, a correct system may need longer than its own limit.
+    let limit = if shared.plan.episodes.is_empty() {
+        stop_limit(&instance)
+    } else {
+        limit
+    };
+    let orderly = stop_processes(&instance, &processes, limit).await && has_exited;
     let now = shared.now();
     let present = madsim.metrics().num_tasks_by_node();
     let present = present
@@ -500,21 +586,6 @@ const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(…)` or allow it \
                       with `.allow_failure(…)`";
-
-/// Terminates the programs that have failed without exiting, as their `main` would.
-fn probe_programs(shared: &Shared) {
-    let ids = shared.lock().ids();
-    for node in ids {
-        let probe = {
-            let state = shared.lock();
-            let node = state.node(node);
-            node.instance.as_ref().and(node.program.probe.clone())
-        };
-        if let Some(error) = probe.and_then(|probe| probe()) {
-            program_failed(&mut shared.lock(), shared.now(), node, error);
-        }
-    }
-}
 
 /// Describes the first program that is down with an error and will not start again.
 fn outage(state: &State) -> Option<String> {

@@ -1,11 +1,12 @@
 //! Runs a plan inside madsim and builds its report.
 //!
-//! `director` steps through the phases of the run, `hosted` polls the scenario's futures, and
-//! `hang` finds the task that keeps a run from finishing.
+//! `director` steps through the phases of the run, `hosted` polls the scenario's futures, `systems`
+//! ends the nodes' systems, and `hang` finds the task that keeps a run from finishing.
 
 mod director;
 mod hang;
 mod hosted;
+mod systems;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
+use super::runtime::ownership::conclude_findings;
 use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash};
 use super::scenario::Scenario;
 use crate::plan::{Plan, PlanError, SimulationModel};
@@ -27,6 +29,7 @@ use crate::record::{Outcome, Run, Violation};
 use crate::trace::Capture;
 
 pub(crate) use hang::{IS_PROCESS_RUNNING, busy_tasks};
+pub(crate) use systems::AFTERMATH;
 
 /// madsim's panic message when no task can make progress.
 const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
@@ -111,6 +114,7 @@ fn simulate(
         let director = director.expect("the workload's host was created in madsim");
         director.run().await;
         let now = shared.now();
+        conclude_findings(&mut shared.lock(), now);
         shared.lock().conclude(now);
         director.kill_all();
         // A pending madsim alarm holds the world, and the world holds madsim's timers. Fire

@@ -16,7 +16,7 @@ use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
 use self::pattern::EventPattern;
-use crate::fault::{AnyFault, Episode, ExtendedFault, Placeholders, Start, Target};
+use crate::fault::{AnyFault, Episode, ExtendedFault, Fault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
 use crate::plan::{Key, Plan};
 use crate::record::EpisodeReport;
@@ -42,6 +42,7 @@ struct EpisodeState {
     /// The nodes of the event that started it.
     placeholders: Placeholders,
     fired: Option<u64>,
+    ended: Option<u64>,
     active: bool,
     effective: bool,
     /// Whether it had an effect that the trace does not record.
@@ -100,6 +101,7 @@ impl Injector {
                 armed: false,
                 occurrences: 0,
                 fired: None,
+                ended: None,
                 active: false,
                 effective: false,
                 effective_untraced: false,
@@ -337,6 +339,16 @@ impl Injector {
         self.generation
     }
 
+    /// Returns the faults that have been active at or after `time`, or that have destroyed data.
+    pub(crate) fn faults_since(&self, time: u64) -> impl Iterator<Item = Fault> {
+        let fired = self.episodes.iter().filter(|state| state.fired.is_some());
+        fired.filter_map(move |state| {
+            let fault = state.episode.fault;
+            let is_lasting = fault.corrupts() || fault == Fault::Crash { wipe_disk: true };
+            (is_lasting || state.ended.is_none_or(|ended| ended >= time)).then_some(fault)
+        })
+    }
+
     pub(crate) fn reports(&self) -> Vec<EpisodeReport> {
         let reports = self.episodes.iter().map(|state| EpisodeReport {
             fault: (state.episode.fault)
@@ -359,6 +371,7 @@ impl Injector {
         let state = self.episodes.get_mut(index as usize)?;
         let fired = state.fired.filter(|_| state.active)?;
         state.active = false;
+        state.ended = Some(now);
         state.healed = true;
         self.generation += 1;
         Some(Duration::from_nanos(now.saturating_sub(fired)))

@@ -9,6 +9,8 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid};
+use tracing::dispatcher::{Dispatch, set_default};
+use tracing::subscriber::NoSubscriber;
 
 use crate::isolation::Stopwatch;
 
@@ -156,6 +158,7 @@ pub(crate) fn on_lone_thread(
     work: impl FnOnce() + Send,
 ) -> Result<(), ForkError> {
     check_single_threaded()?;
+    let work = with_current_subscriber(work);
     thread::scope(|scope| {
         thread::Builder::new()
             .name(RUN_THREAD.to_owned())
@@ -167,6 +170,18 @@ pub(crate) fn on_lone_thread(
             .map(|_| ())
             .map_err(ForkError::NoThread)
     })
+}
+
+/// Lets `work` keep the calling thread's `tracing` subscriber on another thread.
+pub(super) fn with_current_subscriber<T>(
+    work: impl FnOnce() -> T + Send,
+) -> impl FnOnce() -> T + Send {
+    let subscriber = Dispatch::default();
+    move || {
+        // An empty subscriber would hide a global one that the program installs later.
+        let _guard = (!subscriber.is::<NoSubscriber>()).then(|| set_default(&subscriber));
+        work()
+    }
 }
 
 /// The name of a thread that executes a run.

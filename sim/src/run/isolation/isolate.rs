@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::child::{
     ChildExit, ForkError, RUN_THREAD, count as thread_count, exit_now, fork, is_lone,
+    with_current_subscriber,
 };
 use crate::run::os::{FRAME_MAX, FrameError, PanicMessage, read_frame, write_frame};
 use crate::run::panic::payload_text;
@@ -207,7 +208,7 @@ where
         let thread = thread::Builder::new()
             .name(RUN_THREAD.to_owned())
             .stack_size(STACK_BYTES)
-            .spawn_scoped(scope, work)
+            .spawn_scoped(scope, with_current_subscriber(work))
             .map_err(|error| IsolationError::Thread {
                 reason: error.to_string(),
             })?;

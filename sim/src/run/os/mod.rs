@@ -12,5 +12,5 @@ pub(crate) use frame::{
 pub(crate) use panic_message::{PanicMessage, record_panic_message};
 pub use reachability::Reachability;
 pub(crate) use reachability::record_assertion;
-pub(crate) use shared_file::shared_file;
+pub(crate) use shared_file::{SharedList, shared_file};
 pub use stopwatch::Stopwatch;

@@ -2,8 +2,14 @@
 
 use std::env::temp_dir;
 use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::marker::PhantomData;
+use std::os::unix::fs::FileExt as _;
 use std::process;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// Creates an unlinked file that is open for reading and appending, or returns `None` if
 /// that fails.
@@ -16,4 +22,36 @@ pub(crate) fn shared_file() -> Option<File> {
     let file = file.ok()?;
     fs::remove_file(&path).ok()?;
     Some(file)
+}
+
+/// A list to which forked processes append. It keeps the entries of a process that is killed.
+pub(crate) struct SharedList<T>(File, PhantomData<fn(T) -> T>);
+
+impl<T: Serialize + DeserializeOwned> SharedList<T> {
+    pub(crate) fn new() -> io::Result<Self> {
+        let file = shared_file().ok_or_else(|| {
+            io::Error::other(format!("cannot create a file in {}", temp_dir().display()))
+        })?;
+        Ok(Self(file, PhantomData))
+    }
+
+    /// Appends an entry, and returns its size in bytes.
+    pub(crate) fn push(&self, entry: &T) -> io::Result<usize> {
+        let bytes = postcard::to_stdvec(entry).map_err(io::Error::other)?;
+        (&self.0).write_all(&bytes)?;
+        Ok(bytes.len())
+    }
+
+    /// Returns the entries, except a last one that is incomplete.
+    pub(crate) fn read(&self) -> io::Result<Vec<T>> {
+        let mut bytes = vec![0; self.0.metadata()?.len() as usize];
+        self.0.read_exact_at(&mut bytes, 0)?;
+        let mut entries = Vec::new();
+        let mut rest = &bytes[..];
+        while let Ok((entry, after)) = postcard::take_from_bytes(rest) {
+            entries.push(entry);
+            rest = after;
+        }
+        Ok(entries)
+    }
 }

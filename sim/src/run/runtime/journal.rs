@@ -139,6 +139,11 @@ impl Journal {
         self.closed = true;
     }
 
+    /// Returns the number of records so far.
+    pub(crate) const fn records(&self) -> u64 {
+        self.recorder.records()
+    }
+
     pub(crate) const fn is_closed(&self) -> bool {
         self.closed
     }

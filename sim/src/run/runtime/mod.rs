@@ -13,11 +13,14 @@
 //! | `faults` | the effects of episodes on nodes |
 //! | `node` | incarnations, their programs, and restarts |
 //! | `task` | Steadfast and tokio tasks |
+//! | `ownership` | orphans and swallowed errors in the user's code |
+//! | `annotate` | the program's own events, for the report of a failure |
 //! | `clock` | node clocks, timers, and the clocks of `std::time` |
 //! | `network`, `sockets` | links and messages; TCP and UDP over those links |
 //! | `disk` | storage, path-based files, and durability |
 //! | `real_node` | the backend of a node that runs as an operating-system process |
 
+mod annotate;
 mod clock;
 mod disk;
 mod dispatch;
@@ -26,6 +29,7 @@ mod faults;
 mod journal;
 mod network;
 mod node;
+pub(crate) mod ownership;
 mod real_node;
 mod shared;
 mod slab;
@@ -33,6 +37,7 @@ pub mod sockets;
 mod state;
 mod task;
 
+pub(crate) use annotate::{Verbosity, annotate_node, collect_annotations};
 pub(crate) use clock::{WorldSleep, check_std_clocks};
 pub use disk::{FileStatus, FileSystem, OpenFlags, SimFile, SimFiles};
 pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
@@ -43,8 +48,8 @@ pub(crate) use faults::{
 pub(crate) use journal::Journal;
 pub(crate) use network::{delay_time, noting_payloads};
 pub(crate) use node::{
-    NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, begin_stop, boot_failed,
-    describe_outage, end_detached, failed, name_main_task, program_failed, recovering,
+    ManagedSystem, NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, begin_stop,
+    boot_failed, describe_outage, end_detached, failed, name_main_task, program_failed, recovering,
     request_exit, run_program,
 };
 pub use node::{SimRuntime, asked_to_end, violate};
@@ -58,5 +63,6 @@ pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_librar
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {
     pub use super::node::asked_to_end;
+    pub use super::ownership::{TaskOwner, Tracked, timed_out, track};
     pub use super::task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 }

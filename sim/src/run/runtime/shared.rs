@@ -1,7 +1,7 @@
 //! The state shared by all parts of a simulated world.
 
 use std::any::{Any, TypeId};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, OnceLock};
 
 use madsim::time::TimeHandle;
@@ -21,6 +21,8 @@ pub(crate) struct Shared {
     pub(crate) shared_state: TypeMap,
     /// The tokio runtimes of the incarnations that started one.
     pub(crate) tokio: TokioRuntimes,
+    /// Whether some tasks must determine what they are waiting for.
+    pub(super) inspects_tasks: AtomicBool,
     time: TimeHandle,
     /// The cached time during a task poll, when time does not advance; otherwise 0.
     cached_time: AtomicU64,
@@ -35,6 +37,7 @@ impl Shared {
             plan,
             shared_state: TypeMap::default(),
             tokio: TokioRuntimes::default(),
+            inspects_tasks: AtomicBool::new(false),
             time,
             cached_time: AtomicU64::new(0),
             real: OnceLock::new(),

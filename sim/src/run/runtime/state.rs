@@ -9,9 +9,11 @@ use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 use steadfast::Label;
 use steadfast::collections::{SortedMap, SortedSet};
+use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
+use super::annotate::Annotator;
 use super::clock::NodeClock;
 use super::disk::Disk;
 use super::dispatch::Reseed;
@@ -20,6 +22,7 @@ use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::{Bandwidth, Links};
 use super::node::{NodeInstance, Program, SimRuntime};
+use super::ownership::{Actors, Findings, Tasks, on_exit};
 use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Key, Plan, SimulationModel};
@@ -78,6 +81,13 @@ pub(crate) struct State {
     pub(crate) locations: LocationLabels,
     /// The number of tasks spawned on all nodes.
     pub(crate) tasks: u64,
+    pub(super) tracked: Tasks,
+    pub(super) actors: Actors,
+    pub(crate) findings: Findings,
+    /// Set in the replay of a failure.
+    pub(crate) annotator: Option<Annotator>,
+    /// Whether a system may have given up since the director last checked.
+    pub(crate) must_check_systems: bool,
     /// Whether the director must poll the phases of the run.
     pub(crate) must_poll_phases: bool,
     /// Whether the run continues after unobserved panics.
@@ -143,6 +153,11 @@ impl State {
             clock: NodeClock::new(0, 0),
             locations: LocationLabels::default(),
             tasks: 0,
+            tracked: Tasks::default(),
+            actors: Actors::default(),
+            findings: Findings::default(),
+            annotator: Annotator::take(),
+            must_check_systems: false,
             must_poll_phases: true,
             ignores_lost_panics: false,
             panics: Vec::new(),
@@ -190,6 +205,19 @@ impl State {
         self.node(node).madsim
     }
 
+    /// Returns the name of a host in reports: that of its program if it has exactly one.
+    pub(crate) fn program_name(&self, host: NodeId) -> Label {
+        let programs = &self.node(host).program.main_tasks;
+        match programs.values().next() {
+            Some(name) if programs.len() == 1 => name.clone(),
+            Some(_) | None => self
+                .sockets
+                .name_of(host)
+                .unwrap_or_else(|| self.host_name(host))
+                .into(),
+        }
+    }
+
     /// Returns the name of the task that is currently running on a host.
     pub(crate) fn polled_task(&self, host: NodeId) -> Label {
         let state = self.node(host);
@@ -207,6 +235,12 @@ impl State {
         }
         // Workload events belong to the world, because its host is not a node.
         let node = node.filter(|node| *node != self.workload_host());
+        if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, reason })) = &event {
+            on_exit(self, *process, reason);
+            self.must_check_systems |= self
+                .find(process.node)
+                .is_some_and(|node| node.program.system.is_some());
+        }
         let transitions = self.injector.triggered(node, &event);
         if self.journal.record(now, node, event) {
             self.on_run_ended();
@@ -322,10 +356,14 @@ impl State {
         });
         let unseen = unseen.filter(|_| !self.ignores_lost_panics);
         if let Some(TaskPanic {
-            task, name, text, ..
+            task,
+            name,
+            place,
+            text,
+            ..
         }) = unseen
         {
-            let whose = format!("task {task} ({name}), which was never joined");
+            let whose = format!("task {task} ({name}) from {place}, which was never joined");
             self.journal.end(unseen_panic(text, &whose));
         }
     }
@@ -408,6 +446,8 @@ impl State {
         state.booting = false;
         let mut wakers = self.event_queue.cancel_node_timers(node);
         wakers.extend(waiting);
+        wakers.extend(self.tracked.remove_host(node, self.is_stopping));
+        self.actors.remove_host(node);
         self.wake_director();
         let dead = DeadIncarnation {
             processes,

@@ -22,6 +22,8 @@ use std::time::Duration;
 pub struct ShrinkLimits {
     pub(super) time: Duration,
     pub(super) runs: u64,
+    /// The number of runs for which the time limit is extended, up to the given time.
+    pub(super) minimum: (u64, Duration),
     pub(super) jobs: usize,
     pub(super) stop: Arc<AtomicBool>,
 }
@@ -40,6 +42,14 @@ impl ShrinkLimits {
     #[must_use]
     pub fn runs(self, runs: u64) -> Self {
         Self { runs, ..self }
+    }
+
+    /// Extends the time limit until `runs` runs have been made, but not beyond `time`.
+    pub(crate) fn at_least(self, runs: u64, time: Duration) -> Self {
+        Self {
+            minimum: (runs, time),
+            ..self
+        }
     }
 
     /// Sets the number of parallel runs. Defaults to the number of CPUs. The result does
@@ -61,6 +71,7 @@ impl Default for ShrinkLimits {
         Self {
             time: Duration::from_secs(10),
             runs: 2_000,
+            minimum: (0, Duration::ZERO),
             jobs: thread::available_parallelism().map_or(1, NonZero::get),
             stop: Arc::default(),
         }

@@ -19,6 +19,7 @@ mod tests;
 mod variants;
 
 pub use limits::ShrinkLimits;
+pub(crate) use same_failure::is_same_failure;
 pub use shrunk::{PlanSize, Shrunk};
 pub use test_source::test_source;
 

@@ -167,8 +167,12 @@ impl Oracle for Runner<'_> {
     }
 
     fn is_exhausted(&self) -> bool {
+        let elapsed = self.since.elapsed();
+        let (runs_min, time_max) = self.limits.minimum;
+        // Each run of a hang lasts until its timeout.
+        let is_extended = self.count < runs_min && elapsed < time_max && !self.failure.is_hang();
         self.count >= self.limits.runs
-            || self.since.elapsed() >= self.limits.time
+            || elapsed >= self.limits.time && !is_extended
             || self.limits.stop.load(Ordering::Relaxed)
     }
 

@@ -45,6 +45,11 @@ impl Failure {
     }
 }
 
+/// Returns whether two runs have both passed, or have failed in the same way.
+pub(crate) fn is_same_failure(one: &PlannedRun, other: &PlannedRun) -> bool {
+    Failure::of(one) == Failure::of(other)
+}
+
 /// Returns whether the violation is an error returned by the scenario. All errors of one
 /// scenario function share the same checker and invariant.
 fn is_scenario_error(violation: &Violation) -> bool {

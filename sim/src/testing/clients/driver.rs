@@ -18,10 +18,15 @@ use super::generate::client_of;
 use super::tally::{OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
-use crate::run::{TestError, World};
+use crate::run::runtime::nanoseconds;
+use crate::run::runtime::ownership::{Problem, Site, report, source};
+use crate::run::{AFTERMATH, TestError, World};
 
 /// The maximum time that a client waits for its last response after the safety phase.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The time for which a client may get errors before its first success.
+const STARTUP: Duration = Duration::from_secs(3);
 
 /// The state shared by the clients of all runs.
 pub(super) struct Driver<S> {
@@ -91,9 +96,31 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             if self.world.time() >= plan.limits.safety {
                 break;
             }
+            let started_at = self.world.time();
+            let succeeded = self.counts.ok;
             self.invoke(operation).await;
+            if self.counts.ok == succeeded {
+                self.report_if_unexplained(operation, started_at);
+            }
         }
         self.counts
+    }
+
+    /// Reports the last error, unless a fault or the start of the service can explain it.
+    fn report_if_unexplained(&self, operation: &Operation, started_at: Duration) {
+        let shared = self.world.shared();
+        let mut state = shared.lock();
+        let since = nanoseconds(started_at.saturating_sub(AFTERMATH));
+        let is_starting = self.counts.ok == 0 && started_at < STARTUP;
+        if let Some(error) = &self.counts.error
+            && !is_starting
+            && state.find(operation.node).is_some()
+            && state.injector.faults_since(since).next().is_none()
+        {
+            let site = Site::named(parse_action(operation).0.to_owned());
+            let source = source(&state, operation.node, None);
+            report(&mut state, Problem::FailedOperation, &site, source, error);
+        }
     }
 
     async fn invoke(&mut self, operation: &Operation) {

@@ -1,14 +1,11 @@
 //! Counts of client operations across all runs of a test.
 //!
 //! Each run has its own process and returns only a report, which has no field for these
-//! counts. Each run therefore appends a line to a shared, unlinked file.
-
-use std::fs::File;
-use std::io::{Read as _, Seek as _, Write as _};
+//! counts. Each run therefore appends them to a shared list.
 
 use serde::{Deserialize, Serialize};
 
-use crate::isolation::shared_file;
+use crate::run::SharedList;
 
 /// The maximum length of a stored error, in characters.
 const ERROR_MAX: usize = 200;
@@ -33,37 +30,36 @@ impl OperationCounts {
 }
 
 /// Totals accumulated across processes.
-pub(in crate::testing) struct Tally(File);
+pub(in crate::testing) struct Tally(SharedList<OperationCounts>);
 
 impl Tally {
     /// Creates an empty tally, or returns `None` if the file cannot be created.
     pub(super) fn new() -> Option<Self> {
-        shared_file().map(Self)
+        SharedList::new().ok().map(Self)
     }
 
     /// Adds the counts of one run.
     pub(super) fn add(&self, counts: &OperationCounts) {
-        let error = counts.error.as_deref().unwrap_or_default();
-        let clean = |c: char| if c.is_control() { ' ' } else { c };
-        let error: String = error.chars().map(clean).take(ERROR_MAX).collect();
-        let line = format!("{} {} {error}\n", counts.invoked, counts.ok);
+        let shorten = |error: &String| {
+            error
+                .replace(char::is_control, " ")
+                .chars()
+                .take(ERROR_MAX)
+                .collect()
+        };
+        let counts = OperationCounts {
+            error: counts.error.as_ref().map(shorten),
+            ..*counts
+        };
         // A failed write only makes the summary incomplete.
-        drop((&self.0).write_all(line.as_bytes()));
+        drop(self.0.push(&counts));
     }
 
     /// Returns the totals so far.
     pub(in crate::testing) fn totals(&self) -> OperationCounts {
-        let mut text = String::new();
-        let mut file = &self.0;
-        let read = file.rewind().and_then(|()| file.read_to_string(&mut text));
         let mut totals = OperationCounts::default();
-        for line in text.lines().filter(|_| read.is_ok()) {
-            let mut parts = line.splitn(3, ' ');
-            let mut number = || parts.next()?.parse().ok();
-            let (invoked, ok) = (number().unwrap_or(0), number().unwrap_or(0));
-            let error = parts.next().filter(|text| !text.is_empty());
-            let error = error.map(str::to_owned);
-            totals.add(OperationCounts { invoked, ok, error });
+        for counts in self.0.read().unwrap_or_default() {
+            totals.add(counts);
         }
         totals
     }

@@ -3,6 +3,7 @@
 mod determinism;
 mod failure;
 mod kept;
+mod production;
 mod recovery;
 mod shorthands;
 

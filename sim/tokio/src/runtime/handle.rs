@@ -74,7 +74,7 @@ impl Handle {
     {
         match &self.0 {
             Kind::Simulated(node) => spawn_on(node, future),
-            Kind::Tokio(handle) => JoinHandle::new(handle.spawn(future), None),
+            Kind::Tokio(handle) => JoinHandle::new(handle.spawn(future)),
         }
     }
 
@@ -87,7 +87,7 @@ impl Handle {
     {
         match &self.0 {
             Kind::Simulated(node) => spawn_blocking_on(node, work),
-            Kind::Tokio(handle) => JoinHandle::new(handle.spawn_blocking(work), None),
+            Kind::Tokio(handle) => JoinHandle::new(handle.spawn_blocking(work)),
         }
     }
 

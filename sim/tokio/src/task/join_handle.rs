@@ -3,9 +3,9 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use steadfast_sim::__tokio::{Interest, panic_is_seen};
+use steadfast_sim::__tokio::{Interest, TaskOwner, panic_is_seen};
 use tokio::task::{AbortHandle, Id, JoinError};
 
 /// A handle for awaiting a task's result. Dropping it detaches the task.
@@ -13,13 +13,24 @@ pub struct JoinHandle<T> {
     task: tokio::task::JoinHandle<T>,
     /// Held while a panic of the task can still be observed through this handle.
     _interest: Option<Interest>,
+    owner: TaskOwner,
 }
 
 impl<T> JoinHandle<T> {
-    pub(crate) const fn new(task: tokio::task::JoinHandle<T>, interest: Option<Interest>) -> Self {
+    /// Wraps the handle of a task outside the simulator.
+    pub(crate) fn new(task: tokio::task::JoinHandle<T>) -> Self {
+        Self::tracked(task, None, TaskOwner::default())
+    }
+
+    pub(super) const fn tracked(
+        task: tokio::task::JoinHandle<T>,
+        interest: Option<Interest>,
+        owner: TaskOwner,
+    ) -> Self {
         Self {
             task,
             _interest: interest,
+            owner,
         }
     }
 
@@ -31,6 +42,7 @@ impl<T> JoinHandle<T> {
     /// Returns `true` if the task has finished.
     #[must_use]
     pub fn is_finished(&self) -> bool {
+        self.owner.watched();
         self.task.is_finished()
     }
 
@@ -57,7 +69,10 @@ impl<T> Future for JoinHandle<T> {
     type Output = Result<T, JoinError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.task).poll(context).map(mark_observed)
+        self.owner.awaited();
+        let end = ready!(Pin::new(&mut self.task).poll(context));
+        self.owner.joined();
+        Poll::Ready(mark_observed(end))
     }
 }
 

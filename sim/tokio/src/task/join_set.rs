@@ -1,11 +1,12 @@
 //! Collections of tasks that are joined together.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::panic::resume_unwind;
 use std::task::{Context, Poll};
 
-use steadfast_sim::__tokio::{self as simulated, Interest};
+use steadfast_sim::__tokio::{self as simulated, Interest, TaskOwner, track};
 use steadfast_sim::SimRuntime;
 use tokio::task::{AbortHandle, Id, JoinError};
 
@@ -19,6 +20,9 @@ pub struct JoinSet<T> {
     tasks: tokio::task::JoinSet<T>,
     /// Held while a panic of a task can still be observed through this set.
     interest: Interest,
+    owners: BTreeMap<Id, TaskOwner>,
+    /// Whether the program has ever tried to join a task of this set.
+    is_watched: bool,
 }
 
 impl<T> JoinSet<T> {
@@ -28,6 +32,8 @@ impl<T> JoinSet<T> {
         Self {
             tasks: tokio::task::JoinSet::new(),
             interest: Interest::default(),
+            owners: BTreeMap::new(),
+            is_watched: false,
         }
     }
 
@@ -57,7 +63,7 @@ impl<T: 'static> JoinSet<T> {
         T: Send,
     {
         match SimRuntime::current() {
-            Some(node) => self.spawn_simulated(&node, task),
+            Some(node) => self.spawn_simulated::<F, _>(&node, task),
             None => self.tasks.spawn(task),
         }
     }
@@ -70,7 +76,7 @@ impl<T: 'static> JoinSet<T> {
         T: Send,
     {
         match &handle.0 {
-            Kind::Simulated(node) => self.spawn_simulated(node, task),
+            Kind::Simulated(node) => self.spawn_simulated::<F, _>(node, task),
             Kind::Tokio(handle) => self.tasks.spawn_on(task, handle),
         }
     }
@@ -86,7 +92,9 @@ impl<T: 'static> JoinSet<T> {
         F: Future<Output = T> + 'static,
     {
         check_spawn_local();
-        self.tasks.spawn_local(task)
+        let (task, owner) = track::<F, _>(SimRuntime::current().as_ref(), task);
+        let handle = self.tasks.spawn_local(task);
+        self.adopt(handle, owner)
     }
 
     /// Spawns a task on the given local set.
@@ -95,7 +103,9 @@ impl<T: 'static> JoinSet<T> {
     where
         F: Future<Output = T> + 'static,
     {
-        self.tasks.spawn_local_on(task, local_set.inner())
+        let (task, owner) = track::<F, _>(SimRuntime::current().as_ref(), task);
+        let handle = self.tasks.spawn_local_on(task, local_set.inner());
+        self.adopt(handle, owner)
     }
 
     /// Runs a blocking function; see [`spawn_blocking`](super::spawn_blocking).
@@ -110,24 +120,50 @@ impl<T: 'static> JoinSet<T> {
         T: Send,
     {
         match SimRuntime::current() {
-            Some(node) => self.spawn_simulated(&node, async move { work() }),
+            Some(node) => self.spawn_simulated::<F, _>(&node, async move { work() }),
             None => self.tasks.spawn_blocking(work),
         }
     }
 
     #[track_caller]
-    fn spawn_simulated<F>(&mut self, node: &SimRuntime, task: F) -> AbortHandle
+    fn spawn_simulated<Code, F>(&mut self, node: &SimRuntime, task: F) -> AbortHandle
     where
         F: Future<Output = T> + 'static,
     {
         let tasks = &mut self.tasks;
-        simulated::spawn(
+        let (task, owner) = track::<Code, _>(Some(node), task);
+        let handle = simulated::spawn(
             node,
             &self.interest,
             task,
             |set, task| tasks.spawn_local_on(task, set),
             AbortHandle::id,
-        )
+        );
+        self.adopt(handle, owner)
+    }
+
+    fn adopt(&mut self, handle: AbortHandle, owner: TaskOwner) -> AbortHandle {
+        if self.is_watched {
+            owner.watched();
+        }
+        self.owners.insert(handle.id(), owner);
+        handle
+    }
+
+    /// Records an attempt to join a task, and returns its result unchanged.
+    fn joined(
+        &mut self,
+        end: Option<Result<(Id, T), JoinError>>,
+    ) -> Option<Result<(Id, T), JoinError>> {
+        if !std::mem::replace(&mut self.is_watched, true) {
+            self.owners.values().for_each(TaskOwner::watched);
+        }
+        let end = end?;
+        let id = end.as_ref().map_or_else(JoinError::id, |(id, _)| *id);
+        if let Some(owner) = self.owners.remove(&id) {
+            owner.joined();
+        }
+        Some(mark_observed(end))
     }
 
     /// Waits for a task to complete and returns its result, or `None` if the set is empty.
@@ -150,12 +186,13 @@ impl<T: 'static> JoinSet<T> {
 
     /// Returns the result of a completed task, if there is one, without waiting.
     pub fn try_join_next(&mut self) -> Option<Result<T, JoinError>> {
-        self.tasks.try_join_next().map(mark_observed)
+        self.try_join_next_with_id().map(without_id)
     }
 
     /// Like [`try_join_next`](Self::try_join_next), but also returns the task's ID.
     pub fn try_join_next_with_id(&mut self) -> Option<Result<(Id, T), JoinError>> {
-        self.tasks.try_join_next_with_id().map(mark_observed)
+        let end = self.tasks.try_join_next_with_id();
+        self.joined(end)
     }
 
     /// Polling version of [`join_next`](Self::join_next).
@@ -163,9 +200,8 @@ impl<T: 'static> JoinSet<T> {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<T, JoinError>>> {
-        self.tasks
-            .poll_join_next(context)
-            .map(|end| end.map(mark_observed))
+        self.poll_join_next_with_id(context)
+            .map(|end| end.map(without_id))
     }
 
     /// Polling version of [`join_next_with_id`](Self::join_next_with_id).
@@ -174,12 +210,14 @@ impl<T: 'static> JoinSet<T> {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<(Id, T), JoinError>>> {
         let polled = self.tasks.poll_join_next_with_id(context);
-        polled.map(|end| end.map(mark_observed))
+        polled.map(|end| self.joined(end))
     }
 
     /// Aborts all tasks and waits for them to finish.
     pub async fn shutdown(&mut self) {
         self.abort_all();
+        // The results are discarded.
+        self.owners.clear();
         while self.join_next().await.is_some() {}
     }
 
@@ -208,8 +246,13 @@ impl<T: 'static> JoinSet<T> {
     /// Removes all tasks from the set without aborting them.
     pub fn detach_all(&mut self) {
         self.tasks.detach_all();
+        self.owners.clear();
         self.interest = Interest::default();
     }
+}
+
+fn without_id<T>(end: Result<(Id, T), JoinError>) -> Result<T, JoinError> {
+    end.map(|(_, output)| output)
 }
 
 impl<T> fmt::Debug for JoinSet<T> {
@@ -229,6 +272,7 @@ where
     F: Future<Output = T> + Send + 'static,
     T: Send + 'static,
 {
+    #[track_caller]
     fn from_iter<I: IntoIterator<Item = F>>(tasks: I) -> Self {
         let mut set = Self::new();
         set.extend(tasks);
@@ -241,6 +285,7 @@ where
     F: Future<Output = T> + Send + 'static,
     T: Send + 'static,
 {
+    #[track_caller]
     fn extend<I: IntoIterator<Item = F>>(&mut self, tasks: I) {
         for task in tasks {
             self.spawn(task);

@@ -6,6 +6,9 @@ use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
+use steadfast_sim::__tokio::track;
+use steadfast_sim::SimRuntime;
+
 use super::JoinHandle;
 use super::local_context::{Scope, check_spawn_local};
 use crate::runtime::Runtime;
@@ -44,7 +47,8 @@ impl LocalSet {
     /// Spawns a task on the set.
     #[track_caller]
     pub fn spawn_local<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
-        JoinHandle::new(self.set.spawn_local(future), None)
+        let (future, owner) = track::<F, _>(SimRuntime::current().as_ref(), future);
+        JoinHandle::tracked(self.set.spawn_local(future), None, owner)
     }
 
     /// Runs a future to completion on `runtime`, along with the tasks of the set.
@@ -105,5 +109,6 @@ impl fmt::Debug for LocalSet {
 )]
 pub fn spawn_local<F: Future + 'static>(future: F) -> JoinHandle<F::Output> {
     check_spawn_local();
-    JoinHandle::new(tokio::task::spawn_local(future), None)
+    let (future, owner) = track::<F, _>(SimRuntime::current().as_ref(), future);
+    JoinHandle::tracked(tokio::task::spawn_local(future), None, owner)
 }

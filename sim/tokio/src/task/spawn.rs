@@ -7,7 +7,7 @@
 
 use std::future::Future;
 
-use steadfast_sim::__tokio::{self as simulated, Interest};
+use steadfast_sim::__tokio::{self as simulated, Interest, track};
 use steadfast_sim::SimRuntime;
 
 use super::JoinHandle;
@@ -25,7 +25,7 @@ where
 {
     match SimRuntime::current() {
         Some(node) => spawn_on(&node, future),
-        None => JoinHandle::new(tokio::spawn(future), None),
+        None => JoinHandle::new(tokio::spawn(future)),
     }
 }
 
@@ -43,7 +43,7 @@ where
 {
     match SimRuntime::current() {
         Some(node) => spawn_blocking_on(&node, work),
-        None => JoinHandle::new(tokio::task::spawn_blocking(work), None),
+        None => JoinHandle::new(tokio::task::spawn_blocking(work)),
     }
 }
 
@@ -68,6 +68,13 @@ pub(crate) fn spawn_on<F>(node: &SimRuntime, future: F) -> JoinHandle<F::Output>
 where
     F: Future + 'static,
 {
+    spawn_as::<F, _>(node, future)
+}
+
+/// Spawns a future that reports name after the type `Code`.
+#[track_caller]
+fn spawn_as<Code, F: Future + 'static>(node: &SimRuntime, future: F) -> JoinHandle<F::Output> {
+    let (future, owner) = track::<Code, _>(Some(node), future);
     let interest = Interest::default();
     let task = simulated::spawn(
         node,
@@ -76,7 +83,7 @@ where
         |set, future| set.spawn_local(future),
         tokio::task::JoinHandle::id,
     );
-    JoinHandle::new(task, Some(interest))
+    JoinHandle::tracked(task, Some(interest), owner)
 }
 
 #[track_caller]
@@ -85,5 +92,5 @@ where
     F: FnOnce() -> T + 'static,
     T: 'static,
 {
-    spawn_on(node, async move { work() })
+    spawn_as::<F, _>(node, async move { work() })
 }

@@ -4,11 +4,13 @@ use std::error::Error;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::io;
+use std::panic::Location;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
+use steadfast_sim::__tokio::timed_out;
 use tokio::task::coop;
 
 use super::{Instant, Sleep, sleep, sleep_until};
@@ -33,10 +35,12 @@ pub fn timeout_at<F: IntoFuture>(deadline: Instant, future: F) -> Timeout<F::Int
     limited(future, sleep_until(deadline))
 }
 
+#[track_caller]
 fn limited<F: IntoFuture>(future: F, limit: Sleep) -> Timeout<F::IntoFuture> {
     Timeout {
         future: future.into_future(),
         limit,
+        location: Location::caller(),
     }
 }
 
@@ -49,6 +53,7 @@ pin_project! {
         future: T,
         #[pin]
         limit: Sleep,
+        location: &'static Location<'static>,
     }
 }
 
@@ -78,9 +83,9 @@ impl<T: Future> Future for Timeout<T> {
             return Poll::Ready(Ok(output));
         }
         // The timeout must fire even if the future exhausts the task's cooperative budget.
-        pin!(coop::unconstrained(this.limit))
-            .poll(context)
-            .map(|()| Err(Elapsed(())))
+        ready!(pin!(coop::unconstrained(this.limit)).poll(context));
+        timed_out::<T>(this.location, context.waker());
+        Poll::Ready(Err(Elapsed(())))
     }
 }
 

@@ -27,7 +27,7 @@ fn quick(name: &'static str) -> Test {
 }
 
 /// Returns the failure message of a test.
-fn failure(run: impl FnOnce() + UnwindSafe) -> String {
+pub(crate) fn failure(run: impl FnOnce() + UnwindSafe) -> String {
     let payload = catch_unwind(run).expect_err("the test fails");
     let text = payload.downcast_ref::<String>().expect("with a text");
     text.trim().to_owned()

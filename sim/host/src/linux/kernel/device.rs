@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::path::Path;
 
+use steadfast_sim::__host::record_output;
+
 use super::Kernel;
 
 /// The length at which a line of output is split, in bytes.
@@ -98,7 +100,7 @@ impl Console {
             }
             let text = printable(&String::from_utf8_lossy(&line));
             line.clear();
-            self.note(kernel, &text);
+            record_output(&kernel.runtime, kernel.program.name, &text);
             if is_error {
                 let mut lines = self.last_errors.borrow_mut();
                 lines.push_back(text);

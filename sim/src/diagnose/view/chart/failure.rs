@@ -3,7 +3,7 @@
 use steadfast::collections::SortedMap;
 
 use super::rows::{Bar, Group, Point, Row};
-use crate::diagnose::report::description;
+use crate::diagnose::report::violation_text;
 use crate::record::Outcome;
 use crate::trace::Record;
 
@@ -45,18 +45,27 @@ impl Failure {
                     time: violation.time,
                     record: violation.index,
                 };
-                let title = match description(&violation.checker, &violation.invariant) {
-                    Some((checker, invariant)) => format!("{invariant} ({checker})"),
-                    None => format!("{} ({})", humanize(&violation.invariant), violation.checker),
+                let (title, detail) = match violation_text(violation) {
+                    (Some((checker, invariant)), detail) => {
+                        (format!("{} ({checker})", humanize(invariant)), detail)
+                    }
+                    (None, detail) => {
+                        (detail.lines().next().unwrap_or_default().to_owned(), detail)
+                    }
                 };
-                (at, title, violation.detail.clone())
+                (at, title, detail.to_owned())
             }
             Outcome::Stalled { bound, live } => {
                 let live = match live.as_slice() {
                     [] => "no live tasks".to_owned(),
                     live => format!("live tasks:\n{}", live.join("\n")),
                 };
-                (last, bound.clone(), live)
+                let title = if bound == "safety" {
+                    "the workload did not finish"
+                } else {
+                    bound
+                };
+                (last, title.to_owned(), live)
             }
             Outcome::Diverged {
                 index,

@@ -6,12 +6,13 @@ use steadfast::runtime::NodeId;
 use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::fault::{Episode, Target};
 use crate::plan::Plan;
+use crate::trace::annotation::ProgramNames;
 use crate::trace::render::{describe_parameters, describe_target};
 use crate::trace::{FaultEvent, Record, TraceEvent};
 
 const NO_EFFECT: &str = "no effect";
 
-pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
+pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: &mut Rows) {
     let mut open: OpenBars<u32> = OpenBars::new();
     let mut effective = vec![false; plan.episodes.len()];
     let mut waiting: SortedMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
@@ -27,7 +28,7 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
                 fault,
                 target,
             } => {
-                let (word, target_text) = (fault.word_on(target), describe_target(target));
+                let (word, target_text) = (fault.word_on(target), describe_target(target, names));
                 waiting.remove(&(*episode as usize));
                 let row = row(*episode as usize, word, &target_text);
                 let text = describe_parameters(fault).unwrap_or_default();
@@ -56,7 +57,11 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
     }
     open.finish(rows);
     for (number, Episode { fault, target, .. }) in waiting {
-        rows.keep(row(number, fault.word_on(target), &describe_target(target)));
+        rows.keep(row(
+            number,
+            fault.word_on(target),
+            &describe_target(target, names),
+        ));
     }
 }
 

@@ -24,6 +24,7 @@ pub(super) use rows::{Bar, Group, Point, Row, Rows, Style};
 use crate::plan::Plan;
 use crate::record::Outcome;
 use crate::trace::Record;
+use crate::trace::annotation::ProgramNames;
 
 /// The contents of a diagram, except for individual events.
 pub(super) struct Chart {
@@ -37,10 +38,20 @@ pub(super) struct Chart {
 
 impl Chart {
     pub(super) fn new(plan: &Plan, records: &[Record], outcome: &Outcome) -> Self {
+        Self::named(plan, records, outcome, &ProgramNames::default())
+    }
+
+    /// Creates a chart whose faults name their hosts.
+    pub(super) fn named(
+        plan: &Plan,
+        records: &[Record],
+        outcome: &Outcome,
+        names: &ProgramNames,
+    ) -> Self {
         let failure = Failure::new(outcome, records);
         let mut rows = Rows::default();
         phases::draw(records, &mut rows);
-        faults::draw(plan, records, &mut rows);
+        faults::draw(plan, records, names, &mut rows);
         nodes::draw(plan, records, &mut rows);
         holders::draw(records, &mut rows);
         operations::draw(records, failure.as_ref(), &mut rows);

@@ -10,12 +10,17 @@ use steadfast::runtime::NodeId;
 
 use super::EVENTS_MAX;
 use super::events::{Events, MARKS};
-use crate::explain::explain;
-use crate::report::describe_plan;
+use super::lanes::Lanes;
+use crate::diagnose::timeline::{Entry, Timeline, relevant_entries};
+use crate::report::describe_run;
 use crate::trace::Record;
+use crate::trace::annotation::{Level, ProgramEvent};
 use crate::trace::render::{Domain, domain};
-use crate::view::chart::{Bar, Chart, Delivery, Group, Message, Row, Style};
+use crate::view::chart::{Bar, Chart, Delivery, Group, Row, Style};
 use crate::view::diagram::Diagram;
+
+/// The maximum number of events that are marked as related to the failure.
+const RELATED_MAX: usize = 48;
 
 /// The data that is embedded in the page.
 #[derive(Serialize)]
@@ -25,13 +30,13 @@ pub(super) struct Page<'a> {
     outcome: &'static str,
     failure: Option<Failure<'a>>,
     plan: String,
-    nodes: Vec<u32>,
+    lanes: Lanes,
     /// The time of the last record.
     end: u64,
     marks: [char; 3],
     events: Events,
-    /// The records that led to the failure.
-    why: Vec<u64>,
+    /// The events that led to the failure.
+    why: Vec<usize>,
     /// Number of events omitted because of the page's size limit.
     left_out: usize,
     /// Whether a filter selected only part of the run.
@@ -76,14 +81,20 @@ struct PageBar<'a>(
 );
 
 impl<'a> Page<'a> {
-    pub(super) fn new(diagram: &Diagram<'a>, chart: &'a Chart) -> Self {
-        let (plan, records) = (diagram.plan, diagram.records);
-        let mut positions = diagram.positions();
-        let why = chart
-            .failure
-            .as_ref()
-            .map(|_| explain(records, diagram.outcome));
-        let left_out = omit_traffic(&mut positions, EVENTS_MAX, records, chart);
+    pub(super) fn new(diagram: &Diagram<'a>, timeline: &Timeline<'_>, chart: &'a Chart) -> Self {
+        let plan = diagram.plan;
+        // A diagram with a selection has no annotations, so its records are the entries.
+        let mut positions = diagram
+            .selected
+            .clone()
+            .unwrap_or_else(|| (0..timeline.entries.len()).collect());
+        let why = match chart.failure {
+            Some(_) => relevant_entries(timeline, diagram.outcome, RELATED_MAX),
+            None => Vec::new(),
+        };
+        let left_out = omit_traffic(&mut positions, EVENTS_MAX, &timeline.entries, chart);
+        let lanes = Lanes::new(plan, timeline);
+        let shows_duration = u128::from(chart.focus().time) <= plan.limits.safety.as_nanos();
         Self {
             scenario: &plan.scenario,
             seed: plan.seed,
@@ -94,13 +105,16 @@ impl<'a> Page<'a> {
                 title: &failure.title,
                 detail: &failure.detail,
             }),
-            plan: describe_plan(plan),
-            nodes: chart.nodes.iter().map(|node| node.0).collect(),
+            plan: describe_run(plan, &timeline.names, shows_duration),
             end: chart.end.time,
             marks: MARKS,
-            messages: messages(&chart.messages, &positions),
-            events: Events::new(records, &positions),
-            why: why.map_or_else(Vec::new, |why| why.records().to_vec()),
+            messages: messages(chart, timeline, &positions),
+            events: Events::new(timeline, &lanes, &positions),
+            lanes,
+            why: why
+                .iter()
+                .filter_map(|position| positions.binary_search(position).ok())
+                .collect(),
             left_out,
             selected: diagram.selected.is_some(),
             groups: Group::ALL.map(|group| (group, group.title())).to_vec(),
@@ -144,7 +158,7 @@ fn row<'a>((row, bars): (&'a Row, &'a [Bar])) -> PageRow<'a> {
 pub(crate) fn omit_traffic(
     positions: &mut Vec<usize>,
     max: usize,
-    records: &[Record],
+    entries: &[Entry<'_>],
     chart: &Chart,
 ) -> usize {
     let too_many = positions.len().saturating_sub(max);
@@ -154,18 +168,29 @@ pub(crate) fn omit_traffic(
     let focus = chart.focus();
     let mut distances: Vec<u64> = positions
         .iter()
-        .map(|position| &records[*position])
-        .filter(|record| is_traffic(record))
-        .map(|record| record.index.abs_diff(focus.record))
+        .map(|position| entries[*position])
+        .filter(|entry| is_detail(*entry))
+        .map(|entry| entry.index().abs_diff(focus.record))
         .collect();
     distances.compact_sort_by(|left, right| right.cmp(left));
     let too_far = distances.get(too_many - 1).copied().unwrap_or(0);
     let before = positions.len();
     positions.retain(|position| {
-        let record = &records[*position];
-        !is_traffic(record) || record.index.abs_diff(focus.record) < too_far
+        let entry = entries[*position];
+        !is_detail(entry) || entry.index().abs_diff(focus.record) < too_far
     });
     before - positions.len()
+}
+
+fn is_detail(entry: Entry<'_>) -> bool {
+    let event = match entry {
+        Entry::Record(record) => return is_traffic(record),
+        Entry::Annotation(annotation) => &annotation.event,
+    };
+    matches!(
+        event,
+        ProgramEvent::Wrote { .. } | ProgramEvent::Read { .. }
+    ) || matches!(event, ProgramEvent::Log(log) if log.level < Level::Info)
 }
 
 pub(crate) fn is_traffic(record: &Record) -> bool {
@@ -176,19 +201,36 @@ pub(crate) fn is_traffic(record: &Record) -> bool {
 }
 
 /// Encodes the messages whose send and end events are both on the page.
-fn messages(messages: &[Message], positions: &[usize]) -> Vec<(i64, u64, &'static str)> {
-    let position = |record: usize| positions.binary_search(&record).ok();
-    let mut last = 0_i64;
-    let shown = messages.iter().filter_map(|message| {
-        let (sent, ended) = (position(message.sent)?, position(message.ended)?);
-        let difference = sent as i64 - last;
-        last = sent as i64;
+fn messages(
+    chart: &Chart,
+    timeline: &Timeline<'_>,
+    positions: &[usize],
+) -> Vec<(i64, u64, &'static str)> {
+    let entry = |record: usize| timeline.position(timeline.records[record].index);
+    let recorded = chart.messages.iter().filter_map(|message| {
         Some((
-            difference,
-            (ended - sent) as u64,
-            delivery(message.delivery),
+            entry(message.sent)?,
+            entry(message.ended)?,
+            message.delivery,
         ))
     });
+    // The records contain only the packets between nodes.
+    let is_client = |position: usize| matches!(timeline.entries[position], Entry::Annotation(annotation) if annotation.source.node.is_none());
+    let of_clients = timeline
+        .reads
+        .iter()
+        .filter(|(write, read)| is_client(**write) || is_client(**read))
+        .map(|(write, read)| (*write, *read, Delivery::Delivered));
+    let mut last = 0_i64;
+    let shown = recorded
+        .chain(of_clients)
+        .filter_map(|(sent, ended, status)| {
+            let sent = positions.binary_search(&sent).ok()?;
+            let ended = positions.binary_search(&ended).ok()?;
+            let difference = sent as i64 - last;
+            last = sent as i64;
+            Some((difference, (ended - sent) as u64, delivery(status)))
+        });
     shown.collect()
 }
 

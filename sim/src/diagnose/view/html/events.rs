@@ -3,8 +3,11 @@
 use serde::Serialize;
 use steadfast::collections::SortedMap;
 
-use crate::trace::render::{Domain, Marks, Options, domain};
-use crate::trace::{NetEvent, Record, TraceEvent};
+use super::lanes::Lanes;
+use crate::diagnose::timeline::{Entry, Timeline};
+use crate::trace::annotation::{Level, ProgramEvent};
+use crate::trace::render::{Marks, Options, domain};
+use crate::trace::{NetEvent, TraceEvent};
 use crate::view::describe::Describer;
 
 /// The placeholder for a number in a template. It never occurs in event text.
@@ -27,8 +30,8 @@ pub(super) struct Events {
     template: Vec<usize>,
     /// The numbers extracted from all events, concatenated.
     numbers: Vec<u64>,
-    /// Nodes with their incarnations.
-    places: Vec<String>,
+    /// Hosts, clients, and nodes with their incarnations, each with its lane.
+    places: Vec<(String, u32)>,
     /// Text templates and their domains. Names are delimited by marks, and numbers are
     /// replaced by placeholders.
     #[serde(rename = "sentences")]
@@ -38,50 +41,72 @@ pub(super) struct Events {
 /// Lookup tables for deduplicating places and templates.
 #[derive(Default)]
 struct Interned {
-    places: SortedMap<String, usize>,
-    templates: SortedMap<(Domain, String), usize>,
+    places: SortedMap<(String, u32), usize>,
+    templates: SortedMap<(&'static str, String), usize>,
 }
 
 impl Events {
-    /// Encodes the records at the given positions. The other records are only used to
-    /// resolve names.
-    pub(super) fn new(records: &[Record], positions: &[usize]) -> Self {
+    /// Encodes the entries at the given positions. The others are only used to resolve names.
+    pub(super) fn new(timeline: &Timeline<'_>, lanes: &Lanes, positions: &[usize]) -> Self {
         let mut events = Self::default();
         let mut interned = Interned::default();
-        let mut describer = Describer::new(Options::FULL);
+        let mut describer = Describer::new(Options::FULL).with_programs(&timeline.names);
         let mut positions = positions.iter().peekable();
         let mut last = 0;
-        for (position, record) in records.iter().enumerate() {
+        for (position, entry) in timeline.entries.iter().enumerate() {
             if positions.next_if_eq(&&position).is_none() {
-                describer.learn(record);
+                if let Entry::Record(record) = entry {
+                    describer.learn(record);
+                }
                 continue;
             }
-            events.times.push(record.time - last);
-            last = record.time;
+            events.times.push(entry.time().saturating_sub(last));
+            last = last.max(entry.time());
             match events.records.last_mut() {
-                Some((first, count)) if *first + *count == record.index => *count += 1,
-                _ => events.records.push((record.index, 1)),
+                Some((first, count)) if *first + *count == entry.index() => *count += 1,
+                _ => events.records.push((entry.index(), 1)),
             }
-            events.add(record, &mut describer, &mut interned);
+            let lane = lanes.lane(*entry);
+            match entry {
+                Entry::Record(record) => {
+                    let text = describer.marked(record);
+                    let text = without_hash(&text, &record.event);
+                    let place = (describer.place(record), lane);
+                    events.add(place, domain(&record.event).word(), text, &mut interned);
+                }
+                Entry::Annotation(annotation) => {
+                    let text = format!("{annotation:#}{}", timeline.remark(position));
+                    let place = (annotation.source.name.to_string(), lane);
+                    events.add(
+                        place,
+                        program_domain(&annotation.event),
+                        &text,
+                        &mut interned,
+                    );
+                }
+            }
         }
         events
     }
 
-    fn add(&mut self, record: &Record, describer: &mut Describer, interned: &mut Interned) {
-        let text = describer.marked(record);
-        let template = self.extract_numbers(without_hash(&text, &record.event));
-        let domain = domain(&record.event);
+    fn add(
+        &mut self,
+        place: (String, u32),
+        domain: &'static str,
+        text: &str,
+        interned: &mut Interned,
+    ) {
+        let template = self.extract_numbers(text);
         let next = self.templates.len();
         let index = *interned
             .templates
             .entry((domain, template))
             .or_insert_with_key(|(_, template)| {
-                self.templates.push((domain.word(), template.clone()));
+                self.templates.push((domain, template.clone()));
                 next
             });
         self.template.push(index);
         let next = self.places.len();
-        let place = describer.place(record);
         let at = *interned.places.entry(place).or_insert_with_key(|place| {
             self.places.push(place.clone());
             next
@@ -111,6 +136,28 @@ impl Events {
         }
         template.push_str(rest);
         template
+    }
+}
+
+/// Returns the name by which the page filters and styles an event of a program.
+const fn program_domain(event: &ProgramEvent) -> &'static str {
+    match event {
+        ProgramEvent::Log(log) => match log.level {
+            Level::Trace => "log trace",
+            Level::Debug => "log debug",
+            Level::Info => "log info",
+            Level::Warn => "log warn",
+            Level::Error => "log error",
+        },
+        ProgramEvent::Output { .. } => "output",
+        ProgramEvent::Connection { .. }
+        | ProgramEvent::Wrote { .. }
+        | ProgramEvent::Read { .. } => "tcp",
+        ProgramEvent::TimedOut { .. } => "timeout",
+        ProgramEvent::Task(_) => "task",
+        ProgramEvent::Actor { .. } => "actor",
+        ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) => "disk",
+        ProgramEvent::Started | ProgramEvent::Truncated(_) => "run",
     }
 }
 

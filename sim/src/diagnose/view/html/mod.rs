@@ -9,12 +9,14 @@
 
 pub(super) mod data;
 mod events;
+mod lanes;
 
 use std::io::{self, Write};
 
 use self::data::Page;
 use super::chart::Chart;
 use super::diagram::Diagram;
+use crate::diagnose::timeline::Timeline;
 use crate::plan::Plan;
 use crate::record::Outcome;
 use crate::trace::Record;
@@ -63,8 +65,14 @@ pub fn html(
 }
 
 pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()> {
-    let chart = Chart::new(diagram.plan, diagram.records, diagram.outcome);
-    let page = Page::new(diagram, &chart);
+    let timeline = Timeline::new(diagram.records, diagram.annotations);
+    let chart = Chart::named(
+        diagram.plan,
+        diagram.records,
+        diagram.outcome,
+        &timeline.names,
+    );
+    let page = Page::new(diagram, &timeline, &chart);
     let mut rest = PAGE;
     for (mark, part) in &PARTS {
         let (before, after) = rest.split_once(mark).unwrap_or((rest, ""));

@@ -4,9 +4,12 @@ use serde::Deserialize;
 
 use super::browser;
 use super::fixture::{HOSTILE, SampleRun, failed, long};
+use crate::diagnose::timeline::Timeline;
+use crate::trace::annotation::{Annotation, Fields, Level, Log, ProgramEvent, Source};
 use crate::view::chart::Chart;
-use crate::view::html;
 use crate::view::html::data::{is_traffic, omit_traffic};
+use crate::view::{Diagram, html};
+use crate::{NodeId, Outcome, Plan};
 
 /// Maximum time to open or search a page of 50,000 events.
 const MILLISECONDS_MAX: f64 = 2_000.0;
@@ -132,7 +135,12 @@ fn oversized_page_omits_traffic_far_from_the_failure() {
     let traffic = all.clone().filter(is_traffic).count();
     let chart = Chart::new(&run.plan, &run.records, &run.outcome);
     let mut positions: Vec<usize> = all.clone().collect();
-    let left_out = omit_traffic(&mut positions, 200, &run.records, &chart);
+    let left_out = omit_traffic(
+        &mut positions,
+        200,
+        &Timeline::new(&run.records, &[]).entries,
+        &chart,
+    );
     assert!(positions.len() <= 200 && left_out + positions.len() == 300);
     assert_eq!(
         positions
@@ -151,7 +159,15 @@ fn oversized_page_omits_traffic_far_from_the_failure() {
     );
     run.records.truncate(50);
     let mut few: Vec<usize> = (0..50).collect();
-    assert_eq!(omit_traffic(&mut few, 200, &run.records, &chart), 0);
+    assert_eq!(
+        omit_traffic(
+            &mut few,
+            200,
+            &Timeline::new(&run.records, &[]).entries,
+            &chart
+        ),
+        0
+    );
 }
 
 #[derive(Debug, Deserialize)]
@@ -210,4 +226,57 @@ diagram.paintRow(layout.lines.find(({ group, row }) => group.id === "leaders" &&
         return;
     };
     assert_eq!(drawn, ["n3 leads in term 1", "n2 leads in term 2"]);
+}
+
+#[test]
+fn programs_have_lanes_arrows_and_filtered_logs() {
+    let annotation = |time, node, name: &'static str, event| Annotation {
+        index: 0,
+        time,
+        source: Source {
+            node,
+            name: name.into(),
+            task: None,
+        },
+        event,
+    };
+    let log = Log {
+        level: Level::Warn,
+        target: "shop".to_owned(),
+        line: None,
+        spans: Vec::new(),
+        fields: Fields(vec![("message".to_owned(), "</script><b>".to_owned())]),
+    };
+    let wrote = ProgramEvent::Wrote {
+        endpoint: 1,
+        peer: "shop:80".to_owned(),
+        len: 1,
+        start: vec![0],
+    };
+    let read = ProgramEvent::Read {
+        sender: 1,
+        peer: "buyer:1".to_owned(),
+        len: 1,
+    };
+    let host = Some(NodeId(1));
+    let annotations = [
+        annotation(0, host, "shop", ProgramEvent::Started),
+        annotation(1, None, "buyer", wrote),
+        annotation(2, host, "shop", read),
+        annotation(3, host, "shop", ProgramEvent::Log(log)),
+    ];
+    let mut page = Vec::new();
+    let plan = Plan::new("programs", 0, 1);
+    let diagram = Diagram::new(&plan, &[], &Outcome::Passed);
+    diagram.annotated(&annotations).html(&mut page).unwrap();
+    let script = r#"
+diagram.paint();
+[...$("domains").children].find((label) => label.textContent === " log warn").click();
+list.paint();
+const lane = (node) => layout.lines.find(({ row }) => row?.node === node).row.path[0];
+const result = [...diagram.arrows[0].map(lane), ...[...document.querySelectorAll(".words")].map((words) => words.textContent)];
+"#;
+    if let Some(shown) = browser::open::<Vec<String>>(&page, script, false) {
+        assert_eq!(shown, ["buyer", "shop", "WARN shop: </script><b>"]);
+    }
 }

@@ -4,14 +4,15 @@ use steadfast::runtime::NodeId;
 
 use super::names::Names;
 use super::template::{join, optional, templates};
-use crate::fault::{AnyFault, Delay, Fault, Target, describe_node};
+use crate::fault::{AnyFault, Delay, Fault, Target};
 use crate::trace::FaultEvent;
+use crate::trace::annotation::ProgramNames;
 
 pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
     templates! { event;
         FaultEvent::Armed { episode } => "fault {} armed", names.fault(*episode);
         FaultEvent::Fired { episode, fault, target } =>
-            "fault {} fired {}{}", names.fault(*episode), describe_target(target),
+            "fault {} fired {}{}", names.fault(*episode), describe_target(target, &names.programs),
             optional(": ", describe_parameters(fault));
         FaultEvent::Effective { episode } => "fault {} was effective", names.fault(*episode);
         FaultEvent::Healed { episode, after } =>
@@ -20,7 +21,8 @@ pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
 }
 
 /// Describes the target of a fault, such as `on n2`.
-pub(crate) fn describe_target(target: &Target) -> String {
+pub(crate) fn describe_target(target: &Target, names: &ProgramNames) -> String {
+    let group = |nodes: &[NodeId]| join(nodes.iter().map(|node| names.node(*node)), ", ");
     match target {
         Target::All => "everywhere".to_owned(),
         Target::Leader => "on the leader".to_owned(),
@@ -28,17 +30,13 @@ pub(crate) fn describe_target(target: &Target) -> String {
         | Target::Link {
             from: node,
             to: Target::DISK,
-        } => format!("on {}", describe_node(*node)),
-        Target::Link { from, to } => format!("on {}->{}", describe_node(*from), describe_node(*to)),
+        } => format!("on {}", names.node(*node)),
+        Target::Link { from, to } => format!("on {}->{}", names.node(*from), names.node(*to)),
         Target::Between { left, right } => {
             format!("between {} and {}", group(left), group(right))
         }
         Target::OneWay { from, to } => format!("from {} to {}", group(from), group(to)),
     }
-}
-
-fn group(nodes: &[NodeId]) -> String {
-    join(nodes.iter().copied().map(describe_node), ", ")
 }
 
 /// Rounds a fault's probability or factor to four digits, for a report. Event logs keep all

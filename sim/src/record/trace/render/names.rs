@@ -9,6 +9,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::store::LeaseId;
 
+use crate::trace::annotation::ProgramNames;
 use crate::trace::{FaultEvent, NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 
 struct ProcessName {
@@ -25,6 +26,7 @@ pub(super) struct Names {
     tasks: SortedMap<TaskId, Label>,
     faults: SortedMap<u32, &'static str>,
     incarnations: SortedMap<NodeId, Incarnation>,
+    pub(super) programs: ProgramNames,
 }
 
 impl Names {
@@ -63,10 +65,11 @@ impl Names {
         }
     }
 
-    /// `n1.2`, or `n1` before its first start, or `world`.
+    /// The name of the host, or `n1.2`, or `n1` before its first start, or `world`.
     pub(super) fn place(&self, node: Option<NodeId>) -> String {
         match node.map(|node| (node, self.incarnations.get(&node))) {
             None => "world".to_owned(),
+            Some((node, _)) if self.programs.hosts.contains_key(&node) => self.programs.node(node),
             Some((node, None)) => node.to_string(),
             Some((node, Some(incarnation))) => format!("{node}.{incarnation}"),
         }
@@ -145,7 +148,7 @@ impl fmt::Display for Session<'_> {
 
 /// Removes the marks from rendered text. With `quoted`, puts names in quotes and prefixes
 /// session IDs with `session`.
-pub(super) fn unmark(mut marked: String, quoted: bool) -> String {
+pub(crate) fn unmark(mut marked: String, quoted: bool) -> String {
     if !quoted {
         let marks = [Marks::NAME_START, Marks::NAME_END, Marks::SESSION];
         marked.retain(|char| !marks.contains(&char));

@@ -6,6 +6,7 @@ use super::core::CoreRenderer;
 use super::names::{Names, unmark};
 use super::options::{Domain, Options};
 use super::{fault, world};
+use crate::trace::annotation::ProgramNames;
 use crate::trace::{Record, TraceEvent};
 
 /// Renders records in trace order, tracking the names that they define.
@@ -34,6 +35,12 @@ impl Renderer {
     #[must_use]
     pub const fn quoted(mut self) -> Self {
         self.quoted = true;
+        self
+    }
+
+    /// Shows nodes under the names of their hosts.
+    pub(crate) fn with_programs(mut self, programs: &ProgramNames) -> Self {
+        self.names.programs = programs.clone();
         self
     }
 
@@ -122,7 +129,7 @@ pub const fn domain(event: &TraceEvent) -> Domain {
 
 /// Formats a time as `+1.500000000s`, with all nine digits so that distinct times never
 /// look equal.
-fn time(nanoseconds: u64) -> String {
+pub(crate) fn time(nanoseconds: u64) -> String {
     let second = 1_000_000_000;
     format!("+{}.{:09}s", nanoseconds / second, nanoseconds % second)
 }

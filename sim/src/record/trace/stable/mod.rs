@@ -5,6 +5,7 @@
 
 mod describe;
 mod identifiers;
+mod logs;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use steadfast::runtime::NodeId;
 use self::describe::{Describer, Hold, Line, Section, Thread};
 use self::identifiers::{Numbering, nodes_in};
 use super::Record;
+use super::annotation::Annotation;
 use super::filter::{Filter, FilterError};
 use super::render::{Domain, Domains, domain};
 use crate::trace::{NodeEvent, Phase, RunEvent, TraceEvent};
@@ -63,6 +65,8 @@ pub struct StableTrace {
     filter: Filter,
     domains: Option<Domains>,
     keeps_node_names: bool,
+    has_subject: bool,
+    logs: logs::Selection,
 }
 
 impl StableTrace {
@@ -84,6 +88,7 @@ impl StableTrace {
     #[must_use]
     pub fn node(mut self, node: NodeId) -> Self {
         self.filter = self.filter.node(Some(node));
+        self.logs.nodes.push(node);
         self
     }
 
@@ -92,7 +97,25 @@ impl StableTrace {
     #[must_use]
     pub fn subject(mut self, name: impl Into<String>) -> Self {
         self.filter = self.filter.subject(name);
+        self.has_subject = true;
         self
+    }
+
+    /// Selects the program's `tracing` events whose target is `target` or a module within it, in
+    /// the order of each host and client. Repeat it to add more. Other events are then shown only if
+    /// a [domain](Self::domain) or [subject](Self::subject) selects them.
+    ///
+    /// It applies to [`Test::stable`](crate::Test::stable). Records do not contain these events, so
+    /// [`render`](Self::render) does not show them.
+    #[must_use]
+    pub fn logs(mut self, target: impl Into<String>) -> Self {
+        self.logs.targets.push(target.into());
+        self
+    }
+
+    /// Returns the targets of the selected `tracing` events.
+    pub(crate) fn log_targets(&self) -> &[String] {
+        &self.logs.targets
     }
 
     /// Shows nodes as `n1`, `n2` instead of lettering them by first appearance. Use it when
@@ -109,7 +132,20 @@ impl StableTrace {
     ///
     /// Returns [`FilterError`] if a selected node or subject does not occur in the records.
     pub fn render(&self, records: &[Record]) -> Result<String, FilterError> {
-        let domains = self.domains.unwrap_or(DEFAULT_DOMAINS);
+        self.render_annotated(records, &[])
+    }
+
+    pub(crate) fn render_annotated(
+        &self,
+        records: &[Record],
+        annotations: &[Annotation],
+    ) -> Result<String, FilterError> {
+        let default_domains = if self.logs.targets.is_empty() || self.has_subject {
+            DEFAULT_DOMAINS
+        } else {
+            Domains::NONE
+        };
+        let domains = self.domains.unwrap_or(default_domains);
         let mut selected = self.filter.clone().domains(domains).select(records)?;
         if self.domains.is_none() {
             let omitted = failed_requests(records);
@@ -141,6 +177,13 @@ impl StableTrace {
             writeln!(text, "{section}").expect("writing to a string cannot fail");
             text.extend(groups.iter().map(|group| numbering.renumbered(&group.text)));
         }
+        let before_race =
+            annotations.partition_point(|annotation| annotation.index <= race_start as u64);
+        text.push_str(
+            &self
+                .logs
+                .render(&annotations[..before_race], &mut numbering),
+        );
         Ok(text)
     }
 }

@@ -33,6 +33,8 @@ struct File {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Loss {
     pub(crate) file: FileName,
+    /// The name that the program uses, which `file` may only approximate.
+    pub(crate) path: String,
     /// The number of bytes lost, counted from the first byte that differs.
     pub(crate) len: u64,
     /// Whether part of the unsynced data survived.
@@ -122,7 +124,13 @@ impl Disk {
             };
             if let Some((len, torn)) = file.content.crash(survivors) {
                 let file = name.clone();
-                losses.push(Loss { file, len, torn });
+                let path = name.to_string();
+                losses.push(Loss {
+                    file,
+                    path,
+                    len,
+                    torn,
+                });
             }
         }
         losses.extend(self.tree.crash(torn));

@@ -23,6 +23,8 @@ use super::sockets::Kernel;
 use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{AnyFault, ExtendedFault};
 use crate::plan::{Key, SimulationModel};
+use crate::run::runtime::annotate::annotate;
+use crate::trace::annotation::ProgramEvent;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 /// A call that the director makes into madsim after the world's lock is released. Commands are
@@ -169,6 +171,11 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
     let is_torn = losses.iter().any(|loss| loss.torn);
     let has_lost = !losses.is_empty();
     for loss in losses {
+        annotate(state, now, node, || ProgramEvent::Lost {
+            path: loss.path,
+            len: loss.len,
+            is_torn: loss.torn,
+        });
         let event = TraceEvent::Disk(DiskEvent::Lost {
             file: loss.file,
             len: loss.len,
@@ -177,6 +184,7 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
         state.record(now, Some(node), event);
     }
     for text in undone_changes {
+        annotate(state, now, node, || ProgramEvent::Undone(text.clone()));
         let text = text.into();
         state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
     }

@@ -16,6 +16,7 @@ use crate::plan::Key;
 use crate::run::os::record_assertion;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::faults::fault_point;
+use crate::run::runtime::ownership::on_evidence;
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
 use crate::run::runtime::{Shared, SimFiles};
 use crate::trace::{RunEvent, TaskId, TraceEvent};
@@ -249,7 +250,12 @@ impl Observer for SimRuntime {
         if self.0.is_alive() {
             let shared = &self.0.shared;
             let now = shared.now();
-            shared.lock().journal.audit(now, evidence);
+            let mut state = shared.lock();
+            if let Evidence::Actor(evidence) = evidence {
+                on_evidence(&mut state, now, self.0.node, evidence);
+            } else {
+                state.journal.audit(now, evidence);
+            }
         }
     }
 }

@@ -15,5 +15,6 @@ pub(crate) use program::{
     run_program, terminate_program,
 };
 pub(crate) use service::{
-    RECOVERY_MAX, Recovered, RestartPolicy, Service, describe_outage, failed, recovering,
+    ManagedSystem, RECOVERY_MAX, Recovered, RestartPolicy, Service, describe_outage, failed,
+    recovering,
 };

@@ -10,8 +10,9 @@ use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
 use super::instance::{NodeInstance, SimRuntime};
-use super::service::{Probe, Service, restart_or_fail};
+use super::service::{ManagedSystem, Service, restart_or_fail};
 use crate::run::panic::catch_poll;
+use crate::run::runtime::ownership::track_program;
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn};
 use crate::run::runtime::{QueuedEvent, State, WorldSleep, nanoseconds};
@@ -27,7 +28,7 @@ pub(crate) struct Program {
     /// Whether it has received the termination signal.
     is_signalled: bool,
     /// Whether the trace shows that it is being stopped.
-    is_stopping: bool,
+    pub(crate) is_stopping: bool,
     /// The tasks waiting for the termination signal.
     signal_waiters: Vec<Waker>,
     /// Whether it was paused, stopped by a fault, or blocked on a stalled disk.
@@ -37,19 +38,28 @@ pub(crate) struct Program {
     /// Whether it has exited with an error that fails the test, and will not be restarted.
     pub(super) has_failed: bool,
     /// The number of restarts since the node last crashed.
-    pub(super) restarts: u32,
+    pub(crate) restarts: u32,
     /// The most recent error since the node last crashed.
     pub(crate) last_error: Option<String>,
     /// The time at which it started or the node's faults last changed.
     pub(crate) undisturbed_since: u64,
     /// The test's settings for it. Scenarios have none.
     pub(crate) service: Option<Service>,
-    pub(crate) probe: Option<Probe>,
+    pub(crate) system: Option<Arc<dyn ManagedSystem>>,
+    /// Whether its system is stopping because a supervision tree has given up.
+    pub(crate) has_given_up: bool,
     /// The names of the host or the clients, by the ordinals of their main tasks.
     pub(crate) main_tasks: SortedMap<u64, Label>,
 }
 
 impl Program {
+    /// Returns `true` if the task with this waker is waiting for the termination signal.
+    pub(crate) fn awaits_signal(&self, waker: &Waker) -> bool {
+        self.signal_waiters
+            .iter()
+            .any(|known| known.will_wake(waker))
+    }
+
     /// Resets the state for a new incarnation, keeping the history of its failures.
     pub(crate) fn begin(&mut self, now: u64) {
         *self = Self {
@@ -97,7 +107,7 @@ pub(crate) fn run_program(
     drop(spawn(
         runtime,
         &Interest::default(),
-        program,
+        track_program(runtime, Some(task_name.clone()), program),
         |set, program| set.spawn_local(program),
         tokio::task::JoinHandle::id,
     ));
@@ -118,11 +128,7 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
             return Poll::Ready(());
         }
         let waker = context.waker();
-        if !program
-            .signal_waiters
-            .iter()
-            .any(|known| known.will_wake(waker))
-        {
+        if !program.awaits_signal(waker) {
             program.signal_waiters.push(waker.clone());
         }
         Poll::Pending
@@ -188,10 +194,16 @@ fn program_ended(
     }
 }
 
-/// Terminates a program whose [`Probe`] has returned an error.
-pub(crate) fn program_failed(state: &mut State, now: u64, node: NodeId, error: String) {
-    state.node_mut(node).program.probe = None;
-    program_ended(state, now, node, &"the system".into(), Err(error), false);
+/// Terminates a program whose system has given up. See [`program_ended`] for `is_fatal`.
+pub(crate) fn program_failed(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+    error: String,
+    is_fatal: bool,
+) {
+    program_ended(state, now, node, &"the system".into(), Err(error), is_fatal);
+    state.wake_director();
 }
 
 /// Records that a program has exited, and schedules the end of its incarnation.

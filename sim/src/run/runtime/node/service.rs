@@ -5,11 +5,10 @@
 //! an error. A permanent fault is never healed earlier for a waiting client, because that would
 //! hide a lack of fault tolerance.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
-use steadfast::runtime::NodeId;
+use steadfast::runtime::{BoxFuture, NodeId};
 
 use crate::run::injector::NodeFaults;
 use crate::run::runtime::state::NodeState;
@@ -27,6 +26,8 @@ pub(crate) const RECOVERY_MAX: Duration = Duration::from_secs(90);
 pub(crate) struct RestartPolicy {
     pub(crate) limit: u32,
     pub(crate) delay: Duration,
+    /// Whether the test has not set it, so that it applies only to failures that a fault explains.
+    pub(crate) is_default: bool,
 }
 
 /// The condition under which a restarted node counts as recovered.
@@ -52,9 +53,18 @@ pub(crate) struct Service {
     pub(crate) recovered: Recovered,
 }
 
-/// A function that returns the error of a program that has failed without exiting. It must
-/// be called outside the world's lock.
-pub(crate) type Probe = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+/// A node's system, which the simulator runs as `SystemBuilder::run` would. Its methods must be
+/// called outside the world's lock.
+pub(crate) trait ManagedSystem: Send + Sync {
+    /// Returns the result of its supervision trees, if one has ended.
+    fn end(&self) -> Option<Result<(), String>>;
+
+    /// Returns its configured `stop_limit`.
+    fn stop_limit(&self) -> Duration;
+
+    /// Stops it. Returns whether that completed in time, and the error that `run` would return.
+    fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)>;
+}
 
 /// Applies the restart policy to a program that has exited with an error. Returns whether
 /// the program stays down although the test does not allow that.
@@ -84,7 +94,9 @@ fn is_recovering(node: &NodeState, now: u64) -> bool {
     let Some(service) = program.service.as_ref().filter(|service| !service.may_fail) else {
         return false;
     };
-    let will_start = !node.faults.crash.is_empty() || program.restart_at.is_some();
+    let will_start = !node.faults.crash.is_empty()
+        || program.restart_at.is_some()
+        || program.has_given_up && node.instance.is_some();
     let was_restarted =
         node.instance.is_some() && (node.incarnation > 1 || program.last_error.is_some());
     let on_probation = node.faults != NodeFaults::default()

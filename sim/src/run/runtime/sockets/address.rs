@@ -6,7 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use steadfast::runtime::NodeId;
 
 use super::kernel::with_kernel;
+use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::{SimRuntime, State};
+use crate::trace::annotation::ProgramEvent;
 
 /// The address of the workload's host, independent of the number of nodes.
 const WORKLOAD: Ipv4Addr = Ipv4Addr::new(10, 255, 0, 1);
@@ -55,6 +57,9 @@ pub fn name_host(runtime: &SimRuntime, name: &str) {
     with_kernel(runtime, |kernel| {
         let names = &mut kernel.state.sockets.names;
         names.insert(name.to_owned(), runtime.0.node);
+        annotate(kernel.state, kernel.now, runtime.0.node, || {
+            ProgramEvent::Started
+        });
     });
 }
 

@@ -16,13 +16,16 @@ use steadfast::runtime::NodeId;
 use super::address::{address_of, host_at};
 use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Connection, Segment, SegmentKind};
+use super::inspect::{annotate_endpoint, on_use};
 use super::packet::{Destination, EndpointId, SocketPacket, TcpPacket};
 use super::readiness::{Readiness, Waiters};
 use super::udp::BoundUdp;
 use super::variation::TcpVariation;
 use crate::plan::{Key, SimulationModel};
+use crate::run::runtime::ownership::current_task;
 use crate::run::runtime::slab::Slab;
 use crate::run::runtime::{QueuedEvent, SimRuntime, State};
+use crate::trace::annotation::ProgramEvent;
 use crate::trace::{RunEvent, TraceEvent};
 
 /// The sockets of all hosts.
@@ -30,7 +33,7 @@ pub(crate) struct Sockets {
     /// Hosts by registered name.
     pub(super) names: SortedMap<String, NodeId>,
     pub(super) hosts: Vec<HostSockets>,
-    ends: Slab<Endpoint>,
+    pub(super) ends: Slab<Endpoint>,
     /// The number of sockets created, used to assign unique numbers.
     created: u64,
 }
@@ -47,14 +50,14 @@ pub(super) struct HostSockets {
     /// The bindings of TCP sockets that were bound explicitly, by socket number, and whether
     /// they have `SO_REUSEADDR`.
     pub(super) reserved: SortedMap<u64, (Bound, bool)>,
-    listeners: SortedMap<Bound, Listener>,
+    pub(super) listeners: SortedMap<Bound, Listener>,
     pub(super) udp: SortedMap<Bound, BoundUdp>,
     /// The local ports of outgoing connections.
     ports: SortedSet<u16>,
     last_port: u16,
 }
 
-struct Listener {
+pub(super) struct Listener {
     number: u64,
     backlog: usize,
     /// The number of handshakes in progress.
@@ -63,23 +66,28 @@ struct Listener {
     ready: VecDeque<EndpointId>,
     /// The number of connections that have been established.
     arrivals: u64,
-    waiting: Waiters,
+    pub(super) waiting: Waiters,
 }
 
 /// One endpoint of a connection, with its addresses and waiters.
 pub(super) struct Endpoint {
-    number: u64,
-    host: NodeId,
-    peer_host: NodeId,
+    pub(super) number: u64,
+    pub(super) host: NodeId,
+    pub(super) peer_host: NodeId,
     /// The peer endpoint, once known.
-    peer: Option<EndpointId>,
+    pub(super) peer: Option<EndpointId>,
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
     pub(super) connection: Connection,
     /// The task that opened or accepted the connection.
     task: Label,
+    /// The program that opened the connection.
+    pub(super) program: Option<Label>,
+    pub(super) opened_at: u64,
+    /// Whether the program has written since it last read data.
+    pub(super) awaits_reply: bool,
     /// Whether the port was allocated for this endpoint rather than shared with a listener.
-    owns_port: bool,
+    pub(super) owns_port: bool,
     /// Whether closing the socket resets the connection (`SO_LINGER` of zero).
     pub(super) resets_on_close: bool,
     /// Whether the program was killed while it held the socket.
@@ -97,7 +105,7 @@ pub(super) struct Endpoint {
 
 impl Sockets {
     /// The ephemeral port range, as on Linux.
-    const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
+    pub(super) const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
 
     pub(crate) fn new(hosts: usize) -> Self {
         Self {
@@ -125,36 +133,6 @@ impl Sockets {
     pub(super) fn end(&mut self, id: EndpointId) -> Option<&mut Endpoint> {
         let end = self.ends.get_mut(id.slot);
         end.filter(|end| end.number == id.number)
-    }
-
-    /// Describes the socket events that a task is waiting for.
-    pub(crate) fn waits(&self, is_task: &dyn Fn(&Waker) -> bool, workload: NodeId) -> Vec<String> {
-        let mut waits = Vec::new();
-        for (_, end) in self.ends.iter() {
-            let peer = || match end.peer_host {
-                host if host == workload => format!("workload:{}", end.remote.port()),
-                host => format!("{host}:{}", end.remote.port()),
-            };
-            if end.readers.any(is_task) {
-                waits.push(format!("data from {}", peer()));
-            }
-            if end.writers.any(is_task) {
-                waits.push(match end.connection.is_open() {
-                    true => format!("{} to read", peer()),
-                    false => format!("a connection to {}", peer()),
-                });
-            }
-        }
-        for host in &self.hosts {
-            let tcp = host
-                .listeners
-                .iter()
-                .filter(|(_, it)| it.waiting.any(is_task));
-            waits.extend(tcp.map(|((port, _), _)| format!("a connection on port {port}")));
-            let udp = host.udp.iter().filter(|(_, it)| it.readers.any(is_task));
-            waits.extend(udp.map(|((port, _), _)| format!("a datagram on port {port}")));
-        }
-        waits
     }
 
     pub(super) fn next_number(&mut self) -> u64 {
@@ -322,6 +300,7 @@ impl<'a> Kernel<'a> {
                 end.task = task;
                 let remote = end.remote;
                 self.note(id, "accepted");
+                on_use(self.state, id);
                 return Some(Ok((id, remote)));
             }
         }
@@ -400,6 +379,9 @@ impl<'a> Kernel<'a> {
         let variation = self.variation((host, port), (peer_host, to.port()));
         let id = self.insert(Endpoint {
             task: self.state.polled_task(host),
+            program: self.state.tracked.program(current_task()),
+            opened_at: self.now,
+            awaits_reply: false,
             owns_port: true,
             resets_on_close: false,
             is_orphan: false,
@@ -622,6 +604,9 @@ impl<'a> Kernel<'a> {
         let variation = self.variation((host, local.port()), (from, remote.port()));
         let id = self.insert(Endpoint {
             task: Label::from(""),
+            program: None,
+            opened_at: self.now,
+            awaits_reply: false,
             owns_port: false,
             resets_on_close: false,
             is_orphan: false,
@@ -771,6 +756,13 @@ impl<'a> Kernel<'a> {
         let task = end.task.clone();
         let (host_name, peer_name) = (self.state.host_name(host), self.state.host_name(peer_host));
         let text = format!("tcp {host_name}:{local} to {peer_name}:{remote} {what}, task {task}");
+        annotate_endpoint(self.state, self.now, id, |end, peer| {
+            ProgramEvent::Connection {
+                peer,
+                change: what.replace("connected", "opened"),
+                is_error: end.connection.is_broken(),
+            }
+        });
         let text = Label::from(text);
         let event = TraceEvent::Run(RunEvent::Note { text });
         self.state.record(self.now, Some(host), event);

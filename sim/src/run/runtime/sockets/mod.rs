@@ -21,6 +21,7 @@
 mod address;
 mod binding;
 mod connection;
+mod inspect;
 mod kernel;
 mod packet;
 mod readiness;
@@ -32,8 +33,9 @@ mod variation;
 
 pub use address::{address, lookup, name_host};
 pub(crate) use address::{address_of, host_names};
+pub(crate) use inspect::{ConnectionStatus, socket_waits};
 pub(crate) use kernel::{Kernel, Sockets};
-pub(crate) use packet::SocketPacket;
+pub(crate) use packet::{EndpointId, SocketPacket};
 #[doc(hidden)]
 pub use readiness::Readiness;
 pub use tcp::{PortReservation, TcpListener, TcpStream};

@@ -8,6 +8,7 @@ use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
 use super::binding::Bound;
+use super::inspect::{on_read, on_use, on_write};
 use super::kernel::{Endpoint, crashed, with_kernel};
 use super::packet::EndpointId;
 use super::readiness::Readiness;
@@ -192,6 +193,7 @@ impl TcpStream {
             };
             if end.connection.is_open() {
                 kernel.note(self.end, "connected");
+                on_use(kernel.state, self.end);
                 return Some(Ok(()));
             }
             if end.connection.is_broken() {
@@ -245,10 +247,16 @@ impl TcpStream {
                 return Some(Err(crashed()));
             };
             let read = end.connection.read(now, max, keep, take);
+            let len = read.and_then(Result::ok).unwrap_or(0);
+            end.awaits_reply &= len == 0;
             if read.is_none() {
                 end.readers.add(context.waker(), kernel.wakers);
             } else if end.connection.must_acknowledge(now) {
                 kernel.flush(self.end);
+            }
+            on_use(kernel.state, self.end);
+            if len > 0 && !keep {
+                on_read(kernel.state, now, self.end, len);
             }
             read.map(|read| read.map_err(io::Error::from))
         });
@@ -272,9 +280,14 @@ impl TcpStream {
             let written = end.connection.write(parts);
             match written {
                 None => end.writers.add(context.waker(), kernel.wakers),
-                Some(Ok(_)) => kernel.flush(self.end),
+                Some(Ok(len)) => {
+                    end.awaits_reply = true;
+                    on_write(kernel.state, kernel.now, self.end, parts, len);
+                    kernel.flush(self.end);
+                }
                 Some(Err(_)) => {}
             }
+            on_use(kernel.state, self.end);
             written.map(|written| written.map_err(io::Error::from))
         });
         written.map_or(Poll::Pending, Poll::Ready)
@@ -335,6 +348,7 @@ impl TcpStream {
         is_ready: impl FnOnce(&mut Vec<Waker>, &mut Endpoint) -> bool,
     ) -> Poll<()> {
         let is_ready = with_kernel(&self.runtime, |kernel| {
+            on_use(kernel.state, self.end);
             let end = kernel.state.sockets.end(self.end);
             end.is_none_or(|end| is_ready(kernel.wakers, end))
         });

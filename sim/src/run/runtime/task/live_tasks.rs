@@ -9,6 +9,8 @@ use steadfast::runtime::NodeId;
 use super::{LiveTask, describe};
 use crate::record::{Outcome, WAITING_FOR};
 use crate::run::runtime::State;
+use crate::run::runtime::sockets::socket_waits;
+use crate::trace::TOKIO_TASK;
 
 /// The maximum number of waits listed per task.
 const WAITS_MAX: usize = 3;
@@ -96,23 +98,32 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
     match (id == state.workload_host(), program) {
         (true, Some(client)) => format!("client {:?}", client.as_str()),
         // The location of a thread's task is inside the simulator.
-        (true, None) if task.is_thread => format!("workload {}", task.name),
-        (false, None) if task.is_thread => format!("{id}.{} {}", node.incarnation, task.name),
+        (_, None) if task.is_thread => format!("{} {}", state.program_name(id), task.name),
+        (_, None) if task.name == TOKIO_TASK => {
+            format!("{} task from {}", state.program_name(id), task.place)
+        }
         (true, None) => format!("workload {} ({})", task.name, task.place),
-        (false, Some(host)) => format!("{id}.{} host {:?}", node.incarnation, host.as_str()),
+        (false, Some(host)) => format!("host {:?}", host.as_str()),
         (false, None) => describe(id, node.incarnation, task),
     }
 }
 
-fn waiting(state: &State, name: &str, waker: WakerId, unidentified: &str) -> String {
+/// Describes the sockets and the disk that a task is waiting for.
+pub(crate) fn io_waits(state: &State, waker: WakerId) -> Vec<String> {
     let is_task = |other: &Waker| WakerId::of(other) == waker;
-    let mut waits = state.sockets.waits(&is_task, state.workload_host());
+    let mut waits = socket_waits(state, &is_task);
     let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
     waits.extend(
         disk_waiters
             .any(is_task)
             .then(|| "its stalled disk".to_owned()),
     );
+    waits
+}
+
+fn waiting(state: &State, name: &str, waker: WakerId, unidentified: &str) -> String {
+    let is_task = |other: &Waker| WakerId::of(other) == waker;
+    let mut waits = io_waits(state, waker);
     let timers = state.event_queue.timers();
     let due = timers.filter_map(|(other, due)| is_task(other).then_some(due));
     waits.extend(due.min().map(|due| {

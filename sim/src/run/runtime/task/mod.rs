@@ -30,7 +30,7 @@ use crate::run::panic::portable_path;
 use crate::trace::{TaskEvent, TaskId};
 
 pub(crate) use current::{current, run_on};
-pub(crate) use live_tasks::{WakerId, describe_workload, live_tasks, polled_tasks};
+pub(crate) use live_tasks::{WakerId, describe_workload, io_waits, live_tasks, polled_tasks};
 pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
 pub use tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 
@@ -38,6 +38,7 @@ pub use tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 pub(crate) struct TaskPanic {
     pub(crate) task: TaskId,
     pub(crate) name: Label,
+    pub(crate) place: Label,
     pub(crate) text: String,
     pub(crate) is_seen: Box<dyn Fn() -> bool + Send>,
 }
@@ -214,6 +215,7 @@ impl<F, S: Fn() -> bool + Send + 'static> SimTask<F, S> {
             state.panicked(TaskPanic {
                 task,
                 name: live.name,
+                place: live.place,
                 text: text.clone(),
                 is_seen: Box::new(is_seen),
             });

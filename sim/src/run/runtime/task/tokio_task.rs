@@ -26,6 +26,7 @@ use super::tokio_runtime::start_for_program;
 use crate::plan::SimulationModel;
 use crate::run::panic::{payload_text, unseen_panic};
 use crate::run::runtime::SimRuntime;
+use crate::trace::TOKIO_TASK;
 
 thread_local! {
     // A task can be joined on any node, by code with no access to its node's runtime. There
@@ -65,7 +66,7 @@ pub fn spawn<F: Future, H>(
     let id = id(&handle);
     let task = SingleTaskSet(SendWrapper::new((set, shared)));
     let is_seen = move || SEEN_PANICS.with_borrow(|seen| seen.contains(&id));
-    let name = Label::from("tokio task");
+    let name = Label::from(TOKIO_TASK);
     start_detached(&runtime.0, name, Location::caller(), task, is_seen);
     handle
 }
@@ -157,7 +158,10 @@ fn panicked(payload: &(dyn Any + Send), interest: &Weak<()>) -> TaskEnd {
     {
         let mut state = runtime.0.shared.lock();
         if !state.ignores_lost_panics {
-            let description = format!("a task of {} whose handle was dropped", runtime.0.node);
+            let description = format!(
+                "a task of {} whose handle was dropped",
+                state.program_name(runtime.0.node)
+            );
             state.end(unseen_panic(&text, &description));
         }
     }

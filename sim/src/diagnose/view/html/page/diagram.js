@@ -5,6 +5,8 @@ const OVERVIEW = 12;
 const NARROW = 700;
 const HUES = 8;
 const WINDOW_MIN = 100;
+// With fewer messages, arrows have heads at every zoom level.
+const SPARSE_MAX = 500;
 
 class Diagram {
   constructor(canvas, trace, layout, { choose, hover }) {
@@ -372,7 +374,7 @@ class Diagram {
       ["r", colors.bad, 1.2, []],
       ["x", colors.bad, 1.2, []],
     ];
-    const isClose = (this.to - this.from) / (this.width - this.gutter) < 4e4;
+    const isClose = (this.to - this.from) / (this.width - this.gutter) < 4e4 || trace.sent.length < SPARSE_MAX;
     for (const [delivery, color, width, dashes] of styles) {
       const drawn = new Set();
       context.strokeStyle = color;
@@ -408,8 +410,13 @@ class Diagram {
     }
   }
 
-  // Returns sender and receiver: the first numbers of `message n1->n2#7 sent …`.
+  // Returns the lanes of sender and receiver. For a record, these are the first numbers of
+  // `message n1->n2#7 sent …`, because a lost message ends on its sender.
   link(message) {
+    const { sent, ended, node } = this.trace;
+    if (this.trace.domain(sent[message]) === "tcp") {
+      return [node[sent[message]], node[ended[message]]];
+    }
     const first = this.trace.firstNumber[this.trace.sent[message]];
     return this.trace.events.numbers.slice(first, first + 2);
   }

@@ -15,6 +15,14 @@ class Layout {
     for (const row of trace.rows) {
       groupOf.get(row.group).rows.push(readRow(row, trace));
     }
+    const lanes = groupOf.get("nodes").rows;
+    for (const [node, name] of trace.lanes.clients) {
+      const life = [0, 0, null, null, name, "", "normal", [node], 0, null];
+      lanes.push(readRow({ group: "nodes", node, bars: [life] }, trace));
+    }
+    for (const lane of lanes) {
+      lane.path = [trace.laneNames.get(lane.node) ?? lane.path[0]];
+    }
     this.phases = groupOf.get("phases").rows.flatMap((row) => row.bars);
     this.groups = this.groups.filter(({ id, rows }) => id !== "phases" && rows.length > 0);
     for (const group of this.groups) {

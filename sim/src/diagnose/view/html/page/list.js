@@ -95,7 +95,7 @@ class EventList {
     const made = element("div", { className: `event ${trace.domain(event)}` });
     made.setAttribute("role", "option");
     made.setAttribute("aria-selected", event === this.chosen);
-    made.classList.toggle("failed", trace.failure?.record === trace.record[event]);
+    made.classList.toggle("failed", trace.failure?.record === trace.record[event] && trace.eventOf(trace.failure.record) === event);
     made.dataset.record = trace.record[event];
     const place = element("span", { className: "place", textContent: trace.place(event) });
     place.style.color = trace.node[event] ? `var(--node-${(trace.node[event] - 1) % HUES})` : "";

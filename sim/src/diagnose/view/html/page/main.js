@@ -24,12 +24,13 @@ function showHead() {
     $("failure").hidden = false;
     $("to-failure").hidden = false;
     $("led").hidden = trace.why.length === 0;
-    $("failure-title").textContent = `${trace.outcome}: ${trace.failure.title}`;
-    $("failure-detail").append(...withLinks(trace.failure.detail));
+    const { title, detail } = trace.failure;
+    $("failure-title").textContent = `${trace.outcome}: ${title}`;
+    $("failure-detail").append(...withLinks(detail.startsWith(title) ? detail.slice(title.length + 1) : detail));
   }
   const notices = [];
   if (trace.left_out > 0) {
-    notices.push(`${trace.left_out} message, task and file events far from the failure were omitted `
+    notices.push(`${trace.left_out} message, task, file and debug events far from the failure were omitted `
       + "to limit the page size. To see them, export the page with --time.");
   }
   if (trace.selected) {
@@ -70,7 +71,12 @@ function choose(event) {
     const took = duration(trace.time[ended] - trace.time[sent]);
     const other = event === sent ? ended : sent;
     const text = event === sent ? `delivery or loss, ${took} later` : `send event, ${took} earlier`;
-    parts.push(element("p", {}, linkTo(trace.record[other], text), " ", element("kbd", { textContent: "m" })));
+    const link = linkTo(trace.record[other], text);
+    link.addEventListener("click", (click) => {
+      click.preventDefault();
+      followMessage();
+    });
+    parts.push(element("p", {}, link, " ", element("kbd", { textContent: "m" })));
   }
   $("chosen").replaceChildren(...parts);
 }
@@ -157,7 +163,7 @@ function fillMenus() {
   });
   const domains = [...new Set(trace.events.sentences.map(([domain]) => domain))].sort();
   menu($("domains"), domains.map((domain) => [domain, domain]), filter.domains);
-  menu($("nodes"), [[0, "world"], ...trace.nodes.map((node) => [node, `n${node}`])], filter.nodes);
+  menu($("nodes"), [[0, "world"], ...trace.laneNames], filter.nodes);
 }
 
 // Collect the names lazily, when the user wants to pick one.

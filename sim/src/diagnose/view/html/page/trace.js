@@ -12,7 +12,7 @@ class Trace {
     this.node = new Int32Array(this.count);
     this.firstNumber = new Uint32Array(this.count);
     this.parts = sentences.map(([, text]) => text.split(this.numberMark));
-    const nodeOf = places.map((place) => (place === "world" ? 0 : parseInt(place.slice(1), 10)));
+    const nodeOf = places.map(([, lane]) => lane);
     let time = 0;
     let number = 0;
     for (let event = 0; event < this.count; event += 1) {
@@ -30,8 +30,7 @@ class Trace {
       }
     }
     this.readMessages(data.messages);
-    // The events that led to the failure.
-    this.why = data.why.map((record) => this.eventOf(record)).filter((event, place) => this.record[event] === data.why[place]);
+    this.laneNames = new Map([...data.lanes.nodes, ...data.lanes.clients]);
     this.lines = null;
     this.names = null;
   }
@@ -57,7 +56,7 @@ class Trace {
   }
 
   place(event) {
-    return this.events.places[this.events.at[event]];
+    return this.events.places[this.events.at[event]][0];
   }
 
   // Returns the text of an event, with marks around names.
@@ -118,6 +117,10 @@ class Trace {
       } else {
         high = middle;
       }
+    }
+    // The events of programs have the number of the record that follows them.
+    while (this.record[low + 1] === record) {
+      low += 1;
     }
     return low;
   }

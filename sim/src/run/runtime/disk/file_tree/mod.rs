@@ -403,7 +403,13 @@ impl FileTree {
             let len = left.map_or(old.len() as u64, lost);
             if len > 0 || left.is_none() {
                 let (file, torn) = (trace_name(&path), torn_paths.contains(&path));
-                losses.push(Loss { file, len, torn });
+                let path = path.display().to_string();
+                losses.push(Loss {
+                    file,
+                    path,
+                    len,
+                    torn,
+                });
             }
         }
         losses

@@ -1,0 +1,194 @@
+//! The records of a run, merged with its [annotations](crate::trace::annotation).
+
+mod selection;
+
+use std::collections::VecDeque;
+use std::io::{self, Write};
+
+use steadfast::Label;
+use steadfast::collections::{SortedMap, SortedSet};
+
+use crate::trace::annotation::{Annotation, ProgramEvent, ProgramNames};
+use crate::trace::render::{OneLine, Options, Renderer, time, unmark};
+use crate::trace::{Record, TOKIO_TASK, TaskEvent, TraceEvent};
+
+pub(crate) use selection::{relevant_entries, relevant_lines};
+
+/// One event of a timeline.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Entry<'a> {
+    Record(&'a Record),
+    Annotation(&'a Annotation),
+}
+
+impl Entry<'_> {
+    /// Returns the index of the record, or of the next one.
+    pub(crate) const fn index(self) -> u64 {
+        match self {
+            Self::Record(record) => record.index,
+            Self::Annotation(annotation) => annotation.index,
+        }
+    }
+
+    pub(crate) const fn time(self) -> u64 {
+        match self {
+            Self::Record(record) => record.time,
+            Self::Annotation(annotation) => annotation.time,
+        }
+    }
+}
+
+/// The events of a run in order, without the records that annotations describe better.
+pub(crate) struct Timeline<'a> {
+    pub(crate) records: &'a [Record],
+    pub(crate) annotations: &'a [Annotation],
+    pub(crate) entries: Vec<Entry<'a>>,
+    pub(crate) names: ProgramNames,
+    /// The position of each TCP write, and of the read that returned its first byte.
+    pub(crate) reads: SortedMap<usize, usize>,
+}
+
+impl<'a> Timeline<'a> {
+    pub(crate) fn new(records: &'a [Record], annotations: &'a [Annotation]) -> Self {
+        let mut entries = Vec::new();
+        let mut pending = annotations.iter().peekable();
+        let mut tokio_tasks = SortedSet::new();
+        for record in records {
+            let mut is_replaced = false;
+            while let Some(annotation) = pending.next_if(|next| next.index <= record.index) {
+                is_replaced = annotation.event.replaces_record();
+                entries.push(Entry::Annotation(annotation));
+            }
+            if let TraceEvent::Task(TaskEvent::Spawned { task, name, .. }) = &record.event {
+                is_replaced =
+                    !annotations.is_empty() && *name == TOKIO_TASK && tokio_tasks.insert(*task);
+            } else if let TraceEvent::Task(TaskEvent::Ended { task, .. }) = &record.event {
+                is_replaced = tokio_tasks.remove(task);
+            }
+            if !is_replaced {
+                entries.push(Entry::Record(record));
+            }
+        }
+        entries.extend(pending.map(Entry::Annotation));
+        Self {
+            records,
+            annotations,
+            reads: match_reads(&entries),
+            entries,
+            names: ProgramNames::new(records, annotations),
+        }
+    }
+
+    /// Returns the position of the entry that shows a record.
+    pub(crate) fn position(&self, index: u64) -> Option<usize> {
+        let position = self
+            .entries
+            .partition_point(|entry| entry.index() <= index)
+            .checked_sub(1)?;
+        (self.entries[position].index() == index).then_some(position)
+    }
+
+    /// Returns a remark if the entry is a TCP write that no program has read.
+    pub(crate) fn remark(&self, position: usize) -> &'static str {
+        let is_write = matches!(
+            self.entries[position],
+            Entry::Annotation(Annotation {
+                event: ProgramEvent::Wrote { .. },
+                ..
+            })
+        );
+        if is_write && !self.reads.contains_key(&position) {
+            ", never read"
+        } else {
+            ""
+        }
+    }
+
+    /// Writes one line per entry. Those of records start with their index.
+    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut renderer = Renderer::new(Options::FULL).with_programs(&self.names);
+        for (position, entry) in self.entries.iter().enumerate() {
+            match entry {
+                Entry::Record(record) => {
+                    writeln!(
+                        out,
+                        "{:>7} {}",
+                        record.index,
+                        renderer.line(record).unwrap_or_default()
+                    )?;
+                }
+                Entry::Annotation(annotation) => {
+                    let text = format!("{annotation:#}{}", self.remark(position));
+                    writeln!(out, "{:>7} {}", "", line(annotation, text))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the names of the hosts and clients that have logged or printed anything.
+    pub(crate) fn log_names(&self) -> SortedSet<&'a Label> {
+        let logs = self
+            .annotations
+            .iter()
+            .filter(|annotation| is_log(&annotation.event));
+        logs.map(|annotation| &annotation.source.name).collect()
+    }
+
+    /// Writes the log of one host or client, across its restarts.
+    pub(crate) fn write_log(&self, name: &Label, out: &mut dyn Write) -> io::Result<()> {
+        for annotation in self.annotations {
+            let event = &annotation.event;
+            let is_own = annotation.source.name == *name
+                && (is_log(event) || *event == ProgramEvent::Started);
+            if is_own || matches!(event, ProgramEvent::Truncated(_)) {
+                let text = unmark(format!("{annotation:#}"), false);
+                writeln!(out, "{} {text}", time(annotation.time))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+const fn is_log(event: &ProgramEvent) -> bool {
+    matches!(event, ProgramEvent::Log(_) | ProgramEvent::Output { .. })
+}
+
+fn line(annotation: &Annotation, text: String) -> String {
+    let name = OneLine(&annotation.source.name);
+    format!("{} {name} {}", time(annotation.time), unmark(text, false))
+}
+
+/// One direction of a TCP connection.
+#[derive(Default)]
+struct Stream {
+    written: u64,
+    read: u64,
+    /// The offset and the position of each write that has yet to be read.
+    unread: VecDeque<(u64, usize)>,
+}
+
+fn match_reads(entries: &[Entry<'_>]) -> SortedMap<usize, usize> {
+    let mut streams = SortedMap::<u64, Stream>::new();
+    let mut reads = SortedMap::new();
+    for (position, entry) in entries.iter().enumerate() {
+        let Entry::Annotation(annotation) = entry else {
+            continue;
+        };
+        if let ProgramEvent::Wrote { endpoint, len, .. } = annotation.event {
+            let stream = streams.entry(endpoint).or_default();
+            stream.unread.push_back((stream.written, position));
+            stream.written += len;
+        } else if let ProgramEvent::Read { sender, len, .. } = annotation.event {
+            let stream = streams.entry(sender).or_default();
+            stream.read += len;
+            while let Some((_, write)) = stream
+                .unread
+                .pop_front_if(|(offset, _)| *offset < stream.read)
+            {
+                reads.insert(write, position);
+            }
+        }
+    }
+    reads
+}

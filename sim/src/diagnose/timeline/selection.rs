@@ -1,0 +1,469 @@
+//! Selects the entries of a timeline that led to a failure.
+//!
+//! Each entry belongs to a class, by its type. Within a class, entries are ordered by their distance
+//! from an *anchor*: the failure, a record that it refers to, or an effective fault. Repetitions count
+//! as more distant. Classes then take turns, in proportion to their weights.
+
+use std::cmp::Reverse;
+
+use steadfast::Label;
+use steadfast::collections::{CompactSort, SortedMap, SortedSet};
+
+use super::{Entry, Timeline, line};
+use crate::diagnose::explain::{self, Explanation, explain_named};
+use crate::fault::Fault;
+use crate::history::{event_of_note, history_of};
+use crate::record::Outcome;
+use crate::trace::annotation::{Annotation, Level, ProgramEvent, TaskChange};
+use crate::trace::render::{Domains, Options, Renderer};
+use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+/// The number of fault events, counted from the last one, that are anchors.
+const FAULT_ANCHORS_MAX: usize = 6;
+
+/// The number of occurrences up to which an event counts as rare.
+const RARE_MAX: usize = 2;
+
+/// The ends of words that mark a line of a process's output as a warning.
+const WARNING_WORDS: [&str; 11] = [
+    "alert",
+    "crit",
+    "critical",
+    "emerg",
+    "err",
+    "error",
+    "exception",
+    "fatal",
+    "panic",
+    "warn",
+    "warning",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    /// A record that the failure refers to, or an event of the task that it is about.
+    Subject,
+    Fault,
+    Warning,
+    Loss,
+    Actor,
+    Info,
+    /// Any other record of the [`Explanation`].
+    Record,
+    Traffic,
+    Debug,
+}
+
+impl Class {
+    /// Returns the score of the entry with this rank in the class.
+    const fn score(self, rank: usize) -> usize {
+        let (first, halved_at) = match self {
+            Self::Subject => (1_000, 8),
+            Self::Fault => (950, 6),
+            Self::Warning => (900, 5),
+            Self::Loss => (850, 2),
+            Self::Actor => (650, 16),
+            Self::Info => (650, 10),
+            Self::Record => (550, 6),
+            Self::Traffic => (480, 8),
+            Self::Debug => (480, 5),
+        };
+        first * halved_at / (halved_at + rank)
+    }
+}
+
+/// An entry that may be selected.
+#[derive(Clone, Copy)]
+struct Candidate {
+    position: usize,
+    /// The number of similar entries that it stands for, including itself.
+    count: usize,
+}
+
+/// The parts of a run that a failure is about.
+struct Focus {
+    /// The position from which no entry is relevant.
+    end: usize,
+    anchors: Vec<usize>,
+    task: Option<u64>,
+    /// The keys of the conflicting operations.
+    keys: SortedSet<Label>,
+}
+
+/// Returns the positions of at most `max` relevant entries, in order.
+pub(crate) fn relevant_entries(
+    timeline: &Timeline<'_>,
+    outcome: &Outcome,
+    max: usize,
+) -> Vec<usize> {
+    let explanation = explanation(timeline, outcome);
+    if timeline.annotations.is_empty() {
+        return explanation
+            .records()
+            .iter()
+            .filter_map(|index| timeline.position(*index))
+            .collect();
+    }
+    let selected = select(timeline, outcome, &explanation, max);
+    selected
+        .iter()
+        .map(|candidate| candidate.position)
+        .collect()
+}
+
+/// Returns at most `max` lines: the relevant entries in order, and the number of the others.
+pub(crate) fn relevant_lines(
+    timeline: &Timeline<'_>,
+    outcome: &Outcome,
+    max: usize,
+) -> Vec<String> {
+    let explanation = explanation(timeline, outcome);
+    if timeline.annotations.is_empty() || max == 0 {
+        return explanation.lines(max);
+    }
+    let explained: SortedMap<_, _> = explanation
+        .ranked()
+        .map(|(index, line, _)| (index, line))
+        .collect();
+    let mut selected = select(timeline, outcome, &explanation, max - 1)
+        .into_iter()
+        .peekable();
+    let mut renderer =
+        Renderer::new(Options::STORY.only(Domains::ALL)).with_programs(&timeline.names);
+    let mut lines = Vec::new();
+    for (position, entry) in timeline.entries.iter().enumerate() {
+        match (entry, selected.next_if(|next| next.position == position)) {
+            (Entry::Record(record), None) => renderer.learn(record),
+            (Entry::Record(record), Some(_)) => {
+                let plain = explain::line(&mut renderer, record)
+                    .map(|line| format!("{:>6} {line}", record.index));
+                lines.extend(
+                    explained
+                        .get(&record.index)
+                        .map(ToString::to_string)
+                        .or(plain),
+                );
+            }
+            (Entry::Annotation(_), None) => {}
+            (Entry::Annotation(annotation), Some(Candidate { count, .. })) => {
+                let repeats = if count > 1 {
+                    format!("(first of {count}) ")
+                } else {
+                    String::new()
+                };
+                let text = format!("{repeats}{annotation}{}", timeline.remark(position));
+                lines.push(format!("{:>6} {}", "", line(annotation, text)));
+            }
+        }
+    }
+    lines.push(format!(
+        "… {} other events",
+        timeline.entries.len() - lines.len()
+    ));
+    lines
+}
+
+/// Explains a failure by its records, except the notes and tasks that annotations replace.
+fn explanation(timeline: &Timeline<'_>, outcome: &Outcome) -> Explanation {
+    if timeline.annotations.is_empty() {
+        return explain_named(timeline.records, outcome, &timeline.names);
+    }
+    let is_kept = |record: &&Record| {
+        let entry = timeline
+            .position(record.index)
+            .map(|position| timeline.entries[position]);
+        matches!(entry, Some(Entry::Record(_))) || matches!(record.event, TraceEvent::Disk(_))
+    };
+    let records: Vec<Record> = timeline.records.iter().filter(is_kept).cloned().collect();
+    explain_named(&records, outcome, &timeline.names)
+}
+
+fn select(
+    timeline: &Timeline<'_>,
+    outcome: &Outcome,
+    explanation: &Explanation,
+    max: usize,
+) -> Vec<Candidate> {
+    let single = |position| Candidate { position, count: 1 };
+    let mut focus = Focus::new(timeline, outcome, explanation);
+    let faults = faults(&timeline.entries[..focus.end]);
+    focus
+        .anchors
+        .extend(faults.iter().rev().take(FAULT_ANCHORS_MAX));
+    let mut classes = SortedMap::<Class, Vec<Candidate>>::new();
+    classes.insert(
+        Class::Fault,
+        faults.iter().rev().copied().map(single).collect(),
+    );
+    for (index, _, is_subject) in explanation.ranked() {
+        if let Some(position) = timeline.position(index)
+            && position < focus.end
+            && !faults.contains(&position)
+            && (is_subject || is_unclassified(timeline.entries[position]))
+        {
+            let class = if is_subject {
+                Class::Subject
+            } else {
+                Class::Record
+            };
+            classes.entry(class).or_default().push(single(position));
+        }
+    }
+    let mut annotations = SortedMap::<Class, Vec<(usize, &Annotation)>>::new();
+    for (position, entry) in timeline.entries.iter().enumerate() {
+        if let Entry::Annotation(annotation) = entry
+            && let Some(class) = focus.classify(annotation)
+            && (position < focus.end || class == Class::Subject)
+        {
+            annotations
+                .entry(class)
+                .or_default()
+                .push((position, annotation));
+        }
+    }
+    for (class, members) in annotations {
+        classes
+            .entry(class)
+            .or_default()
+            .extend(order(class, &members, &focus.anchors));
+    }
+    let mut scored = Vec::new();
+    for (class, candidates) in classes {
+        let ranked = candidates.into_iter().take(max).enumerate();
+        scored.extend(ranked.map(|(rank, candidate)| (class.score(rank), candidate)));
+    }
+    scored.compact_sort_by_key(|(score, _)| Reverse(*score));
+    let mut selected: Vec<_> = scored
+        .into_iter()
+        .take(max)
+        .map(|(_, candidate)| candidate)
+        .collect();
+    selected.compact_sort_by_key(|candidate| candidate.position);
+    selected.dedup_by_key(|candidate| candidate.position);
+    selected
+}
+
+const fn is_unclassified(entry: Entry<'_>) -> bool {
+    matches!(entry, Entry::Record(record) if !matches!(record.event, TraceEvent::Fault(_)))
+}
+
+impl Focus {
+    fn new(timeline: &Timeline<'_>, outcome: &Outcome, explanation: &Explanation) -> Self {
+        let reported = ProgramEvent::Task(TaskChange::Reported);
+        let reported = timeline
+            .annotations
+            .iter()
+            .rfind(|annotation| annotation.event == reported);
+        let mut focus = Self {
+            end: timeline.entries.len(),
+            anchors: Vec::new(),
+            task: reported.and_then(task),
+            keys: SortedSet::new(),
+        };
+        for (index, ..) in explanation.ranked().filter(|(.., is_subject)| *is_subject) {
+            if let Some(position) = timeline.position(index)
+                && let Entry::Record(Record {
+                    event: TraceEvent::Run(RunEvent::Note { text }),
+                    ..
+                }) = timeline.entries[position]
+                && let Some(Ok(operation)) =
+                    history_of(text).and_then(|history| event_of_note(text, history))
+            {
+                focus.anchors.push(position);
+                focus.keys.extend(operation.key);
+            }
+        }
+        if let Some(last) = focus.anchors.iter().max()
+            && matches!(outcome, Outcome::Violated(_))
+        {
+            focus.end = last + 1;
+        }
+        if focus.task.is_none() {
+            focus.anchors.push(focus.end);
+            return focus;
+        }
+        // A finding is reported at the end of the run, long after its cause.
+        for (position, entry) in timeline.entries.iter().enumerate() {
+            if let Entry::Annotation(annotation) = entry
+                && let ProgramEvent::Task(change) = &annotation.event
+                && task(annotation) == focus.task
+            {
+                match change {
+                    TaskChange::Spawned => focus.anchors.push(position),
+                    TaskChange::Failed(_) | TaskChange::Abandoned => {
+                        focus.anchors.push(position);
+                        focus.end = position + 1;
+                    }
+                    TaskChange::Returned
+                    | TaskChange::Dropped
+                    | TaskChange::Waiting(_)
+                    | TaskChange::Reported => {}
+                }
+            } else if let Entry::Record(record) = entry
+                && record.event == TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop })
+            {
+                focus.end = focus.end.min(position);
+            }
+        }
+        focus
+    }
+
+    fn classify(&self, annotation: &Annotation) -> Option<Class> {
+        let is_subject = self.task.is_some() && task(annotation) == self.task;
+        Some(match &annotation.event {
+            ProgramEvent::Task(TaskChange::Reported)
+            | ProgramEvent::Read { .. }
+            | ProgramEvent::Started => return None,
+            _ if is_subject => Class::Subject,
+            ProgramEvent::Truncated(_) => Class::Subject,
+            ProgramEvent::Task(TaskChange::Waiting(_)) if self.task.is_none() => Class::Subject,
+            ProgramEvent::Log(log) => match log.level {
+                Level::Error | Level::Warn => Class::Warning,
+                Level::Info => Class::Info,
+                Level::Debug => Class::Debug,
+                Level::Trace => return None,
+            },
+            ProgramEvent::Output { line } if is_warning(line) => Class::Warning,
+            // An indented line usually continues a stack trace.
+            ProgramEvent::Output { line } if line.starts_with(' ') => Class::Debug,
+            ProgramEvent::Output { .. } => Class::Info,
+            ProgramEvent::Connection { is_error: true, .. }
+            | ProgramEvent::TimedOut { .. }
+            | ProgramEvent::Task(TaskChange::Failed(_) | TaskChange::Abandoned) => Class::Warning,
+            ProgramEvent::Wrote { .. } => Class::Traffic,
+            ProgramEvent::Actor { key, .. } if self.keys.is_empty() || self.keys.contains(key) => {
+                Class::Actor
+            }
+            ProgramEvent::Actor { .. } => Class::Debug,
+            // No program expects these files to survive a crash.
+            ProgramEvent::Lost { path, .. } if path.starts_with("/dev/shm/") => return None,
+            ProgramEvent::Lost { path, .. } if path.starts_with("/tmp/") => Class::Debug,
+            ProgramEvent::Lost { .. } | ProgramEvent::Undone(_) => Class::Loss,
+            ProgramEvent::Connection { .. } | ProgramEvent::Task(_) => return None,
+        })
+    }
+}
+
+fn task(annotation: &Annotation) -> Option<u64> {
+    annotation.source.task.as_ref().map(|(number, _)| *number)
+}
+
+/// Returns `true` if a line of output names a severity. Unlike a log, it has no other structure.
+fn is_warning(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    let mut words = line.split(|character: char| !character.is_ascii_alphabetic());
+    !line.starts_with(' ')
+        && words.any(|word| WARNING_WORDS.iter().any(|marker| word.ends_with(marker)))
+}
+
+/// Returns the positions at which effective faults start and end.
+fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
+    let mut starts = SortedMap::new();
+    let mut shown = SortedSet::new();
+    let mut positions = Vec::new();
+    for (position, entry) in entries.iter().enumerate() {
+        let Entry::Record(record) = entry else {
+            continue;
+        };
+        if let TraceEvent::Fault(event) = &record.event {
+            match event {
+                // The node's own records show these faults.
+                FaultEvent::Fired {
+                    fault: Fault::Crash { .. } | Fault::Pause,
+                    ..
+                }
+                | FaultEvent::Armed { .. } => {}
+                FaultEvent::Fired { episode, .. } => {
+                    starts.insert(episode, position);
+                }
+                FaultEvent::Effective { episode } => {
+                    if let Some(start) = starts.get(&episode) {
+                        positions.push(*start);
+                        shown.insert(episode);
+                    }
+                }
+                FaultEvent::Healed { episode, .. } => {
+                    positions.extend(shown.contains(&episode).then_some(position))
+                }
+            }
+        } else if let TraceEvent::Node(event) = &record.event {
+            let is_fault = match event {
+                NodeEvent::Crashed { .. } | NodeEvent::Paused | NodeEvent::Resumed => true,
+                NodeEvent::Started { incarnation } => incarnation.0 > 1,
+                NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => false,
+            };
+            positions.extend(is_fault.then_some(position));
+        }
+    }
+    positions.compact_sort();
+    positions
+}
+
+/// Orders the members of a class, most relevant first.
+fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> Vec<Candidate> {
+    let splits: Vec<usize> = anchors
+        .iter()
+        .map(|anchor| members.partition_point(|(position, _)| position < anchor))
+        .collect();
+    let mut kinds = SortedMap::<_, Vec<(usize, usize)>>::new();
+    for (number, (position, annotation)) in members.iter().enumerate() {
+        let distances = splits
+            .iter()
+            .map(|split| (2 * number + 1).abs_diff(2 * split));
+        let distance = distances.min().unwrap_or(0);
+        kinds
+            .entry((&annotation.source.name, kind(annotation)))
+            .or_default()
+            .push((distance, *position));
+    }
+    let mut ordered = Vec::new();
+    for mut similar in kinds.into_values() {
+        let count = similar.len();
+        let (_, first) = similar[0];
+        let (_, last) = similar[count - 1];
+        similar.compact_sort();
+        let (nearest, _) = similar[0];
+        if class == Class::Warning && count > RARE_MAX {
+            ordered.push((
+                nearest.isqrt(),
+                Candidate {
+                    position: first,
+                    count,
+                },
+            ));
+            ordered.push((
+                usize::MAX,
+                Candidate {
+                    position: last,
+                    count: 1,
+                },
+            ));
+            continue;
+        }
+        for (repeats, (distance, position)) in similar.into_iter().enumerate() {
+            let cost = if count <= RARE_MAX {
+                distance.isqrt()
+            } else {
+                distance
+            };
+            ordered.push((cost + repeats, Candidate { position, count: 1 }));
+        }
+    }
+    ordered.compact_sort_by_key(|(cost, candidate)| (*cost, Reverse(candidate.position)));
+    ordered
+        .into_iter()
+        .map(|(_, candidate)| candidate)
+        .collect()
+}
+
+/// Returns a key that is equal for repetitions of an event: its call site, or else its letters.
+fn kind(annotation: &Annotation) -> (String, Option<u32>) {
+    if let ProgramEvent::Log(log) = &annotation.event {
+        return (log.target.clone(), log.line);
+    }
+    let mut text = annotation.to_string();
+    if !matches!(annotation.event, ProgramEvent::TimedOut { .. }) {
+        text.retain(char::is_alphabetic);
+    }
+    (text, None)
+}

@@ -1,0 +1,303 @@
+//! Annotations: the events of a run in the terms of its programs.
+//!
+//! They are collected in a replay of the run, beside its records. They therefore change no digest,
+//! and cost a passing run nothing.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use steadfast::Label;
+use steadfast::collections::SortedMap;
+use steadfast::runtime::NodeId;
+
+use super::render::{Name, OneLine};
+use super::{Record, TraceEvent};
+use crate::fault::describe_node;
+
+/// One event of a program.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Annotation {
+    /// The index of the next record.
+    pub(crate) index: u64,
+    pub(crate) time: u64,
+    pub(crate) source: Source,
+    pub(crate) event: ProgramEvent,
+}
+
+/// The code that an annotation belongs to.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Source {
+    /// The node, or `None` for the machine of the clients.
+    pub(crate) node: Option<NodeId>,
+    /// The name of the host or client.
+    pub(crate) name: Label,
+    /// The number and the `spawn` site of the task, unless it is the program's main task.
+    pub(crate) task: Option<(u64, Label)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum ProgramEvent {
+    /// The host or client has started.
+    Started,
+    Log(Log),
+    /// A line that an operating-system process has printed.
+    Output {
+        line: String,
+    },
+    /// A TCP connection has opened or ended.
+    Connection {
+        peer: String,
+        change: String,
+        is_error: bool,
+    },
+    /// The program has written to the TCP endpoint with this number.
+    Wrote {
+        endpoint: u64,
+        peer: String,
+        len: u64,
+        start: Vec<u8>,
+    },
+    /// The program has read data that the endpoint `sender` wrote.
+    Read {
+        sender: u64,
+        peer: String,
+        len: u64,
+    },
+    TimedOut {
+        site: Label,
+        wait: String,
+    },
+    Task(TaskChange),
+    Actor {
+        name: String,
+        key: Label,
+        step: String,
+    },
+    /// A crash has discarded unsynced data of a file.
+    Lost {
+        path: String,
+        len: u64,
+        is_torn: bool,
+    },
+    /// A crash has undone a change to a directory.
+    Undone(String),
+    /// The annotations have reached a size limit, so later ones are missing as described.
+    Truncated(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum TaskChange {
+    Spawned,
+    Returned,
+    Failed(String),
+    /// It was aborted, or has panicked.
+    Dropped,
+    /// Its handle was awaited, and then dropped.
+    Abandoned,
+    /// It is still waiting at the end of the run.
+    Waiting(String),
+    /// It is the first task of the finding that fails the run.
+    Reported,
+}
+
+/// An event of `tracing`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Log {
+    pub(crate) level: Level,
+    pub(crate) target: String,
+    /// The line of the macro call, which distinguishes the events of one target.
+    pub(crate) line: Option<u32>,
+    /// The names and fields of the enclosing spans, outermost first.
+    pub(crate) spans: Vec<(String, Fields)>,
+    pub(crate) fields: Fields,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Level {
+    Trace,
+    Debug,
+    Info,
+    Warn,
+    Error,
+}
+
+/// The names and values of the fields of an event or span.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Fields(pub(crate) Vec<(String, String)>);
+
+impl ProgramEvent {
+    /// Returns `true` if the next record is the same event, in the simulator's terms.
+    pub(crate) const fn replaces_record(&self) -> bool {
+        matches!(
+            self,
+            Self::Output { .. } | Self::Connection { .. } | Self::Lost { .. } | Self::Undone(_)
+        )
+    }
+}
+
+impl Log {
+    /// Returns `true` if the target is `module` or lies within it.
+    pub(crate) fn is_within(&self, module: &str) -> bool {
+        let rest = self.target.strip_prefix(module);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+    }
+}
+
+impl Level {
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Trace => "TRACE",
+            Self::Debug => "DEBUG",
+            Self::Info => "INFO",
+            Self::Warn => "WARN",
+            Self::Error => "ERROR",
+        }
+    }
+}
+
+/// Writes one line, with [marks](super::render::Marks) around names. The alternate form adds the
+/// target of a log.
+impl fmt::Display for Annotation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.event {
+            ProgramEvent::Started => f.write_str("started"),
+            ProgramEvent::Log(log) => log.fmt(f),
+            ProgramEvent::Output { line } => write!(f, "| {}", OneLine(line)),
+            ProgramEvent::Connection { peer, change, .. } => {
+                write!(f, "connection with {} {change}", Name(peer))
+            }
+            ProgramEvent::Wrote {
+                peer, len, start, ..
+            } => {
+                write!(f, "sends to {}: \"{}\"", Name(peer), start.escape_ascii())?;
+                if *len > start.len() as u64 {
+                    write!(f, "… ({len} bytes)")?;
+                }
+                Ok(())
+            }
+            ProgramEvent::Read { peer, len, .. } => {
+                write!(f, "reads {len} bytes from {}", Name(peer))
+            }
+            ProgramEvent::TimedOut { site, wait } => {
+                write!(
+                    f,
+                    "timeout at {} elapsed while waiting for {}",
+                    Name(site),
+                    OneLine(wait)
+                )
+            }
+            ProgramEvent::Task(change) => match &self.source.task {
+                Some((number, site)) => write!(f, "task {number} from {} {change}", Name(site)),
+                None => write!(f, "{change}"),
+            },
+            ProgramEvent::Actor { name, key, step } if key.is_empty() => {
+                write!(f, "actor {} {}", Name(name), OneLine(step))
+            }
+            ProgramEvent::Actor { name, key, step } => {
+                write!(
+                    f,
+                    "actor {} {}",
+                    Name(&format!("{name}/{key}")),
+                    OneLine(step)
+                )
+            }
+            ProgramEvent::Lost { path, len, is_torn } => {
+                let torn = if *is_torn {
+                    ", a torn tail is left"
+                } else {
+                    ""
+                };
+                write!(
+                    f,
+                    "disk lost {len} unsynced bytes of {} in the crash{torn}",
+                    Name(path)
+                )
+            }
+            ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => OneLine(text).fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for TaskChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Spawned => f.write_str("is spawned"),
+            Self::Returned => f.write_str("returns"),
+            Self::Failed(error) => write!(f, "returns an error: {}", OneLine(error)),
+            Self::Dropped => f.write_str("is aborted or panics"),
+            Self::Abandoned => f.write_str("keeps running, although its owner has stopped waiting"),
+            Self::Waiting(wait) => write!(f, "is still waiting for {}", OneLine(wait)),
+            Self::Reported => f.write_str("is reported"),
+        }
+    }
+}
+
+impl fmt::Display for Log {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.level.word())?;
+        if f.alternate() {
+            write!(f, " {}:", Name(&self.target))?;
+        }
+        write!(f, " {}", self.fields)?;
+        for (depth, (name, fields)) in self.spans.iter().enumerate() {
+            let separator = if depth == 0 { ", in " } else { ":" };
+            write!(f, "{separator}{}", OneLine(name))?;
+            if !fields.0.is_empty() {
+                write!(f, "{{{fields}}}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Fields {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (position, (name, value)) in self.0.iter().enumerate() {
+            if position > 0 {
+                f.write_str(" ")?;
+            }
+            if name != "message" {
+                write!(f, "{}=", OneLine(name))?;
+            }
+            OneLine(value).fmt(f)?;
+        }
+        Ok(())
+    }
+}
+
+/// The names of the hosts and clients of a run.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ProgramNames {
+    pub(crate) hosts: SortedMap<NodeId, Label>,
+    pub(crate) clients: Vec<Label>,
+    /// Whether a node without a host runs any code.
+    pub(crate) has_other_nodes: bool,
+}
+
+impl ProgramNames {
+    pub(crate) fn new(records: &[Record], annotations: &[Annotation]) -> Self {
+        let mut names = Self::default();
+        let starts = annotations
+            .iter()
+            .filter(|annotation| annotation.event == ProgramEvent::Started);
+        for Annotation { source, .. } in starts {
+            match source.node {
+                Some(node) => drop(names.hosts.insert(node, source.name.clone())),
+                None => names.clients.push(source.name.clone()),
+            }
+        }
+        names.has_other_nodes = records.iter().any(|record| {
+            let is_unnamed = record
+                .node
+                .is_some_and(|node| !names.hosts.contains_key(&node));
+            is_unnamed && !matches!(record.event, TraceEvent::Node(_))
+        });
+        names
+    }
+
+    /// Returns the name of a node's host, or else that of the node.
+    pub(crate) fn node(&self, node: NodeId) -> String {
+        let host = self.hosts.get(&node);
+        host.map_or_else(|| describe_node(node), |name| OneLine(name).to_string())
+    }
+}

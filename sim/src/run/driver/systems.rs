@@ -1,0 +1,135 @@
+//! Stops the nodes' systems, and handles those that give up, as `SystemBuilder::run` does.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+
+use crate::fault::ExtendedFault;
+use crate::plan::SimulationModel;
+use crate::run::runtime::ownership::{Problem, Site, report, source};
+use crate::run::runtime::{
+    ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, begin_stop, nanoseconds,
+    program_failed,
+};
+
+/// The time after its end for which a fault may explain an error. It exceeds a failover at the default
+/// session TTL.
+pub(crate) const AFTERMATH: Duration = Duration::from_secs(20);
+
+/// Returns the timeout of a node's stop: that of the plan, or its system's if that is shorter.
+pub(super) fn stop_limit(instance: &NodeInstance) -> Duration {
+    let limit = instance.shared.plan.limits.stop;
+    let state = instance.shared.lock();
+    let program = &state.node(instance.node).program;
+    // Snapshots and the capsules of the first model keep their traces.
+    let is_snapshot = program
+        .service
+        .as_ref()
+        .is_some_and(|service| service.recovered == Recovered::Immediately);
+    match &program.system {
+        Some(system) if !is_snapshot && state.model >= SimulationModel::V2 => {
+            limit.min(system.stop_limit())
+        }
+        Some(_) | None => limit,
+    }
+}
+
+/// Stops a node's processes, through its system if it has one. Returns whether they stopped in time.
+pub(super) async fn stop_processes(
+    instance: &NodeInstance,
+    processes: &Node<SimRuntime>,
+    limit: Duration,
+) -> bool {
+    let shared = &instance.shared;
+    let system = shared.lock().node(instance.node).program.system.clone();
+    // If the test has stopped the system itself, it has received the result.
+    let Some(system) = system.filter(|system| system.end().is_none()) else {
+        return processes.stop(limit).await;
+    };
+    let since = shared.now().saturating_sub(nanoseconds(AFTERMATH));
+    let (is_in_time, result) = system.stop(limit).await;
+    let mut state = shared.lock();
+    // Overlapping stops can take the quorum away.
+    let faults: Vec<_> = state.injector.faults_since(since).collect();
+    if let Err(error) = result
+        && (faults.is_empty() || faults == [ExtendedFault::Stop.into()])
+    {
+        report_error(&mut state, instance.node, &error);
+    }
+    is_in_time
+}
+
+fn report_error(state: &mut State, node: NodeId, error: &str) {
+    let source = source(state, node, None);
+    report(
+        state,
+        Problem::SystemError,
+        &Site::named("system"),
+        source,
+        error,
+    );
+}
+
+/// If a node's system has given up, returns a task that stops it and ends its program.
+pub(super) fn handle_failure(
+    shared: &Shared,
+    node: NodeId,
+) -> Option<impl Future<Output = ()> + Send + use<>> {
+    let (instance, system) = watched_system(&shared.lock(), node)?;
+    let error = system.end()?.err()?;
+    let now = shared.now();
+    let mut state = shared.lock();
+    let has_fault = state.injector.faults_since(now).next().is_some();
+    let had_fault = state.injector.faults_since(0).next().is_some();
+    let program = &mut state.node_mut(node).program;
+    program.has_given_up = true;
+    let service = program.service.as_mut()?;
+    let is_expected = service.restart.is_some_and(|policy| !policy.is_default);
+    if !had_fault && !is_expected {
+        service.restart = None;
+        let error = format!(
+            "{error}\nif this is expected, add `.restart_on_failure(…)` or `.allow_failure(…)`"
+        );
+        program_failed(&mut state, now, node, error, true);
+        return None;
+    }
+    if has_fault {
+        // A long fault must not use up the restarts.
+        program.restarts = 0;
+    } else if !is_expected {
+        report_error(&mut state, node, &error);
+    }
+    begin_stop(&mut state, now, node);
+    Some(async move {
+        // Like `run`, report the error of the tree instead of that of the stop.
+        drop(system.stop(stop_limit(&instance)).await);
+        if instance.is_alive() {
+            let now = instance.shared.now();
+            program_failed(&mut instance.shared.lock(), now, node, error, !had_fault);
+        }
+    })
+}
+
+/// Returns a node's running system, unless the test tolerates its failure.
+fn watched_system(
+    state: &State,
+    node: NodeId,
+) -> Option<(Arc<NodeInstance>, Arc<dyn ManagedSystem>)> {
+    let program = &state.node(node).program;
+    let service = program.service.as_ref()?;
+    let is_tolerated = service.may_fail || service.recovered != Recovered::BootedAndRunning;
+    if is_tolerated
+        || program.has_given_up
+        || program.is_stopping
+        || state.model < SimulationModel::V2
+    {
+        return None;
+    }
+    state
+        .node(node)
+        .instance
+        .clone()
+        .zip(program.system.clone())
+}

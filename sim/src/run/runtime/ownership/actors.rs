@@ -1,0 +1,150 @@
+//! Turns the evidence about the user's actors into findings and annotations.
+
+use steadfast::collections::SortedMap;
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::NodeId;
+use steadfast::runtime::audit::ActorEvidence;
+
+use super::finding::{Problem, Site, report};
+use super::tasks::source;
+use crate::run::runtime::State;
+use crate::run::runtime::annotate::annotate;
+use crate::trace::annotation::ProgramEvent;
+
+/// The maximum length of a message or state in an annotation, in characters.
+const VALUE_MAX: usize = 400;
+
+/// The actors of a run.
+#[derive(Default)]
+pub(crate) struct Actors {
+    /// The type of each running instance.
+    instances: SortedMap<ProcessId, &'static str>,
+    /// The actors that processes have spawned, by node and number.
+    helpers: SortedMap<(NodeId, u64), Helper>,
+    /// Those processes, each with whether it has left its helpers behind.
+    spawners: SortedMap<ProcessId, bool>,
+}
+
+struct Helper {
+    actor: &'static str,
+    spawner: ProcessId,
+    is_referenced: bool,
+}
+
+impl Actors {
+    pub(crate) fn remove_host(&mut self, host: NodeId) {
+        self.instances.retain(|process, _| process.node != host);
+        self.helpers.retain(|(node, _), _| *node != host);
+        self.spawners.retain(|process, _| process.node != host);
+    }
+}
+
+fn site(actor: &'static str) -> Site {
+    Site::named(actor.split('<').next().unwrap_or(actor))
+}
+
+pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &ActorEvidence) {
+    let actors = &mut state.actors;
+    match evidence {
+        ActorEvidence::Started { actor, process } => {
+            actors.instances.insert(*process, actor);
+        }
+        ActorEvidence::ErrorDropped { actor, error } => {
+            report(
+                state,
+                Problem::DroppedReply,
+                &site(actor),
+                source(state, node, None),
+                error,
+            );
+        }
+        ActorEvidence::Undecodable { actor, error } => {
+            let detail = format!(
+                "{error}; messages do not support `#[serde(tag)]`, `untagged`, `flatten`, \
+                 `skip_serializing_if` or `serde_json::Value`"
+            );
+            report(
+                state,
+                Problem::Undecodable,
+                &site(actor),
+                source(state, node, None),
+                &detail,
+            );
+        }
+        ActorEvidence::Spawned { actor, number, by } => {
+            let helper = Helper {
+                actor,
+                spawner: *by,
+                is_referenced: true,
+            };
+            actors.helpers.insert((node, *number), helper);
+            actors.spawners.insert(*by, false);
+        }
+        ActorEvidence::Unreferenced(number) => {
+            if let Some(helper) = actors.helpers.get_mut(&(node, *number)) {
+                helper.is_referenced = false;
+            }
+        }
+        ActorEvidence::Stopped(number) => {
+            actors.helpers.remove(&(node, *number));
+        }
+        ActorEvidence::Step { actor, key, parts } => annotate(state, now, node, || {
+            let path = site(actor).place;
+            let parts: Vec<String> = parts
+                .iter()
+                .map(|(phrase, value)| describe(phrase, value))
+                .collect();
+            ProgramEvent::Actor {
+                name: path.rsplit("::").next().unwrap_or(&path).to_owned(),
+                key: key.clone(),
+                step: parts.join(" "),
+            }
+        }),
+    }
+}
+
+fn describe(phrase: &str, mut value: &[u8]) -> String {
+    let Ok(value) = rmpv::decode::read_value(&mut value) else {
+        return phrase.to_owned();
+    };
+    let text = value.to_string();
+    match text.char_indices().nth(VALUE_MAX) {
+        Some((end, _)) => format!("{phrase} {}…", &text[..end]),
+        None => format!("{phrase} {text}"),
+    }
+}
+
+pub(crate) fn on_exit(state: &mut State, process: ProcessId, reason: &ExitReason) {
+    let actor = state.actors.instances.remove(&process);
+    if let Some(has_left) = state.actors.spawners.get_mut(&process) {
+        // A worker that returns may only have had the job of spawning actors.
+        *has_left = reason.is_abnormal() || actor.is_some();
+    }
+    if let Some(actor) = actor
+        && let ExitReason::Panic(text) = reason
+    {
+        report(
+            state,
+            Problem::Panic,
+            &site(actor),
+            source(state, process.node, None),
+            text,
+        );
+    }
+}
+
+/// Returns the spawned actors whose spawner and address are both gone.
+pub(super) fn suspects(state: &State) -> Vec<(NodeId, Site)> {
+    let Some(policy) = &state.findings.policy else {
+        return Vec::new();
+    };
+    let Actors {
+        helpers, spawners, ..
+    } = &state.actors;
+    helpers
+        .iter()
+        .filter(|(_, helper)| !helper.is_referenced && spawners[&helper.spawner])
+        .map(|((node, _), helper)| (*node, site(helper.actor)))
+        .filter(|(_, site)| !policy.allows(site))
+        .collect()
+}

@@ -1,0 +1,287 @@
+//! Problems that need not fail a run, grouped by their site, and a test's policy for them.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::{Deserialize, Serialize};
+use steadfast::Label;
+use steadfast::collections::SortedMap;
+
+use crate::record::Outcome;
+use crate::run::os::SharedList;
+use crate::run::runtime::State;
+use crate::run::runtime::annotate::annotate_as;
+use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
+use crate::trace::render::OneLine;
+
+/// The number of panics in one run from which an actor counts as panicking repeatedly.
+const PANICS_MIN: u64 = 3;
+
+/// The maximum length of a finding's description, in characters.
+const DETAIL_MAX: usize = 500;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Problem {
+    Undecodable,
+    Panic,
+    OrphanedTask,
+    OrphanedActor,
+    SwallowedError,
+    DroppedReply,
+    /// An operation of a client has failed with no fault to explain it.
+    FailedOperation,
+    /// `SystemBuilder::run` would have returned an error, with no fault to explain it.
+    SystemError,
+}
+
+/// The code that a finding is about.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Site {
+    /// The `file:line` of a `spawn`, or the name of an actor type or an operation.
+    pub(crate) place: Label,
+    /// The path of the spawned function, or of the function that contains the `async` block.
+    pub(crate) function: Label,
+}
+
+impl Site {
+    pub(crate) fn named(name: impl Into<Label>) -> Self {
+        let name = name.into();
+        Self {
+            place: name.clone(),
+            function: name,
+        }
+    }
+
+    /// Returns `true` if `pattern` is the end of the place, of its file or of the function.
+    fn matches(&self, pattern: &str) -> bool {
+        let file = self
+            .place
+            .rsplit_once(".rs:")
+            .map(|(stem, _)| format!("{stem}.rs"));
+        let names = [Some(&*self.place), Some(&*self.function), file.as_deref()];
+        let mut starts = names
+            .into_iter()
+            .filter_map(|name| name?.strip_suffix(pattern));
+        starts.any(|start| start.is_empty() || start.ends_with('/') || start.ends_with("::"))
+    }
+}
+
+/// All occurrences of one problem at one site, in one run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Finding {
+    pub(crate) problem: Problem,
+    pub(crate) site: Site,
+    count: u64,
+    /// The source and the description of the first occurrence.
+    source: Source,
+    detail: String,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let place = &self.site.place;
+        let counted = |noun: &str| match self.count {
+            1 => format!("1 {noun}"),
+            count => format!("{count} {noun}s"),
+        };
+        let tasks = || {
+            format!(
+                "{} spawned at {place} (`{}`)",
+                counted("task"),
+                self.site.function
+            )
+        };
+        let heading = match self.problem {
+            Problem::Undecodable => {
+                format!("no other node can decode a message or reply of the actor `{place}`")
+            }
+            Problem::Panic => format!("the actor `{place}` panicked {}", counted("time")),
+            Problem::OrphanedTask => format!("orphan: {} never finished", tasks()),
+            Problem::OrphanedActor => format!(
+                "orphan: {} of the type `{place}` never stopped",
+                counted("actor")
+            ),
+            Problem::SwallowedError => format!(
+                "swallowed error: {} returned an error that was never read",
+                tasks()
+            ),
+            Problem::DroppedReply => format!(
+                "swallowed error: the actor `{place}` replied with an error to {} without a caller",
+                counted("message")
+            ),
+            Problem::FailedOperation => format!(
+                "the operation `{place}` failed {} with no fault to explain it",
+                counted("time")
+            ),
+            Problem::SystemError => {
+                "the system would have exited with an error, with no fault to explain it".to_owned()
+            }
+        };
+        write!(
+            f,
+            "{heading}\n  on {}: {}",
+            OneLine(&self.source.name),
+            OneLine(&self.detail)
+        )
+    }
+}
+
+/// A message from a run to its test.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Observation {
+    Finding(Finding),
+    /// The run ended with tasks that may be orphans. Runs with an equal `site`, `reason` and `count`
+    /// probably have the same findings.
+    Suspects {
+        site: Site,
+        reason: String,
+        count: u64,
+    },
+}
+
+/// A test's settings for findings, shared by the processes of its runs.
+#[derive(Default)]
+pub(crate) struct Policy {
+    /// Whether orphans and swallowed errors fail the run.
+    pub(crate) checks_tasks: bool,
+    /// Whether the first panic of an actor fails the run.
+    pub(crate) denies_panics: bool,
+    pub(crate) allowed: Vec<&'static str>,
+    /// Set for the replays that examine suspects.
+    pub(crate) is_confirming: AtomicBool,
+    /// The observations with their seeds, unless no file could be created.
+    pub(crate) observations: Option<SharedList<(u64, Observation)>>,
+}
+
+impl Policy {
+    /// Returns `true` if a run waits for its suspects to finish.
+    pub(crate) fn lingers(&self) -> bool {
+        self.checks_tasks || self.is_confirming.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn allows(&self, site: &Site) -> bool {
+        self.allowed.iter().any(|pattern| site.matches(pattern))
+    }
+
+    /// Returns the invariant that a problem violates, if it fails the run.
+    fn invariant(&self, problem: Problem, nodes: usize) -> Option<&'static str> {
+        match problem {
+            Problem::Undecodable => (nodes > 1).then_some("every message can be decoded"),
+            Problem::Panic => {
+                (self.checks_tasks || self.denies_panics).then_some("no actor keeps panicking")
+            }
+            Problem::OrphanedTask | Problem::OrphanedActor => {
+                self.checks_tasks.then_some("no task is orphaned")
+            }
+            Problem::SwallowedError | Problem::DroppedReply => {
+                self.checks_tasks.then_some("no error is swallowed")
+            }
+            Problem::FailedOperation | Problem::SystemError => None,
+        }
+    }
+}
+
+/// The findings of one run.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// Only tests have one.
+    pub(crate) policy: Option<Arc<Policy>>,
+    found: SortedMap<(Problem, Site), Finding>,
+}
+
+/// Counts an occurrence of a problem.
+pub(crate) fn report(
+    state: &mut State,
+    problem: Problem,
+    site: &Site,
+    source: Source,
+    detail: &str,
+) {
+    let findings = &mut state.findings;
+    if findings
+        .policy
+        .as_ref()
+        .is_none_or(|policy| policy.allows(site))
+    {
+        return;
+    }
+    let first = || Finding {
+        problem,
+        site: site.clone(),
+        count: 0,
+        source,
+        detail: detail.chars().take(DETAIL_MAX).collect(),
+    };
+    findings
+        .found
+        .entry((problem, site.clone()))
+        .or_insert_with(first)
+        .count += 1;
+}
+
+/// Passes an observation to the test. A warning that cannot be passed on fails the run.
+pub(super) fn observe(state: &mut State, observation: Observation) {
+    if let Some(policy) = &state.findings.policy
+        && let Some(observations) = &policy.observations
+        && let Err(error) = observations.push(&(state.seed, observation))
+    {
+        let text = format!("cannot write a warning to the temporary directory: {error}");
+        state.end(Outcome::Panicked { text, place: None });
+    }
+}
+
+/// Fails the run if the policy denies one of its findings, and passes the others to the test.
+pub(crate) fn conclude_findings(state: &mut State, now: u64) {
+    let Some(policy) = state.findings.policy.clone() else {
+        return;
+    };
+    for finding in std::mem::take(&mut state.findings.found).into_values() {
+        if finding.problem == Problem::Panic && finding.count < PANICS_MIN && !policy.denies_panics
+        {
+            continue;
+        }
+        match policy.invariant(finding.problem, state.ids().count()) {
+            Some(invariant) if !state.journal.is_closed() => {
+                let place = &*finding.site.place;
+                let detail =
+                    format!("{finding}\nif this is intended, add `.allow_site({place:?})`");
+                if finding.source.task.is_some() {
+                    annotate_as(
+                        state,
+                        now,
+                        finding.source,
+                        ProgramEvent::Task(TaskChange::Reported),
+                    );
+                }
+                state.journal.violate(now, "program", invariant, detail);
+            }
+            Some(_) | None => observe(state, Observation::Finding(finding)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pattern_matches_whole_segments_of_the_place_or_function() {
+        let site = Site {
+            place: "src/cache.rs:42".into(),
+            function: "shop::cache::refresh".into(),
+        };
+        for pattern in [
+            "src/cache.rs:42",
+            "cache.rs:42",
+            "cache.rs",
+            "refresh",
+            "cache::refresh",
+        ] {
+            assert!(site.matches(pattern), "{pattern}");
+        }
+        for pattern in ["", "42", "cache.rs:4", "ache.rs", "fresh", "cache"] {
+            assert!(!site.matches(pattern), "{pattern}");
+        }
+    }
+}

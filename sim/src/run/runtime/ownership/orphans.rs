@@ -1,0 +1,231 @@
+//! Applies the rules for orphans to the tasks that are left at the end of a run.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use steadfast::collections::SortedMap;
+
+use super::finding::{Observation, Problem, Site, observe, report};
+use super::tasks::{Handle, Task, report_error, source};
+use super::verdict::{Facts, Operation};
+use crate::run::runtime::annotate::annotate_as;
+use crate::run::runtime::{Shared, State, nanoseconds};
+use crate::trace::annotation::{ProgramEvent, TaskChange};
+
+/// The time that suspects have to finish. It exceeds TCP's connect timeout and longest backoff.
+pub(crate) const LINGER: Duration = Duration::from_secs(150);
+
+/// The time without a poll after which a task's timer is a timeout, and not that of a loop.
+const IDLE_MIN: Duration = Duration::from_secs(70);
+
+/// The maximum number of tasks per site whose waits are determined, each in about a millisecond.
+const INSPECTED_MAX: usize = 1_000;
+
+/// The same in a stalled run.
+const STALLED_MAX: usize = 3;
+
+/// The tasks and actors that may be orphans, and the errors that may never be read. Tasks that are
+/// spawned later are ignored.
+pub(crate) struct Suspects {
+    last_number: u64,
+}
+
+impl Suspects {
+    pub(crate) const fn new(state: &State) -> Self {
+        Self {
+            last_number: state.tracked.last_number,
+        }
+    }
+
+    /// Returns each task with its site and the reason for suspicion.
+    fn tasks<'a>(
+        &self,
+        state: &'a State,
+    ) -> impl Iterator<Item = (u64, &'a Site, &'static str)> + use<'a> {
+        let tasks = state.tracked.all.range(..=self.last_number);
+        tasks.filter_map(|(number, task)| {
+            let site = task.site.as_ref()?;
+            let reason = match task.error {
+                Some(_) => (task.handle == Handle::Held).then_some("unread")?,
+                None => facts(state, task)?.causes().next()?.describe(),
+            };
+            let is_allowed = state.findings.policy.as_ref()?.allows(site);
+            (!is_allowed).then_some((*number, site, reason))
+        })
+    }
+
+    pub(crate) fn is_empty(&self, state: &State) -> bool {
+        self.tasks(state).next().is_none() && super::actors::suspects(state).is_empty()
+    }
+
+    /// Passes the suspects to the test, which may examine them in a replay.
+    pub(crate) fn defer(&self, state: &mut State) {
+        let tasks = self
+            .tasks(state)
+            .map(|(_, site, reason)| (site.clone(), reason));
+        let actors = super::actors::suspects(state)
+            .into_iter()
+            .map(|(_, site)| (site, ""));
+        let mut counts = SortedMap::<_, u64>::new();
+        for key in tasks.chain(actors) {
+            *counts.entry(key).or_default() += 1;
+        }
+        for ((site, reason), count) in counts {
+            let reason = reason.to_owned();
+            observe(
+                state,
+                Observation::Suspects {
+                    site,
+                    reason,
+                    count,
+                },
+            );
+        }
+    }
+
+    /// Wakes the suspects, which then determine what they are waiting for.
+    pub(crate) fn inspect(&self, shared: &Shared) {
+        let numbers = self
+            .tasks(&shared.lock())
+            .map(|(number, ..)| number)
+            .collect();
+        inspect(shared, numbers, INSPECTED_MAX);
+    }
+
+    /// Reports the inspected suspects that are orphans. They have had the time `waited` to finish.
+    pub(crate) fn report_orphans(&self, state: &mut State, now: u64, waited: Duration) {
+        let idle_min = nanoseconds(IDLE_MIN.min(waited / 2));
+        let has_deadline = |task: &Task| {
+            let will_time_out = task
+                .link
+                .is_some_and(|link| state.sockets.status(link.end).will_time_out);
+            task.wait.as_ref().is_some_and(|wait| {
+                wait.idle >= idle_min && wait.operations.contains(&Operation::Timer)
+                    || will_time_out && wait.operations.contains(&Operation::Socket)
+            })
+        };
+        // The task that reaches its deadline may end the others of its connection.
+        let timed = state.tracked.all.values().filter(|task| has_deadline(task));
+        let timed: Vec<_> = timed.filter_map(|task| task.origin).collect();
+        let mut orphans = Vec::new();
+        for (number, site, _) in self.tasks(state) {
+            let task = &state.tracked.all[&number];
+            let may_end =
+                has_deadline(task) || task.origin.is_some_and(|link| timed.contains(&link));
+            if let Some(wait) = &task.wait
+                && let Some(facts) = facts(state, task)
+                && let Some(cause) = facts.verdict(&wait.operations, wait.idle >= idle_min, may_end)
+            {
+                let detail = format!(
+                    "{}; {} s after the faults and clients, it still waits for {}",
+                    cause.describe(),
+                    waited.as_secs(),
+                    wait.description
+                );
+                orphans.push((site.clone(), source(state, task.host, Some(number)), detail));
+            }
+        }
+        for (site, source, detail) in orphans {
+            report(state, Problem::OrphanedTask, &site, source, &detail);
+        }
+        for (host, site) in super::actors::suspects(state) {
+            let detail = "the process that spawned it has exited, and its address was dropped; an \
+                          actor from `spawn` belongs to the node, so use `spawn_child` for a helper";
+            report(
+                state,
+                Problem::OrphanedActor,
+                &site,
+                source(state, host, None),
+                detail,
+            );
+        }
+        describe_waits(state, now);
+    }
+
+    /// Reports the errors that not even the shutdown of their programs has read.
+    pub(crate) fn report_unread_errors(&self, state: &mut State) {
+        let numbers: Vec<u64> = self.tasks(state).map(|(number, ..)| number).collect();
+        for number in numbers {
+            if state.tracked.all[&number].error.is_some() {
+                report_error(state, number);
+            }
+        }
+    }
+}
+
+/// Returns the facts about a running task.
+fn facts(state: &State, task: &Task) -> Option<Facts> {
+    let history = state.tracked.sites.get(&(task.host, task.site.clone()?))?;
+    let request = task.origin.filter(|link| link.is_accepted);
+    let upstream = task.link.filter(|link| Some(*link) != request);
+    task.error.is_none().then(|| Facts {
+        is_abandoned: task.handle == Handle::Abandoned,
+        is_detached: task.handle == Handle::Detached,
+        is_replaced: task.is_replaced && task.origin.is_some(),
+        spawner: task.spawner,
+        request: request.map(|link| state.sockets.status(link.end)),
+        serves_request: request.is_some() && task.has_used_origin,
+        upstream: upstream.map(|link| state.sockets.status(link.end)),
+        is_singleton: history.spawned == 1,
+        has_finished_sibling: history.succeeded > 0,
+        accumulates: history.running > 1 && history.batches.count > 1,
+        has_recurring_spawner: history.spawner_batches.count > 1,
+    })
+}
+
+/// Wakes the tasks of a stalled run, which then determine what they are waiting for.
+pub(crate) fn inspect_all(shared: &Shared) {
+    let numbers = shared.lock().tracked.all.keys().copied().collect();
+    inspect(shared, numbers, STALLED_MAX);
+}
+
+fn inspect(shared: &Shared, numbers: Vec<u64>, per_site_max: usize) {
+    shared.inspects_tasks.store(true, Ordering::Relaxed);
+    let mut state = shared.lock();
+    let mut counts = SortedMap::<_, usize>::new();
+    let mut wakers = Vec::new();
+    for number in numbers {
+        let host = state.tracked.all[&number].host;
+        let has_process = state
+            .node(host)
+            .tasks
+            .values()
+            .take(STALLED_MAX)
+            .any(|task| task.is_thread);
+        let Some(task) = state.tracked.all.get_mut(&number) else {
+            continue;
+        };
+        let count = counts.entry((host, task.site.clone())).or_default();
+        *count += 1;
+        // The threads of a process wait inside the simulator.
+        if *count <= per_site_max && (task.site.is_some() || !has_process) {
+            task.is_inspected = true;
+            wakers.extend(task.waker.clone());
+        }
+    }
+    drop(state);
+    wakers.into_iter().for_each(std::task::Waker::wake);
+}
+
+/// Adds an annotation for each inspected task that is not just listening.
+pub(crate) fn describe_waits(state: &mut State, now: u64) {
+    let mut waits = Vec::new();
+    for (number, task) in &state.tracked.all {
+        if let Some(wait) = &task.wait
+            && !wait.operations.contains(&Operation::Accept)
+        {
+            waits.push((
+                source(state, task.host, Some(*number)),
+                wait.description.clone(),
+            ));
+        }
+    }
+    for (source, wait) in waits {
+        annotate_as(
+            state,
+            now,
+            source,
+            ProgramEvent::Task(TaskChange::Waiting(wait)),
+        );
+    }
+}

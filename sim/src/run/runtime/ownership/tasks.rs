@@ -1,0 +1,358 @@
+//! The owner, the connection and the result of each tokio task.
+
+use std::net::SocketAddr;
+use std::task::Waker;
+
+use steadfast::Label;
+use steadfast::collections::SortedMap;
+use steadfast::runtime::NodeId;
+
+use super::finding::{Problem, Site, report};
+use super::tracked::current_task;
+use super::verdict::Spawner;
+use super::wait::Wait;
+use crate::run::runtime::State;
+use crate::run::runtime::annotate::annotate_as;
+use crate::run::runtime::sockets::EndpointId;
+use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
+
+/// The time between two spawns, in nanoseconds, within which they belong to one batch.
+const BATCH_INTERVAL: u64 = 100_000_000;
+
+/// The state of a task's join handle.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Handle {
+    #[default]
+    Held,
+    /// It is held, and the program checks it from time to time.
+    Watched,
+    Joined,
+    /// It was dropped without being awaited.
+    Detached,
+    /// It was awaited, and dropped before it returned the result.
+    Abandoned,
+}
+
+/// A TCP connection that a task has used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Link {
+    pub(crate) end: EndpointId,
+    pub(crate) is_accepted: bool,
+    pub(crate) remote: SocketAddr,
+    pub(crate) opened_at: u64,
+}
+
+/// A task that is running, or whose error has yet to be read.
+pub(super) struct Task {
+    pub(super) host: NodeId,
+    /// `None` for the main task or a thread of a program.
+    pub(super) site: Option<Site>,
+    program: Option<Label>,
+    parent: Option<u64>,
+    has_children: bool,
+    spawned_at: u64,
+    pub(super) spawner: Spawner,
+    pub(super) handle: Handle,
+    /// The connection for which it was spawned.
+    pub(super) origin: Option<Link>,
+    pub(super) has_used_origin: bool,
+    /// The connection that it used last.
+    pub(super) link: Option<Link>,
+    /// Whether its spawner has reconnected, and spawned the same task for the new connection.
+    pub(super) is_replaced: bool,
+    pub(super) error: Option<String>,
+    pub(super) waker: Option<Waker>,
+    /// Whether its next poll must determine `wait`.
+    pub(super) is_inspected: bool,
+    pub(super) wait: Option<Box<Wait>>,
+}
+
+/// The tasks that one site has spawned on one incarnation.
+#[derive(Default)]
+pub(super) struct SiteHistory {
+    pub(super) spawned: u64,
+    pub(super) running: u64,
+    /// The number of tasks that have returned without an error.
+    pub(super) succeeded: u64,
+    /// The batches in which the tasks were spawned, and those in which their spawners were.
+    pub(super) batches: Batches,
+    pub(super) spawner_batches: Batches,
+    /// The latest task that was spawned for a connection to each address.
+    latest: SortedMap<SocketAddr, u64>,
+}
+
+#[derive(Default)]
+pub(super) struct Batches {
+    pub(super) count: u64,
+    started_at: u64,
+}
+
+impl Batches {
+    const fn add(&mut self, time: u64) {
+        if self.count == 0 || time > self.started_at + BATCH_INTERVAL {
+            self.count += 1;
+            self.started_at = time;
+        }
+    }
+}
+
+/// The tracked tasks of a run, by number.
+#[derive(Default)]
+pub(crate) struct Tasks {
+    pub(super) all: SortedMap<u64, Task>,
+    pub(super) sites: SortedMap<(NodeId, Site), SiteHistory>,
+    pub(super) last_number: u64,
+    /// The last accepted connection that an untracked task, such as one of axum, used on each host.
+    library_links: SortedMap<NodeId, Link>,
+    /// The time of the last poll in which a task's error was read.
+    error_read_at: Option<u64>,
+}
+
+impl Tasks {
+    /// Records that the running code has used a connection.
+    #[inline]
+    pub(crate) fn used(&mut self, host: NodeId, link: Link) {
+        let Some(task) = current_task().and_then(|number| self.all.get_mut(&number)) else {
+            if link.is_accepted {
+                self.library_links.insert(host, link);
+            }
+            return;
+        };
+        let previous = task.link.replace(link);
+        if previous.is_some_and(|previous| previous.end == link.end) {
+            return;
+        }
+        let is_inherited = link.opened_at <= task.spawned_at;
+        if task.origin == Some(link) || link.is_accepted && is_inherited && previous.is_none() {
+            task.origin = Some(link);
+            task.has_used_origin = true;
+        } else if link.is_accepted
+            || task
+                .origin
+                .is_some_and(|origin| origin.remote == link.remote)
+        {
+            // It serves several clients, or reconnects by itself.
+            task.origin = None;
+            task.has_used_origin = false;
+        }
+    }
+
+    /// Remembers a task's waker, and returns whether this poll must be inspected.
+    pub(super) fn before_poll(&mut self, number: u64, waker: &Waker) -> bool {
+        self.all.get_mut(&number).is_some_and(|task| {
+            task.waker.get_or_insert_with(|| waker.clone());
+            std::mem::take(&mut task.is_inspected)
+        })
+    }
+
+    /// Forgets the tasks of a host that has crashed or exited, and returns their wakers. Unread errors
+    /// stay if `keeps_errors` is set.
+    pub(crate) fn remove_host(&mut self, host: NodeId, keeps_errors: bool) -> Vec<Waker> {
+        self.sites.retain(|(other, _), _| *other != host);
+        self.library_links.remove(&host);
+        let is_removed =
+            |_: &u64, task: &mut Task| task.host == host && !(keeps_errors && task.error.is_some());
+        let removed = self.all.extract_if(.., is_removed);
+        removed.filter_map(|(_, task)| task.waker).collect()
+    }
+
+    /// Returns the name of the program that a task belongs to.
+    pub(crate) fn program(&self, number: Option<u64>) -> Option<Label> {
+        self.all.get(&number?)?.program.clone()
+    }
+}
+
+/// Returns the source of an annotation or a finding of a task, or of other code on `host`.
+pub(crate) fn source(state: &State, host: NodeId, number: Option<u64>) -> Source {
+    let task = number.and_then(|number| state.tracked.all.get(&number));
+    let task = task.filter(|task| task.host == host);
+    let place = task.and_then(|task| Some(task.site.as_ref()?.place.clone()));
+    let program = task.and_then(|task| task.program.clone());
+    Source {
+        node: (host != state.workload_host()).then_some(host),
+        name: program.unwrap_or_else(|| state.program_name(host)),
+        task: number.zip(place),
+    }
+}
+
+fn annotate_task(state: &mut State, now: u64, number: u64, event: ProgramEvent) {
+    if state.annotator.is_some() && !state.journal.is_closed() {
+        let source = source(state, state.tracked.all[&number].host, Some(number));
+        annotate_as(state, now, source, event);
+    }
+}
+
+/// Registers a task that the running code spawns, and returns its number.
+pub(super) fn spawned(
+    state: &mut State,
+    now: u64,
+    host: NodeId,
+    site: Option<Site>,
+    name: Option<Label>,
+) -> u64 {
+    let parent = current_task();
+    let origin = inherited_link(state, host, parent);
+    let tasks = &mut state.tracked;
+    tasks.last_number += 1;
+    let number = tasks.last_number;
+    let task = Task {
+        host,
+        site: site.clone(),
+        program: name.clone().or_else(|| tasks.program(parent)),
+        parent,
+        has_children: false,
+        spawned_at: now,
+        spawner: Spawner::Running,
+        handle: Handle::Held,
+        origin,
+        has_used_origin: false,
+        link: None,
+        is_replaced: false,
+        error: None,
+        waker: None,
+        is_inspected: false,
+        wait: None,
+    };
+    tasks.all.insert(number, task);
+    let Some(site) = site else {
+        if name.is_some() && host == state.workload_host() {
+            annotate_task(state, now, number, ProgramEvent::Started);
+        }
+        return number;
+    };
+    let history = tasks.sites.entry((host, site)).or_default();
+    history.spawned += 1;
+    history.running += 1;
+    history.batches.add(now);
+    if let Some(parent) = parent.and_then(|parent| tasks.all.get_mut(&parent)) {
+        parent.has_children = true;
+        history.spawner_batches.add(parent.spawned_at);
+    }
+    if let Some(link) = origin.filter(|link| !link.is_accepted)
+        && let Some(previous) = history.latest.insert(link.remote, number)
+        && let Some(previous) = tasks.all.get_mut(&previous)
+        && let Some(old) = previous.origin.filter(|old| *old != link)
+    {
+        previous.is_replaced = !state.sockets.status(old.end).is_connected;
+    }
+    annotate_task(state, now, number, ProgramEvent::Task(TaskChange::Spawned));
+    number
+}
+
+/// Returns the connection on whose behalf `parent` is running.
+fn inherited_link(state: &State, host: NodeId, parent: Option<u64>) -> Option<Link> {
+    let is_open = |link: &Link| state.sockets.status(link.end).is_held;
+    let Some(parent) = parent.and_then(|parent| state.tracked.all.get(&parent)) else {
+        return state
+            .tracked
+            .library_links
+            .get(&host)
+            .copied()
+            .filter(is_open);
+    };
+    let links = [parent.link.filter(is_open), parent.origin];
+    let accepted = links.into_iter().flatten().find(|link| link.is_accepted);
+    accepted.or(links[0]).or(links[1])
+}
+
+pub(super) fn ended(state: &mut State, now: u64, number: u64, end: &TaskChange) {
+    let tasks = &mut state.tracked;
+    let Some(task) = tasks.all.get_mut(&number) else {
+        return;
+    };
+    let Some(site) = task.site.clone() else {
+        tasks.all.remove(&number);
+        return;
+    };
+    task.waker = None;
+    // The simulator stops all hosts at once, so errors are then expected.
+    if let TaskChange::Failed(error) = end
+        && !state.is_stopping
+    {
+        task.error = Some(error.clone());
+    }
+    let has_failed = task.error.is_some();
+    let is_detached = matches!(task.handle, Handle::Detached | Handle::Abandoned);
+    let has_succeeded = *end == TaskChange::Returned;
+    if let Some(history) = tasks.sites.get_mut(&(task.host, site)) {
+        history.running -= 1;
+        history.succeeded += u64::from(has_succeeded);
+    }
+    if task.has_children {
+        let spawner = if has_succeeded {
+            Spawner::Returned
+        } else {
+            Spawner::Failed
+        };
+        for child in tasks
+            .all
+            .values_mut()
+            .filter(|child| child.parent == Some(number))
+        {
+            child.spawner = spawner;
+        }
+    }
+    annotate_task(state, now, number, ProgramEvent::Task(end.clone()));
+    if !has_failed {
+        state.tracked.all.remove(&number);
+    } else if is_detached {
+        report_error(state, number);
+    }
+}
+
+pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handle) {
+    let tasks = &mut state.tracked;
+    let Some(task) = tasks.all.get_mut(&number) else {
+        return;
+    };
+    task.handle = handle;
+    if task.error.is_none() {
+        if handle == Handle::Abandoned {
+            annotate_task(
+                state,
+                now,
+                number,
+                ProgramEvent::Task(TaskChange::Abandoned),
+            );
+        }
+        return;
+    }
+    match handle {
+        Handle::Held | Handle::Watched => {}
+        // Code that returns the first error of several tasks drops the others in the same poll.
+        Handle::Detached | Handle::Abandoned if tasks.error_read_at != Some(now) => {
+            report_error(state, number)
+        }
+        Handle::Joined | Handle::Detached | Handle::Abandoned => {
+            tasks.error_read_at = Some(now);
+            tasks.all.remove(&number);
+        }
+    }
+}
+
+/// Reports the error of a task as swallowed, and forgets the task.
+pub(super) fn report_error(state: &mut State, number: u64) {
+    let source = source(state, state.tracked.all[&number].host, Some(number));
+    if let Some(Task {
+        site: Some(site),
+        error: Some(error),
+        handle,
+        ..
+    }) = state.tracked.all.remove(&number)
+    {
+        let reason = match handle {
+            Handle::Abandoned => "its owner had stopped waiting for it",
+            Handle::Detached => "its handle or `JoinSet` was dropped",
+            Handle::Held | Handle::Watched | Handle::Joined => {
+                "its handle or `JoinSet` was never joined"
+            }
+        };
+        report(
+            state,
+            Problem::SwallowedError,
+            &site,
+            source,
+            &format!("{error} ({reason})"),
+        );
+    }
+}

@@ -1,0 +1,277 @@
+//! The wrappers through which a tokio task and its handle report to the simulator.
+
+use std::any::type_name;
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, Location};
+use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
+
+use pin_project_lite::pin_project;
+use steadfast::Label;
+use steadfast::runtime::audit::error_in;
+
+use super::finding::Site;
+use super::tasks::{self, Handle};
+use super::wait::poll_and_inspect;
+use crate::run::runtime::annotate::{annotate, enter_subscriber};
+use crate::run::runtime::task::{WakerId, io_waits};
+use crate::run::runtime::{NodeInstance, SimRuntime, State};
+use crate::trace::annotation::{ProgramEvent, TaskChange};
+
+thread_local! {
+    static CURRENT: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+/// Returns the number of the tracked task that is being polled.
+pub(crate) fn current_task() -> Option<u64> {
+    CURRENT.get()
+}
+
+/// A guard that restores the current task, also after a panic.
+struct Entered(Option<u64>);
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        CURRENT.set(self.0);
+    }
+}
+
+/// Calls `update` with the world's state and the time, unless the incarnation is dead.
+fn with_state<T>(instance: &NodeInstance, update: impl FnOnce(&mut State, u64) -> T) -> Option<T> {
+    if !instance.is_alive() {
+        return None;
+    }
+    let now = instance.shared.now();
+    // The simulator itself may drop a task or a handle while it holds the lock.
+    let mut state = instance.shared.try_lock()?;
+    Some(update(&mut state, now))
+}
+
+/// The registration of a running task. Dropping it reports the task's end.
+struct Running {
+    instance: Arc<NodeInstance>,
+    number: u64,
+    polled_at: Option<u64>,
+    end: TaskChange,
+}
+
+impl Running {
+    fn new(runtime: &SimRuntime, site: Option<Site>, name: Option<Label>) -> Option<Self> {
+        let instance = runtime.0.clone();
+        if instance.shared.real().is_some() {
+            return None;
+        }
+        let number = with_state(&instance, |state, now| {
+            tasks::spawned(state, now, instance.node, site, name)
+        })?;
+        Some(Self {
+            instance,
+            number,
+            polled_at: None,
+            end: TaskChange::Dropped,
+        })
+    }
+
+    /// Polls the task through `poll`. It is not generic, because every spawned future has its own type.
+    fn poll(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
+        let _entered = Entered(CURRENT.replace(Some(self.number)));
+        let _subscriber = enter_subscriber();
+        let shared = &self.instance.shared;
+        let now = shared.now();
+        let polled_at = self.polled_at.replace(now);
+        if polled_at.is_some() && !shared.inspects_tasks.load(Ordering::Relaxed) {
+            return poll(waker);
+        }
+        if !shared.lock().tracked.before_poll(self.number, waker) {
+            return poll(waker);
+        }
+        let wait = poll_and_inspect(shared, waker, now - polled_at.unwrap_or(now), poll);
+        if let Some(task) = shared.lock().tracked.all.get_mut(&self.number) {
+            task.wait = Some(Box::new(wait));
+        }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        with_state(&self.instance, |state, now| {
+            tasks::ended(state, now, self.number, &self.end)
+        });
+    }
+}
+
+pin_project! {
+    /// The future of a task whose owner and result the simulator follows.
+    pub struct Tracked<F> {
+        #[pin]
+        future: F,
+        running: Option<Running>,
+    }
+}
+
+impl<F: Future<Output: 'static>> Future for Tracked<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let mut this = self.project();
+        let Some(running) = this.running else {
+            return this.future.poll(context);
+        };
+        let mut polled = Poll::Pending;
+        running.poll(context.waker(), &mut |waker| {
+            polled = this.future.as_mut().poll(&mut Context::from_waker(waker));
+        });
+        if let Poll::Ready(output) = &polled {
+            running.end = error_in(output).map_or(TaskChange::Returned, TaskChange::Failed);
+            *this.running = None;
+        }
+        polled
+    }
+}
+
+/// The part of a join handle that reports its use. The default one belongs to no task.
+#[derive(Debug, Default)]
+pub struct TaskOwner {
+    instance: AssertUnwindSafe<Weak<NodeInstance>>,
+    number: u64,
+    was_awaited: bool,
+}
+
+impl TaskOwner {
+    /// Records that the handle was polled before the task had finished.
+    pub const fn awaited(&mut self) {
+        self.was_awaited = true;
+    }
+
+    /// Records that the program checks from time to time whether the task has finished.
+    pub fn watched(&self) {
+        self.set(Handle::Watched);
+    }
+
+    /// Records that the program has received the task's result.
+    pub fn joined(&self) {
+        self.set(Handle::Joined);
+    }
+
+    fn set(&self, handle: Handle) {
+        if let Some(instance) = self.instance.upgrade() {
+            with_state(&instance, |state, now| {
+                tasks::set_handle(state, now, self.number, handle)
+            });
+        }
+    }
+}
+
+impl Drop for TaskOwner {
+    fn drop(&mut self) {
+        self.set(if self.was_awaited {
+            Handle::Abandoned
+        } else {
+            Handle::Detached
+        });
+    }
+}
+
+/// Prepares a future that the caller spawns on `runtime`. `Code` is the type of the program's future
+/// or closure. Without a runtime, the results have no effect.
+#[track_caller]
+pub fn track<Code, F>(runtime: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
+    let location = Location::caller();
+    let running = runtime.and_then(|runtime| {
+        let site = Site {
+            place: runtime.0.shared.lock().locations.label(location),
+            function: function_name(type_name::<Code>()).into(),
+        };
+        Running::new(runtime, Some(site), None)
+    });
+    let owner = running.as_ref().map(|running| TaskOwner {
+        instance: AssertUnwindSafe(Arc::downgrade(&running.instance)),
+        number: running.number,
+        was_awaited: false,
+    });
+    (Tracked { future, running }, owner.unwrap_or_default())
+}
+
+/// Prepares the main future of the program `name`, or a thread of the calling program. Neither can
+/// be an orphan.
+pub(crate) fn track_program<F>(runtime: &SimRuntime, name: Option<Label>, future: F) -> Tracked<F> {
+    let running = Running::new(runtime, None, name);
+    Tracked { future, running }
+}
+
+/// Records that the timeout from `location` has elapsed while a future of the type `F` was pending.
+pub fn timed_out<F>(location: &'static Location<'static>, waker: &Waker) {
+    let Some(runtime) = SimRuntime::current() else {
+        return;
+    };
+    with_state(&runtime.0, |state, now| {
+        if state.annotator.is_none() {
+            return;
+        }
+        let mut wait = io_waits(state, WakerId::of(waker)).join(" or ");
+        if wait.is_empty() {
+            let name = function_name(type_name::<F>());
+            wait = if name.ends_with("::JoinHandle") {
+                "a task".to_owned()
+            } else {
+                format!("`{name}`")
+            };
+        }
+        let site = state.locations.label(location);
+        annotate(state, now, runtime.0.node, || ProgramEvent::TimedOut {
+            site,
+            wait,
+        });
+    });
+}
+
+/// Returns the function in the type name of a future, within wrappers such as `Instrumented`. For
+/// any other type, returns its path.
+fn function_name(name: &str) -> &str {
+    let Some((before, _)) = name.split_once("::{{closure}}") else {
+        return name.split('<').next().unwrap_or(name);
+    };
+    // Going backwards, skip the function's generic arguments, and stop at the start of its path.
+    let mut depth = 0_usize;
+    let mut end = before.len();
+    for (position, character) in before.char_indices().rev() {
+        match character {
+            '>' if !before[..position].ends_with('-') => depth += 1,
+            '<' | ' ' | '(' if depth == 0 => return &before[position + 1..end],
+            '<' => {
+                depth -= 1;
+                if depth == 0 && before[..end].ends_with('>') {
+                    end = position;
+                }
+            }
+            _ => {}
+        }
+    }
+    &before[..end]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn function_is_found_within_wrappers_and_generics() {
+        let cases = [
+            ("shop::serve::{{closure}}::{{closure}}", "shop::serve"),
+            (
+                "tracing::Instrumented<shop::serve<a::B<u8>>::{{closure}}>",
+                "shop::serve",
+            ),
+            (
+                "shop::Pool<u8>::refill::{{closure}}",
+                "shop::Pool<u8>::refill",
+            ),
+            ("hyper::Connection<a::B>", "hyper::Connection"),
+        ];
+        for (name, function) in cases {
+            assert_eq!(function_name(name), function);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Determines the operations that a task is waiting for.
+//!
+//! The task is polled with a new waker, which every pending operation must clone. Sockets and timers
+//! belong to the simulator, which finds the clone among their waiters. For any other operation, the
+//! backtrace of the `clone` call shows the primitive and the `await`.
+
+#![expect(unsafe_code, reason = "only a raw waker can observe that it is cloned")]
+
+use std::backtrace::Backtrace;
+use std::mem::ManuallyDrop;
+use std::sync::Arc;
+use std::task::{RawWaker, RawWakerVTable, Wake, Waker};
+
+use super::verdict::Operation;
+use crate::run::call_site::library_call;
+use crate::run::runtime::Shared;
+use crate::run::runtime::task::{WakerId, io_waits};
+use crate::sync::Mutex;
+
+/// The maximum number of backtraces of one poll.
+const BACKTRACES_MAX: usize = 8;
+
+/// The time, in nanoseconds, beyond which a timer stands for a wait without end.
+const TIMER_MAX: u64 = 366 * 86_400 * 1_000_000_000;
+
+/// Parts of the paths of tokio's primitives. The first row whose parts all occur applies.
+const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
+    (&["runtime/time/"], Operation::Timer, "a timer"),
+    (
+        &["sync/batch_semaphore", "sync/mpsc"],
+        Operation::Handoff,
+        "room in a channel",
+    ),
+    (
+        &["sync/batch_semaphore"],
+        Operation::Handoff,
+        "a lock or a permit",
+    ),
+    (&["sync/oneshot"], Operation::Handoff, "a oneshot channel"),
+    (&["sync/watch"], Operation::Signal, "a watch channel"),
+    (
+        &["sync/broadcast"],
+        Operation::Signal,
+        "a broadcast channel",
+    ),
+    (&["sync/notify"], Operation::Signal, "a notification"),
+    (&["sync/mpsc"], Operation::Queue, "a message on a channel"),
+    (&["runtime/task/"], Operation::Signal, "another task"),
+];
+
+/// The pending operations of a task.
+pub(super) struct Wait {
+    pub(super) operations: Vec<Operation>,
+    pub(super) description: String,
+    /// The time since the task last ran, in nanoseconds.
+    pub(super) idle: u64,
+}
+
+/// A waker that wakes another one, but has an identity of its own.
+struct Forward(Waker);
+
+impl Wake for Forward {
+    fn wake(self: Arc<Self>) {
+        self.0.wake_by_ref();
+    }
+}
+
+/// The data of a waker whose clones are clones of `forward`.
+struct Probe<'a> {
+    shared: &'a Shared,
+    forward: Waker,
+    /// Each backtrace, with whether the simulator itself cloned the waker.
+    clones: Mutex<Vec<(Backtrace, bool)>>,
+}
+
+static PROBE: RawWakerVTable = RawWakerVTable::new(clone_probe, wake_probe, wake_probe, |_| {});
+
+unsafe fn clone_probe(data: *const ()) -> RawWaker {
+    // SAFETY: `data` is the probe of `poll_and_inspect`, which outlives its only waker.
+    let probe = unsafe { &*data.cast::<Probe<'_>>() };
+    let mut clones = probe.clones.lock();
+    if clones.len() < BACKTRACES_MAX {
+        clones.push((
+            Backtrace::force_capture(),
+            probe.shared.try_lock().is_none(),
+        ));
+    }
+    let clone = ManuallyDrop::new(probe.forward.clone());
+    RawWaker::new(clone.data(), clone.vtable())
+}
+
+unsafe fn wake_probe(data: *const ()) {
+    // SAFETY: as in `clone_probe`.
+    let probe = unsafe { &*data.cast::<Probe<'_>>() };
+    probe.forward.wake_by_ref();
+}
+
+/// Polls a task that last ran `idle` nanoseconds ago, and returns what it is waiting for.
+pub(super) fn poll_and_inspect(
+    shared: &Shared,
+    waker: &Waker,
+    idle: u64,
+    poll: &mut dyn FnMut(&Waker),
+) -> Wait {
+    let mut probe = Probe {
+        shared,
+        forward: Arc::new(Forward(waker.clone())).into(),
+        clones: Mutex::default(),
+    };
+    // SAFETY: the probe is `Sync`. The waker is only borrowed for this call, and its clones do not
+    // refer to the probe.
+    poll(&unsafe { Waker::new((&raw const probe).cast(), &PROBE) });
+    let id = WakerId::of(&probe.forward);
+    let now = shared.now();
+    // The lock also exempts the reading of debug information from the check for real I/O.
+    let state = shared.lock();
+    let mut descriptions = io_waits(&state, id);
+    let mut operations = Vec::new();
+    if state
+        .sockets
+        .is_listening(&|other| WakerId::of(other) == id)
+    {
+        operations.push(Operation::Accept);
+    } else if !descriptions.is_empty() {
+        operations.push(Operation::Socket);
+    }
+    let is_own_timer =
+        |(other, due): (&Waker, u64)| WakerId::of(other) == id && due < now + TIMER_MAX;
+    if state.event_queue.timers().any(is_own_timer) {
+        operations.push(Operation::Timer);
+        descriptions.push("a timer".to_owned());
+    }
+    if state
+        .nodes
+        .iter()
+        .any(|node| node.program.awaits_signal(&probe.forward))
+    {
+        operations.push(Operation::Accept);
+        descriptions.push("a termination signal".to_owned());
+    }
+    let mut place = None;
+    for (backtrace, is_simulated) in probe.clones.get_mut() {
+        let (paths, caller) = library_call(&backtrace.to_string());
+        place = place.or(caller);
+        let (operation, description) = primitive(&paths);
+        if !*is_simulated && !descriptions.iter().any(|known| known == description) {
+            operations.push(operation);
+            descriptions.push(description.to_owned());
+        }
+    }
+    if descriptions.is_empty() {
+        descriptions.push("a future that never completes".to_owned());
+    }
+    let mut description = descriptions.join(" or ");
+    description.extend(place.map(|place| format!(" {place}")));
+    Wait {
+        operations,
+        description,
+        idle,
+    }
+}
+
+fn primitive(paths: &str) -> (Operation, &'static str) {
+    let known = PRIMITIVES
+        .iter()
+        .find(|(parts, ..)| parts.iter().all(|part| paths.contains(part)));
+    // Optimized code may have inlined the primitive, so assume the wait of a correct background task.
+    known.map_or(
+        (Operation::Queue, "a channel or another future"),
+        |(_, operation, description)| (*operation, description),
+    )
+}

@@ -1,0 +1,117 @@
+//! Replays a run to collect its programs' own events.
+
+use std::io::{self, Write};
+use std::time::Duration;
+
+use super::shrink::is_same_failure;
+use crate::diagnose::timeline::{Timeline, relevant_lines};
+use crate::isolation::IsolationError;
+use crate::record::PlannedRun;
+use crate::report::FailureReport;
+use crate::run::runtime::Verbosity;
+use crate::run::{Scenario, Watchdog, run_annotated};
+use crate::trace::annotation::Annotation;
+use crate::view::Diagram;
+
+/// The timeout of the replay of a run that was killed or has crashed.
+const LOST_RUN_LIMIT: Duration = Duration::from_secs(10);
+
+/// The replay of a run, with its trace and annotations. For `steadfast-cli`; not public API.
+#[derive(Debug)]
+pub struct AnnotatedRun {
+    pub(crate) planned: PlannedRun,
+    pub(crate) annotations: Vec<Annotation>,
+    /// The reason why some logs are missing, if any are.
+    pub(crate) omission: Option<&'static str>,
+}
+
+impl AnnotatedRun {
+    /// Replays a run. The arguments of a `tracing` call may have side effects, such as drawing a random
+    /// ID. If the replay therefore differs, it is repeated with fewer logs.
+    ///
+    /// # Errors
+    ///
+    /// Returns an [`IsolationError`] if the plan cannot be run.
+    pub fn replay(
+        scenario: &dyn Scenario,
+        original: &PlannedRun,
+        watchdog: Watchdog,
+    ) -> Result<Self, IsolationError> {
+        let mut watchdog = watchdog.silent();
+        if original.run.report.known_digest().is_none() {
+            watchdog.limit = watchdog.limit.min(LOST_RUN_LIMIT);
+            let (_, annotations) =
+                run_annotated(scenario, &original.plan, Verbosity::All, watchdog)?;
+            return Ok(Self {
+                planned: original.clone(),
+                annotations,
+                omission: None,
+            });
+        }
+        let attempts = [
+            (Verbosity::All, None),
+            (
+                Verbosity::Info,
+                Some(
+                    "spans and debug logs are omitted, because evaluating them changes the outcome",
+                ),
+            ),
+            (
+                Verbosity::Off,
+                Some("logs are omitted, because recording them changes the outcome"),
+            ),
+        ];
+        for (verbosity, omission) in attempts {
+            let (planned, annotations) =
+                run_annotated(scenario, &original.plan, verbosity, watchdog)?;
+            if is_same_failure(&planned, original) {
+                return Ok(Self {
+                    planned,
+                    annotations,
+                    omission,
+                });
+            }
+        }
+        let omission = Some("logs are omitted, because a replay has another outcome");
+        Ok(Self {
+            planned: original.clone(),
+            annotations: Vec::new(),
+            omission,
+        })
+    }
+
+    pub(crate) fn timeline(&self) -> Timeline<'_> {
+        Timeline::new(&self.planned.run.trace, &self.annotations)
+    }
+
+    /// Returns [`FailureReport::text_with`] for this replay, in the terms of its programs.
+    #[must_use]
+    pub fn report(&self, report: FailureReport<'_>, more: &[String]) -> String {
+        let has_changed = self.planned.run.report.digest != report.planned.run.report.digest;
+        let change = has_changed
+            .then_some("this is a replay with logs, whose side effects change the digest");
+        let remark = self.omission.or(change).map(str::to_owned);
+        let more: Vec<String> = remark.into_iter().chain(more.iter().cloned()).collect();
+        let timeline = self.timeline();
+        if timeline.annotations.is_empty() {
+            return report.text_with(&more);
+        }
+        let events = |max| relevant_lines(&timeline, &self.planned.run.report.outcome, max);
+        let report = FailureReport {
+            planned: &self.planned,
+            ..report
+        };
+        report.text_with_events(&more, &timeline.names, &events)
+    }
+
+    /// Writes the HTML page.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if writing to `out` fails.
+    pub fn html(&self, out: &mut dyn Write) -> io::Result<()> {
+        let PlannedRun { plan, run } = &self.planned;
+        let diagram = Diagram::new(plan, &run.trace, &run.report.outcome);
+        diagram.annotated(&self.annotations).html(out)
+    }
+}

@@ -1,0 +1,204 @@
+//! A service that fails in production does not pass its test in silence.
+
+use std::future::pending;
+use std::process::Command;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor};
+use steadfast::runtime::NodeId;
+use steadfast::supervision::{ChildSpec, Shutdown};
+use steadfast::{Context, SystemBuilder};
+
+use super::failure;
+use crate::check::linearizability::Register;
+use crate::testing::{Clients, Test, this_test};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn quick() -> Test {
+    this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO)
+}
+
+#[track_caller]
+fn assert_fails(run: impl FnOnce(), parts: &[&str]) {
+    let report = failure(run);
+    for part in parts {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+}
+
+async fn importer(context: Context) -> Result<(), &'static str> {
+    context.sleep(SECOND / 10).await;
+    Err("the importer is broken")
+}
+
+#[test]
+fn system_that_gives_up_without_a_fault_fails() {
+    let test = || quick().system(|system| system.worker("importer", importer));
+    assert_fails(
+        || test().run_programs(),
+        &["the system on n1", "the importer is broken"],
+    );
+    test().allow_failure("n1").run_programs();
+}
+
+#[test]
+fn setting_that_production_rejects_fails() {
+    let service = |system: SystemBuilder| {
+        system
+            .raft()
+            .configure(|config| config.session_ttl = SECOND / 2)
+    };
+    assert_fails(
+        || quick().system(service).run_programs(),
+        &["session_ttl_ms"],
+    );
+}
+
+#[test]
+fn stop_is_bounded_by_the_configured_limit() {
+    let test = |stop_limit| {
+        quick().system(move |system| {
+            let slow = ChildSpec::worker("slow", async |context: Context| {
+                context.signal().await;
+                context.sleep(20 * SECOND).await;
+            });
+            let slow = slow
+                .trap_exit(true)
+                .shutdown(Shutdown::Timeout(30 * SECOND));
+            system
+                .child(slow)
+                .configure(|config| config.stop_limit = stop_limit)
+        })
+    };
+    assert_fails(|| test(10 * SECOND).run_programs(), &["not gracefully"]);
+    test(30 * SECOND).run_programs();
+}
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Add,
+    Refuse,
+    Panic,
+    Attach(serde_json::Value),
+    SpawnHelper,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Till {
+    total: u64,
+    #[serde(skip)]
+    helper: Option<ActorRef<Self>>,
+}
+
+impl Actor for Till {
+    type Message = Request;
+    type Reply = Result<u64, String>;
+
+    async fn handle(
+        &mut self,
+        request: Request,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<Self::Reply> {
+        match request {
+            Request::Add | Request::Attach(_) => self.total += 1,
+            Request::Refuse => return Ok(Err("the drawer is stuck".to_owned())),
+            Request::Panic => panic!("the till is broken"),
+            Request::SpawnHelper => {
+                self.helper = Some(context.system()?.spawn(Self::default).await?)
+            }
+        }
+        Ok(Ok(self.total))
+    }
+}
+
+impl ClusterActor for Till {
+    const NAME: &str = "till";
+}
+
+fn send<const N: usize>(requests: fn() -> [Request; N]) {
+    quick()
+        .system(|system| system)
+        .check_tasks()
+        .run(move |world| async move {
+            let till = world.system(NodeId(1)).await.spawn(Till::default).await?;
+            for request in requests() {
+                till.send(request).await?;
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn error_in_the_reply_to_a_send_is_swallowed() {
+    assert_fails(
+        || send(|| [Request::Refuse]),
+        &["swallowed error", "Till", "the drawer is stuck"],
+    );
+}
+
+#[test]
+fn helper_of_a_failed_instance_is_an_orphan() {
+    send(|| [Request::Panic, Request::SpawnHelper]);
+    assert_fails(
+        || send(|| [Request::SpawnHelper, Request::Panic]),
+        &["orphan: 1 actor"],
+    );
+}
+
+#[test]
+fn actor_that_keeps_panicking_fails() {
+    let panics = || [Request::Panic, Request::Panic, Request::Panic];
+    assert_fails(|| send(panics), &["panicked 3 times", "the till is broken"]);
+}
+
+#[test]
+fn message_that_no_other_node_can_decode_fails() {
+    let test = quick().nodes(2).duration(2 * SECOND).faults(|_| Vec::new());
+    assert_fails(
+        || test.run_actor::<Till>(|number| Request::Attach(number.into())),
+        &["no other node can decode"],
+    );
+}
+
+#[test]
+fn report_about_an_actor_shows_its_calls() {
+    let test = quick()
+        .duration(30 * SECOND)
+        .crash("n1", 2 * SECOND..3 * SECOND);
+    let parts = [
+        "handles \"Add\"",
+        "without a checkpoint",
+        "starts without a stored state",
+    ];
+    assert_fails(|| test.run_actor::<Till>(|_| Request::Add), &parts);
+}
+
+#[test]
+fn failed_operations_do_not_fail_a_test() {
+    let clients = || {
+        Clients::new(Register, async |_client| Ok(()))
+            .operations(20)
+            .operation("write", async |_, _| Ok(()))
+            .operation("read", |_, _| pending::<Result<(), _>>())
+    };
+    quick().run_clients(clients());
+    quick()
+        .pause("n1", Duration::ZERO..SECOND)
+        .run_clients(clients());
+}
+
+#[test]
+fn operation_that_fails_without_a_fault_gets_a_warning() {
+    let output = Command::new(std::env::current_exe().unwrap())
+        .arg("failed_operations_do_not_fail_a_test")
+        .output()
+        .unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(
+        text.matches("the operation `read` failed").count(),
+        1,
+        "{text}"
+    );
+}

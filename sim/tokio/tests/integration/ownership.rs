@@ -1,0 +1,221 @@
+//! Orphaned tasks and swallowed errors are found, and intended background tasks are not.
+
+use std::future::pending;
+use std::io;
+use std::panic::AssertUnwindSafe;
+use std::process::Command;
+use std::time::Duration;
+
+use steadfast_sim::{Test, this_test};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{JoinSet, LocalSet};
+use tokio::time::{sleep, timeout};
+
+use crate::hosts::failure;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns a test whose host runs `main` and then stays up, holding its result.
+fn host<F: Future + 'static>(main: impl Fn() -> F + Send + Sync + Copy + 'static) -> Test {
+    let test = this_test().seeds(0..2).jobs(1).shrink(Duration::ZERO);
+    test.host("server", move || async move {
+        let _kept = main().await;
+        pending::<()>().await;
+    })
+}
+
+/// Returns a test in which a client opens and closes two connections to `handle`.
+fn server<F: Future<Output: Send> + Send + 'static>(
+    handle: impl Fn(TcpStream) -> F + Send + Sync + Copy + 'static,
+) -> Test {
+    let serve = move || async move {
+        let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(handle(stream));
+        }
+    };
+    host(serve).client("client", || async {
+        for _ in 0..2 {
+            let mut stream = TcpStream::connect("server:80").await?;
+            stream.write_u8(1).await?;
+            sleep(SECOND).await;
+        }
+        io::Result::Ok(())
+    })
+}
+
+#[track_caller]
+fn assert_found(test: Test, parts: &[&str]) {
+    let report = failure(AssertUnwindSafe(|| test.check_tasks().run_programs()));
+    for part in parts {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+}
+
+async fn refuse() -> io::Result<()> {
+    sleep(SECOND).await;
+    Err(io::Error::other("refused"))
+}
+
+async fn tick() {
+    loop {
+        sleep(SECOND).await;
+    }
+}
+
+#[test]
+fn unread_error_is_found_however_its_handle_ends() {
+    let detached = host(async || drop(tokio::spawn(refuse())));
+    assert_found(
+        detached,
+        &[
+            "1 task spawned at",
+            "ownership.rs:",
+            "ownership::refuse",
+            "on server: refused",
+        ],
+    );
+
+    let timed_out = host(async || timeout(SECOND / 2, tokio::spawn(refuse())).await);
+    assert_found(timed_out, &["its owner had stopped waiting"]);
+
+    let left_in_set = host(async || JoinSet::from_iter([refuse(), refuse()]));
+    assert_found(
+        left_in_set,
+        &["2 tasks spawned at sim/tokio/tests", "never joined"],
+    );
+
+    let shut_down = host(async || {
+        let mut set = JoinSet::from_iter([refuse()]);
+        sleep(2 * SECOND).await;
+        set.shutdown().await;
+    });
+    assert_found(shut_down, &["swallowed error"]);
+
+    let local = host(async || {
+        let set = LocalSet::new();
+        set.spawn_local(refuse());
+        set.await;
+    });
+    assert_found(local, &["swallowed error"]);
+}
+
+#[test]
+fn error_that_is_read_late_or_after_another_is_not_reported() {
+    let at_shutdown = async || {
+        let task = tokio::spawn(refuse());
+        tokio::signal::ctrl_c().await.unwrap();
+        task.await.unwrap().unwrap_err();
+    };
+    let first_of_two = async || {
+        let mut set = JoinSet::from_iter([refuse(), refuse()]);
+        sleep(2 * SECOND).await;
+        set.join_next().await
+    };
+    host(first_of_two)
+        .host("other", at_shutdown)
+        .check_tasks()
+        .run_programs();
+}
+
+#[test]
+fn abandoned_task_is_an_orphan_unless_it_finishes() {
+    let stuck = host(async || {
+        let (sender, receiver) = oneshot::channel::<()>();
+        timeout(SECOND, tokio::spawn(receiver)).await.unwrap_err();
+        sender
+    });
+    assert_found(
+        stuck,
+        &["orphan: 1 task", "without aborting it", "a oneshot channel"],
+    );
+
+    let slow = host(async || timeout(SECOND, tokio::spawn(sleep(150 * SECOND))).await);
+    slow.check_tasks().run_programs();
+}
+
+#[test]
+fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
+    let of_connection = server(async |_stream| drop(tokio::spawn(tick())));
+    assert_found(
+        of_connection,
+        &[
+            "orphan: 2 tasks",
+            "ownership::tick",
+            "the connection for which",
+        ],
+    );
+
+    let of_session = host(async || {
+        let session = tokio::spawn(async {
+            tokio::spawn(tick());
+            refuse().await
+        });
+        session.await
+    });
+    assert_found(
+        of_session,
+        &["orphan: 1 task", "the task that spawned it has ended"],
+    );
+}
+
+#[test]
+fn tickers_idle_workers_and_long_timeouts_are_not_orphans() {
+    let test = server(async |stream| {
+        let (sender, mut jobs) = mpsc::channel::<()>(1);
+        tokio::spawn(async move { while jobs.recv().await.is_some() {} });
+        std::mem::forget(sender);
+        drop(stream);
+    });
+    let background = async || {
+        let start = tokio::spawn(async { drop([tokio::spawn(tick()), tokio::spawn(tick())]) });
+        start.await.unwrap();
+        pending::<()>().await;
+    };
+    test.host("other", background).check_tasks().run_programs();
+
+    let with_timeout = server(async |mut stream| {
+        stream.read_u8().await.unwrap();
+        sleep(3_600 * SECOND).await;
+    });
+    with_timeout.check_tasks().run_programs();
+}
+
+#[test]
+fn reader_of_a_vanished_peer_is_an_orphan() {
+    let read = async |mut stream: TcpStream| while stream.read_u8().await.is_ok() {};
+    let peer = async || {
+        let _stream = TcpStream::connect("server:80").await;
+        pending::<()>().await;
+    };
+    // Half of all crashes are power failures, which close no connection.
+    let test = server(read)
+        .seeds(0..10)
+        .host("peer", peer)
+        .crash("peer", SECOND / 2..SECOND);
+    assert_found(test, &["its peer has vanished", "data from peer:"]);
+}
+
+#[test]
+fn findings_do_not_fail_a_test_by_default() {
+    let test = server(async |_stream| {
+        tokio::spawn(tick());
+        tokio::spawn(refuse());
+        tokio::spawn(pending::<()>());
+    });
+    test.allow_site("Pending").run_programs();
+}
+
+#[test]
+fn each_site_that_is_not_allowed_gets_one_warning() {
+    let output = Command::new(std::env::current_exe().unwrap())
+        .arg("findings_do_not_fail_a_test_by_default")
+        .output()
+        .unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(text.matches("warning: ").count(), 2, "{text}");
+    assert!(text.contains("seed 0: orphan: 2 tasks"), "{text}");
+    assert!(text.contains("seed 0: swallowed error: "), "{text}");
+}

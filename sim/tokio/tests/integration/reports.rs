@@ -1,0 +1,162 @@
+//! Reports, logs and snapshots show the programs' own events.
+
+use std::io;
+use std::panic::AssertUnwindSafe;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use steadfast_sim::trace::StableTrace;
+use steadfast_sim::{Test, TestError, assert_trace_snapshot, this_test};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+use tracing::{Instrument as _, debug, info, info_span, warn};
+
+use crate::hosts::failure;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn shop() -> io::Result<()> {
+    // A subscriber of the program must not hide its events.
+    let _guard = tracing::subscriber::set_default(tracing::subscriber::NoSubscriber::new());
+    let listener = TcpListener::bind("0.0.0.0:80").await?;
+    let (mut stream, _) = listener.accept().await?;
+    let serve = async {
+        while let Ok(order) = stream.read_u8().await {
+            info!(target: "shop::orders", order, "charged");
+            debug!(target: "shopping", "unrelated");
+        }
+    };
+    serve.instrument(info_span!("session", user = "ada")).await;
+    Ok(())
+}
+
+fn quick() -> Test {
+    this_test().seeds(0..1).shrink(Duration::ZERO)
+}
+
+fn report(test: Test) -> String {
+    failure(AssertUnwindSafe(|| test.run_programs()))
+}
+
+fn log(report: &str, name: &str) -> String {
+    let directory = report
+        .lines()
+        .find_map(|line| line.strip_prefix("  logs: "))
+        .unwrap();
+    std::fs::read_to_string(Path::new(directory).join(name)).unwrap()
+}
+
+#[test]
+fn report_leads_with_the_error_and_selects_events_by_their_type() {
+    let test = quick().host("shop", shop).client("buyer", async || {
+        warn!("an early\nwarning");
+        let mut stream = TcpStream::connect("shop:80").await?;
+        stream.write_all(&[7; 5_000]).await?;
+        timeout(SECOND, stream.read_u8()).await.unwrap_err();
+        Err::<(), TestError>("lost: [1, 2, 80]".into())
+    });
+    let report = report(test.pause("shop", SECOND / 1_000..SECOND / 2));
+
+    assert_eq!(report.lines().nth(1), Some("  buyer: lost: [1, 2, 80]"));
+    let parts = [
+        "buyer WARN an early\\nwarning",
+        "shop node paused",
+        "shop INFO charged order=7, in session{user=\"ada\"}",
+        "elapsed while waiting for data from shop:80",
+        "plan: host shop (n1), client buyer",
+        "0 pause on shop",
+    ];
+    for part in parts {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+    for jargon in ["tokio task", "workload", "stored key"] {
+        assert!(!report.contains(jargon), "{jargon}: {report}");
+    }
+    assert_eq!(
+        log(&report, "shop.log")
+            .matches("INFO shop::orders: charged")
+            .count(),
+        5_000
+    );
+}
+
+#[test]
+fn run_that_aborts_keeps_its_logs() {
+    let report = report(quick().client("buyer", async || -> () {
+        warn!("last words");
+        std::process::abort()
+    }));
+    assert!(report.contains("buyer WARN last words"), "{report}");
+    assert!(log(&report, "buyer.log").contains("last words"));
+}
+
+#[test]
+fn log_whose_argument_hides_the_failure_is_omitted() {
+    static CALLS: AtomicUsize = AtomicUsize::new(0);
+    let report = report(quick().client("buyer", async || {
+        debug!(calls = CALLS.fetch_add(1, Relaxed));
+        warn!("harmless");
+        assert_eq!(CALLS.load(Relaxed), 1);
+    }));
+    assert!(
+        report.contains("WARN harmless") && report.contains("debug logs are omitted"),
+        "{report}"
+    );
+}
+
+#[test]
+fn subscriber_of_the_test_receives_the_events() {
+    static LINES: AtomicUsize = AtomicUsize::new(0);
+    let subscriber = tracing_subscriber::fmt().with_writer(|| {
+        LINES.fetch_add(1, Relaxed);
+        io::sink()
+    });
+    let _guard = tracing::subscriber::set_default(subscriber.finish());
+    let test = quick().seeds(0..2).jobs(2).client("buyer", async || {
+        let before = LINES.load(Relaxed);
+        info!("counted");
+        assert_eq!(LINES.load(Relaxed), before + 1);
+    });
+    test.run_programs();
+}
+
+#[test]
+fn stalled_run_names_the_primitive_that_each_task_waits_for() {
+    let report = report(quick().client("buyer", async || {
+        let lock = tokio::sync::Mutex::new(());
+        let _held = lock.lock().await;
+        drop(lock.lock().await);
+    }));
+    assert!(
+        report.contains("buyer is still waiting for a lock or a permit"),
+        "{report}"
+    );
+}
+
+#[test]
+fn snapshot_selects_logs_by_target() {
+    let test = |target| {
+        let buy = async || {
+            TcpStream::connect("shop:80")
+                .await?
+                .write_all(&[1, 2])
+                .await?;
+            sleep(SECOND).await;
+            io::Result::Ok(())
+        };
+        quick()
+            .host("shop", shop)
+            .client("buyer", buy)
+            .stable(StableTrace::new().logs(target))
+    };
+    assert_trace_snapshot!(test("shop"), seed = 1, @r#"
+    logs
+      on shop
+        INFO charged order=1, in session{user="ada"}
+        INFO charged order=2, in session{user="ada"}
+    "#);
+    let error = failure(|| drop(test("shop::order").event_log(1)));
+    assert!(error.contains("no event has the target"), "{error}");
+}
