@@ -131,6 +131,10 @@ impl FileContent {
         written.map(|range| range.len() as u64).sum()
     }
 
+    pub(super) const fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
     /// Returns whether there are unsynced changes and all of them are appends.
     pub(super) fn has_only_appends(&self) -> bool {
         let is_append = |(change, _): &(Change, Durability)| matches!(change, Change::Append(_));

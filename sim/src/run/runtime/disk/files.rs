@@ -41,6 +41,15 @@ pub enum FileSystem {
     /// What the journal of ext4 gives in practice: changes to directories persist in order, and
     /// syncing a file also makes its name durable.
     Ext4,
+    /// Like [`Ext4`](Self::Ext4), and every change also becomes durable 30 to 35 seconds after
+    /// it was made, as with the default writeback settings of Linux.
+    Ext4Flushing,
+}
+
+impl FileSystem {
+    pub(super) const fn is_journaled(self) -> bool {
+        matches!(self, Self::Ext4 | Self::Ext4Flushing)
+    }
 }
 
 /// Options for opening a file, named as in [`std::fs::OpenOptions`].
@@ -247,6 +256,78 @@ impl SimFiles {
             entries.sort_by_cached_key(|(name, _)| key.with_text(&name.to_string_lossy()).bits());
         }
         Ok(entries)
+    }
+
+    /// Gives a file another name.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as `link(2)` on Linux.
+    #[doc(hidden)]
+    pub async fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let to = absolute(to);
+        let link = |tree: &mut FileTree| tree.hard_link(&absolute(from), &to).map(|()| (0, ()));
+        let call = FileCall::new("link", StorageOperation::Replace);
+        self.perform(call, &to, link).await
+    }
+
+    /// Returns the number of names of a file, unless it has never had several.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hard_links(&self, inode: u64) -> Option<usize> {
+        self.0.with_tree(|tree| tree.hard_links(inode))
+    }
+
+    /// Creates a symbolic link. The other methods treat it as an empty file.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as `symlink(2)` on Linux.
+    #[doc(hidden)]
+    pub async fn symlink(&self, target: &Path, path: &Path) -> io::Result<()> {
+        let path = absolute(path);
+        let link = |tree: &mut FileTree| tree.symlink(target, &path).map(|()| (0, ()));
+        let call = FileCall::new("symlink", StorageOperation::Replace);
+        self.perform(call, &path, link).await
+    }
+
+    /// Returns whether the disk has ever had a symbolic link.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_symlinks(&self) -> bool {
+        self.0.with_tree(|tree| !tree.link_targets.is_empty())
+    }
+
+    /// Returns the target of an inode that is a symbolic link.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn link_target(&self, inode: u64) -> Option<PathBuf> {
+        self.0
+            .with_tree(|tree| tree.link_targets.get(&inode).cloned())
+    }
+
+    /// Makes all changes to the disk durable.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the disk fails, with the effect of a failed [`SimFile::sync`] on each
+    /// changed file.
+    #[doc(hidden)]
+    pub async fn sync_disk(&self) -> io::Result<()> {
+        let point = self.0.with_tree(|tree| tree.begin_disk_sync());
+        self.0.wait_for_transfer(point.len).await;
+        self.0.wait_for_latency(SYNC_TIME, "/", None).await;
+        let finish = |tree: &mut FileTree| Ok((tree.finish_disk_sync(&point), ()));
+        let call = FileCall::new("sync", StorageOperation::Sync);
+        let finished = self.0.on_tree(call, "/", finish);
+        Ok(finished.inspect_err(|_| point.fail())?)
+    }
+
+    /// Announces that a process may now write through its mappings, so that writeback does not
+    /// take those writes for older ones.
+    #[doc(hidden)]
+    pub fn expect_mapped_writes(&self) {
+        self.0.with_tree(|_| ());
     }
 
     /// Returns the inode number and metadata of a path, without faults, latency or a trace

@@ -166,6 +166,7 @@ fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) 
     let key = Key::new(seed, "crash")
         .with(u64::from(node.0))
         .with(u64::from(incarnation));
+    node_state.disk.tree.write_back(now);
     let losses = node_state.disk.crash(torn.then_some(key), model);
     let undone_changes = node_state.disk.take_undone_changes();
     let is_torn = losses.iter().any(|loss| loss.torn);

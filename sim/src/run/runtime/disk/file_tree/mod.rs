@@ -5,6 +5,7 @@ mod entry_log;
 #[cfg(test)]
 mod tests;
 mod undone;
+mod writeback;
 
 use std::ffi::OsString;
 use std::ops::{Bound, Range};
@@ -17,6 +18,7 @@ use steadfast::runtime::FileName;
 
 use self::background::Background;
 use self::entry_log::{Change, EntryLog, Link};
+use self::writeback::Writeback;
 use super::Loss;
 use super::file_content::{FileContent, Survivors, SyncPoint, copy, lost_bytes};
 use super::files::{FileSystem, OpenFlags};
@@ -106,6 +108,12 @@ pub(crate) struct FileTree {
     names: Names,
     log: EntryLog,
     pub(super) background: Background,
+    writeback: Writeback,
+    /// The targets of symbolic links, by inode. Such a link is an empty file to the tree, and
+    /// the caller follows it.
+    pub(super) link_targets: SortedMap<u64, PathBuf>,
+    /// The inodes that have ever had several names.
+    hard_linked: SortedSet<u64>,
     /// The paths that disappeared in a crash and have not been created since.
     undone: SortedSet<PathBuf>,
     /// The last ID of a directory or an open file.
@@ -127,6 +135,9 @@ impl FileTree {
             names: SortedMap::new(),
             log: EntryLog::new(),
             background: Background::new(),
+            writeback: Writeback::new(),
+            link_targets: SortedMap::new(),
+            hard_linked: SortedSet::new(),
             undone: SortedSet::new(),
             last_id: ROOT,
             files: 0,
@@ -141,6 +152,7 @@ impl FileTree {
     pub(super) fn at(&mut self, now: u64, model: SimulationModel) -> &mut Self {
         self.model = model;
         self.background.advance(now);
+        self.write_back(now);
         self
     }
 
@@ -191,6 +203,38 @@ impl FileTree {
             entry.content()?.resize(0);
         }
         Ok(entry)
+    }
+
+    /// Gives a file another name.
+    pub(super) fn hard_link(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
+        let entry = self.find(from)?;
+        self.check_parent(to)?;
+        if self.find(to).is_ok() {
+            return Err(Errno::EEXIST);
+        } else if entry.is_folder() {
+            return Err(Errno::EPERM);
+        }
+        self.hard_linked.insert(entry.inode());
+        self.change(entry, None, Some(to));
+        Ok(())
+    }
+
+    /// Returns the number of names of a file, unless it has never had several.
+    pub(super) fn hard_links(&self, inode: u64) -> Option<usize> {
+        let names = self.names.values().filter(|entry| entry.inode() == inode);
+        self.hard_linked.contains(&inode).then(|| names.count())
+    }
+
+    /// Creates a symbolic link. Its target survives a crash if its name does.
+    pub(super) fn symlink(&mut self, target: &Path, path: &Path) -> Result<(), Errno> {
+        let flags = OpenFlags {
+            write: true,
+            create_new: true,
+            ..OpenFlags::default()
+        };
+        let entry = self.open(path, flags)?;
+        self.link_targets.insert(entry.inode(), target.to_owned());
+        Ok(())
     }
 
     pub(super) fn create_folder(&mut self, path: &Path) -> Result<(), Errno> {
@@ -276,7 +320,7 @@ impl FileTree {
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
         let moved = self.find(from)?;
-        if from == to {
+        if from == to || self.find(to).is_ok_and(|other| other.is(&moved)) {
             return Ok(());
         }
         if is_root(from) || is_root(to) {
@@ -314,7 +358,7 @@ impl FileTree {
 
     /// Starts a sync that covers the changes so far.
     pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
-        let is_journaled_file = self.file_system == FileSystem::Ext4 && !entry.is_folder();
+        let is_journaled_file = self.file_system.is_journaled() && !entry.is_folder();
         TreePoint {
             names: match self.model {
                 SimulationModel::V1 => self.log.end_of(path, entry),
@@ -339,7 +383,7 @@ impl FileTree {
     ) -> u64 {
         match (self.model, entry.folder()) {
             (SimulationModel::V1, _) => self.log.sync_all(point.names),
-            _ if self.file_system == FileSystem::Ext4 => self.log.sync_all(point.names),
+            _ if self.file_system.is_journaled() => self.log.sync_all(point.names),
             (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.names),
             (SimulationModel::V2, None) => {}
         }
@@ -360,6 +404,7 @@ impl FileTree {
     /// Discards unsynced changes, as in a crash. A `torn` key selects changes that survive.
     pub(super) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
         self.background.advance(u64::MAX);
+        self.writeback.waiting.clear();
         let unsynced_files = self.unsynced_files();
         let reorders = self.model >= SimulationModel::V2;
         let survivors = |name: &str| match torn.map(|key| key.with_text(name)) {
@@ -369,7 +414,7 @@ impl FileTree {
             Some(key) => Survivors::Prefix(key),
         };
         let (entries, unsynced) = (survivors("/"), self.log.unsynced());
-        let is_journaled = self.file_system == FileSystem::Ext4;
+        let is_journaled = self.file_system.is_journaled();
         let (names, created) = self.log.crash(|index| match entries {
             Survivors::Nothing => false,
             Survivors::Subset(key) if is_journaled => index < key.below(unsynced + 1),
@@ -419,6 +464,7 @@ impl FileTree {
     pub(super) fn wipe(&mut self) -> bool {
         let any = self.log.wipe() || !self.names.is_empty();
         self.background = Background::new();
+        self.writeback.waiting.clear();
         self.names.clear();
         self.undone.clear();
         any

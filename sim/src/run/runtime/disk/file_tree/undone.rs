@@ -15,7 +15,8 @@ pub(super) fn describe(before: &Names, after: &Names) -> Vec<String> {
     let inode = |names: &Names, path: &Path| names.get(path).map(Entry::inode);
     let is_unchanged = |path: &Path| inode(before, path) == inode(after, path);
     let is_topmost = |path: &Path| !is_unchanged(path) && path.parent().is_some_and(is_unchanged);
-    let (old_paths, new_paths) = (paths_by_inode(after), paths_by_inode(before));
+    let old_paths = changed_paths(after, is_unchanged);
+    let new_paths = changed_paths(before, is_unchanged);
     let mut changes = Vec::new();
     for (path, entry) in before.iter().filter(|(path, _)| is_topmost(path)) {
         let change = match old_paths.get(&entry.inode()) {
@@ -44,7 +45,8 @@ pub(super) fn describe(before: &Names, after: &Names) -> Vec<String> {
     sentences
 }
 
-fn paths_by_inode(names: &Names) -> SortedMap<u64, &PathBuf> {
-    let paths = names.iter().map(|(path, entry)| (entry.inode(), path));
-    paths.collect()
+/// Returns the paths that the crash has affected, by inode. A file can have other names too.
+fn changed_paths(names: &Names, is_unchanged: impl Fn(&Path) -> bool) -> SortedMap<u64, &PathBuf> {
+    let changed = names.iter().filter(|(path, _)| !is_unchanged(path));
+    changed.map(|(path, entry)| (entry.inode(), path)).collect()
 }

@@ -1,0 +1,102 @@
+//! Syncs of a whole disk: on request, and periodically, as by the flusher threads of Linux.
+//!
+//! No task stands in for those threads. Each access to the disk first catches up with them, so
+//! they add no task or trace event.
+
+use std::collections::VecDeque;
+
+use super::{Entry, FileSystem, FileTree, SyncPoint};
+
+/// The default of `vm.dirty_writeback_centisecs`, in nanoseconds.
+const INTERVAL: u64 = 5_000_000_000;
+
+/// The default of `vm.dirty_expire_centisecs`, in nanoseconds.
+const EXPIRY: u64 = 30_000_000_000;
+
+/// The unsynced changes of a disk at one time.
+#[derive(Debug)]
+pub(crate) struct DiskPoint {
+    names: u64,
+    files: Vec<(Entry, SyncPoint)>,
+    /// The number of bytes written.
+    pub(crate) len: u64,
+}
+
+impl DiskPoint {
+    /// Fails the sync. Its data is lost in the next crash unless rewritten.
+    pub(crate) fn fail(&self) {
+        for (entry, point) in &self.files {
+            if let Ok(mut content) = entry.content() {
+                content.fail_sync(*point);
+            }
+        }
+    }
+}
+
+/// The progress of periodic writeback.
+#[derive(Debug)]
+pub(super) struct Writeback {
+    /// The end of the interval in which the disk was last accessed.
+    interval_end: u64,
+    /// The changes of each interval of the last [`EXPIRY`], with the time at which they are due.
+    pub(super) waiting: VecDeque<(u64, DiskPoint)>,
+}
+
+impl Writeback {
+    pub(super) const fn new() -> Self {
+        Self {
+            interval_end: INTERVAL,
+            waiting: VecDeque::new(),
+        }
+    }
+}
+
+impl FileTree {
+    /// Starts a sync that covers all changes to the disk so far.
+    pub(crate) fn begin_disk_sync(&self) -> DiskPoint {
+        let mut files = Vec::new();
+        let mut len = 0;
+        for entry in self.names.values() {
+            if let Ok(mut content) = entry.content() {
+                content.collect_mapped(0..usize::MAX);
+                if content.has_changes() {
+                    files.push((entry.clone(), content.begin_sync()));
+                    len += content.unsynced_len();
+                }
+            }
+        }
+        let names = self.log.end();
+        DiskPoint { names, files, len }
+    }
+
+    /// Completes that sync, and returns the number of bytes made durable.
+    pub(crate) fn finish_disk_sync(&mut self, point: &DiskPoint) -> u64 {
+        self.log.sync_all(point.names);
+        let mut len = 0;
+        for (entry, point) in &point.files {
+            if let Ok(mut content) = entry.content() {
+                len += content.finish_sync(*point);
+            }
+        }
+        len
+    }
+
+    /// Makes the changes durable that have expired at `now`, if the file system does that.
+    pub(crate) fn write_back(&mut self, now: u64) {
+        let end = self.writeback.interval_end;
+        if now < end {
+            return;
+        }
+        self.writeback.interval_end = (now - now % INTERVAL).saturating_add(INTERVAL);
+        if self.file_system != FileSystem::Ext4Flushing {
+            return;
+        }
+        // The disk has not been accessed since `end`.
+        self.background.advance(now);
+        let changes = (end.saturating_add(EXPIRY), self.begin_disk_sync());
+        self.writeback.waiting.push_back(changes);
+        while let Some((_, point)) = self.writeback.waiting.pop_front_if(|(due, _)| *due <= now) {
+            self.finish_disk_sync(&point);
+        }
+    }
+}
