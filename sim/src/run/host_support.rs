@@ -130,6 +130,12 @@ pub fn depend_on(paths: &BTreeSet<PathBuf>) {
     crate::isolation::depend_on(paths);
 }
 
+/// Adds `items` to a list in the report, in case the run fails. The list replaces `{}` in
+/// `sentence`.
+pub fn hint(sentence: &str, items: &[String]) {
+    crate::isolation::hint(sentence, items);
+}
+
 /// Runs `wait`, which blocks while a thread of an operating-system process has its turn.
 pub fn during_turn<T>(wait: impl FnOnce() -> T) -> T {
     IS_PROCESS_RUNNING.store(true, Relaxed);

@@ -49,10 +49,12 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
         remarks.extend(shrink_run(failure, &mut planned));
     }
     failure.monitor.forget_installed_files();
+    failure.monitor.hints.take();
     let replay = AnnotatedRun::replay(failure.scenario, &planned, failure.watchdog);
     if let Err(error) = &replay {
         remarks.push(format!("cannot capture the full trace: {error}"));
     }
+    remarks.extend(failure.monitor.hints.take());
     let replay = replay.as_ref().ok();
     remarks.extend(write_files(failure, &planned, replay));
     let text = failure_text(&planned, replay, &remarks, &failure.command);

@@ -14,6 +14,7 @@
 //! that bypass the interposed functions, such as a raw `getrandom`, and memory addresses.
 
 mod child;
+mod hints;
 mod isolate;
 mod libc_io;
 mod output;
@@ -29,7 +30,7 @@ pub(crate) use isolate::{STACK_BYTES, isolate_watched};
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use libc_io::replace_getaddrinfo;
 pub use real_io::warn_once;
-pub(crate) use real_io::{Monitor, RealIo, depend_on, unmonitored};
+pub(crate) use real_io::{Monitor, RealIo, depend_on, hint, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{relay_with_digest, test_name, with_environment};
 

@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use steadfast::collections::CompactSort;
 
+use super::hints::Hints;
 use super::{call_site, shared_file};
 use crate::run::runtime::{SimRuntime, violate};
 
@@ -71,6 +72,7 @@ pub(crate) struct Monitor {
     warnings: Option<File>,
     /// The paths of the installed files that process hosts have read, each followed by `\0`.
     installed: Option<File>,
+    pub(crate) hints: Hints,
 }
 
 impl Monitor {
@@ -79,6 +81,7 @@ impl Monitor {
             policy,
             warnings: shared_file(),
             installed: shared_file(),
+            hints: Hints::new(),
         })
     }
 
@@ -211,6 +214,11 @@ pub(super) fn permits(function: &str, access: Access<'_>) -> bool {
 /// warned about `topic`.
 pub fn warn_once(topic: &str, text: impl FnOnce() -> String) {
     with_monitor(|monitor| monitor.warn_once(topic, text));
+}
+
+/// Records a possible cause of a failure of the running test.
+pub(crate) fn hint(sentence: &str, items: &[String]) {
+    with_monitor(|monitor| monitor.hints.add(sentence, items));
 }
 
 /// Runs `work`, which uses the real machine on behalf of the simulator, without reporting it.
