@@ -45,6 +45,7 @@ pub struct Process {
     pub(crate) visible: Vec<PathBuf>,
     pub(crate) file_system: Option<FileSystem>,
     pub(crate) cpus: u32,
+    pub(crate) has_minimal_proc: bool,
     /// The error numbers of system calls, by their names.
     pub(crate) failing_calls: BTreeMap<String, i32>,
     pub(crate) spin_limit: Duration,
@@ -83,6 +84,7 @@ impl Process {
             file_system: None,
             // A multi-threaded tokio runtime then has two workers.
             cpus: 2,
+            has_minimal_proc: false,
             failing_calls: BTreeMap::new(),
             spin_limit: SPIN_LIMIT,
             stops_on_interrupt: false,
@@ -113,7 +115,8 @@ impl Process {
     }
 
     /// Provides a file on the simulated disk. Before each start, it is created durably, with
-    /// its parent directories, unless it exists. Relative paths start at `/`.
+    /// its parent directories, unless it exists. Relative paths start at `/`. A file that starts
+    /// with `#!` is executable.
     pub fn file(mut self, path: impl Into<PathBuf>, contents: impl Into<Vec<u8>>) -> Self {
         self.files.insert(path.into(), Some(contents.into()));
         self
@@ -159,6 +162,13 @@ impl Process {
             "a host has 1 to {CPUS_MAX} CPUs, not {count}"
         );
         self.cpus = count;
+        self
+    }
+
+    /// Limits `/proc` to `/proc/self/exe` and `/proc/self/fd/N`, as in release 0.1.3. A program
+    /// that acts on other files there needs this to replay a seed or capsule of that release.
+    pub const fn minimal_proc(mut self) -> Self {
+        self.has_minimal_proc = true;
         self
     }
 

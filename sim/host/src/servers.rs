@@ -63,6 +63,7 @@ pub fn postgres() -> Process {
 /// start first runs `redis-check-aof --fix`, which truncates the file at its first invalid command.
 pub fn redis() -> Process {
     let mut process = Process::command("redis-server")
+        .minimal_proc()
         .directory(DATA)
         .args(["--dir", DATA, "--protected-mode", "no"])
         .args(["--appendonly", "yes", "--appendfsync", "always"]);
@@ -82,6 +83,7 @@ pub fn etcd() -> Process {
 /// its first log file and its database.
 pub fn etcd_member(hosts: &[&str]) -> Process {
     let mut process = Process::command("etcd")
+        .minimal_proc()
         .file_system(FileSystem::Ext4)
         .args(["--data-dir", DATA])
         .args(["--listen-client-urls", "http://0.0.0.0:2379"])

@@ -96,6 +96,55 @@ fn installed_files_are_read_only_and_others_are_hidden() {
 }
 
 #[test]
+fn host_that_a_shell_has_executed_needs_no_signal_handler() {
+    let server = shell("trap exit TERM; exec sleep 1000");
+    script("sleep 1")
+        .process_host("server", server)
+        .run_programs();
+}
+
+#[test]
+fn provided_script_is_executable_and_its_output_is_not_taken_for_dev_null() {
+    let process = shell("/run.sh").file("/run.sh", "#!/bin/sh\necho found | grep found");
+    let log = test().process_client("script", process).event_log(0);
+    assert_contains(&log, &["[script] found"]);
+}
+
+#[test]
+fn program_behind_a_link_sees_its_prefix_and_its_public_configuration() {
+    let checked = relay(|_| {
+        let prefix = tempfile::tempdir().unwrap();
+        let path = |name: &str| prefix.path().join(name);
+        for directory in ["bin", "lib"] {
+            fs::create_dir(path(directory)).unwrap();
+        }
+        for file in ["pyvenv.cfg", "private"] {
+            fs::write(path(file), "").unwrap();
+        }
+        for (target, link) in [
+            ("/bin/sh", "bin/sh"),
+            ("/etc/shells", "lib/public"),
+            ("../private", "lib/private"),
+        ] {
+            std::os::unix::fs::symlink(target, path(link)).unwrap();
+        }
+        let script =
+            "cd ${0%/bin/sh}; cat pyvenv.cfg lib/public; test ! -e private; test ! -e lib/private";
+        let process = Process::command(path("bin/sh")).args(["-ec", script]);
+        test().process_client("script", process).run_programs();
+    });
+    checked.unwrap();
+}
+
+#[test]
+fn minimal_proc_has_only_the_executable_and_the_descriptors() {
+    let process = shell("test -x /proc/self/exe; echo > /dev/stderr; test ! -e /proc/self/stat");
+    test()
+        .process_client("script", process.minimal_proc())
+        .run_programs();
+}
+
+#[test]
 fn replay_reports_installed_files_that_have_changed() {
     let checked = relay(|_| {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -147,13 +196,12 @@ fn forbidden_ptrace_fails_with_the_remedy() {
 #[test]
 fn unsupported_call_names_the_executable_unless_the_test_chooses_its_error() {
     let parts = [
-        "script (ln) called `symlinkat`",
+        "script (timeout) called `kill`",
         "at libc.so",
         "STEADFAST_CORE_DIR",
     ];
-    assert_fails(script("ln -s a b"), &parts);
-    let refused =
-        shell("ln -s a b 2>&1 | grep 'not permitted'").fail_call("symlinkat", libc::EPERM);
+    assert_fails(script("timeout -s STOP 1 sleep 2"), &parts);
+    let refused = shell("kill -STOP $$ 2>&1 | grep 'not permitted'").fail_call("kill", libc::EPERM);
     test().process_client("script", refused).run_programs();
 }
 

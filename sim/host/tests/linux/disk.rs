@@ -12,7 +12,7 @@ use steadfast_sim::fault::{ExtendedFault, Fault};
 use steadfast_sim::files::FileSystem;
 
 use super::calls::raw::{map_shared, sync_first_page};
-use super::{CRASH, Checked, MILLISECOND, SECOND, assert_contains, assert_fails, test_with};
+use super::{CRASH, Checked, MILLISECOND, SECOND, assert_contains, assert_fails, test, test_with};
 
 fn log(fault: impl Into<Fault>, process: Process) -> String {
     test_with(fault.into())
@@ -191,4 +191,58 @@ fn full_disk_fails_only_the_changes_that_need_space() {
         Ok(())
     }
     run(Fault::DiskFull, Process::new(main));
+}
+
+#[test]
+fn links_are_durable_once_their_directory_is_synced() {
+    let script = "test -e kept/hard && { echo $(cat kept/*) $(stat -c %h file) lost/*; exit; }
+        for to in kept lost; do ln file $to/hard; ln -s ../file $to/soft; done
+        echo unsynced >> kept/hard; sync kept; sleep 100";
+    let process = Process::command("sh").args(["-c", script]);
+    let process = process
+        .file("file", "a")
+        .directory("kept")
+        .directory("lost");
+    let parts = ["[server] aa 2 lost/*", "undid the creation of /lost/hard"];
+    assert_contains(&log(CRASH, process), &parts);
+}
+
+#[test]
+fn sync_makes_all_earlier_changes_durable() {
+    for sync in ["sync", "sync -f /tmp"] {
+        let script = format!(
+            "echo found $(cat a/b); mkdir a; echo old > a/b; {sync}; echo new > a/b; sleep 100"
+        );
+        let process = Process::command("sh").args(["-c", &script]);
+        assert_contains(&log(CRASH, process), &["[server] found old"]);
+    }
+}
+
+#[test]
+fn flushing_disk_loses_only_recent_changes() {
+    fn main() -> Checked {
+        let memory = map_shared(Some(&open("mapped")?))?;
+        println!("{:?} {:?}", fs::read("log").ok(), &memory[..2]);
+        let mut log = File::create("log")?;
+        log.write_all(&[1])?;
+        memory[0].store(1, SeqCst);
+        sleep(7 * SECOND);
+        memory[1].store(2, SeqCst);
+        log.write_all(&[2])?;
+        park();
+        Ok(())
+    }
+    let second_start = |file_system| {
+        let process = Process::new(main)
+            .file("mapped", [0; 8_192])
+            .file_system(file_system);
+        let test = test().duration(40 * SECOND).process_host("server", process);
+        let log = test.crash("server", 36 * SECOND..37 * SECOND).event_log(0);
+        log.rsplit("[server] ").next().unwrap().to_owned()
+    };
+    assert_contains(
+        &second_start(FileSystem::Ext4Flushing),
+        &["Some([1]) [1, 0]"],
+    );
+    assert_contains(&second_start(FileSystem::Ext4), &["None [0, 0]"]);
 }

@@ -47,14 +47,35 @@ fn panic_on_any_thread_fails_the_run_unless_it_is_ignored() {
 
 #[test]
 fn unsupported_call_is_named_with_its_caller() {
-    fn create_link() {
-        drop(std::os::unix::fs::symlink("a", "b"));
+    fn suspend_itself() {
+        nix::sys::signal::raise(nix::sys::signal::SIGSTOP).unwrap();
     }
     assert_fails(
-        host(create_link),
-        &["server called `symlink`", "links", "create_link"],
+        host(suspend_itself),
+        &["server called `tgkill`", "job control", "suspend_itself"],
     );
-    assert_fails(host(nix::unistd::sync), &["server called `sync`"]);
+}
+
+#[test]
+fn report_lists_refused_calls_and_hidden_paths_of_a_running_host() {
+    const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    fn main() {
+        nix::sys::memfd::memfd_create("name", nix::sys::memfd::MFdFlags::empty()).unwrap_err();
+        for path in [MANIFEST, "/no/such/file", "/var", "/proc/self/smaps"] {
+            std::fs::metadata(path).unwrap_err();
+        }
+        std::fs::create_dir("/var").unwrap();
+        thread::park();
+    }
+    let test = test().process_host("server", Process::new(main));
+    let parts = [
+        "do not simulate: `memfd_create` (ENOSYS), /proc/self/smaps; ",
+        &format!("hint: server could not see paths that exist on this machine: {MANIFEST}; "),
+    ];
+    assert_fails(
+        test.process_client("client", Process::new(thread::park)),
+        &parts,
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! File descriptors and the open files that they refer to.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::Path;
@@ -10,8 +10,7 @@ use std::task::{Context, Poll, Waker};
 use nix::errno::Errno;
 use nix::libc;
 
-use super::Kernel;
-use super::call::{Call, NOW, Outcome, fail, unsupported};
+use super::call::{Call, NOW, Outcome, fail};
 use super::device::Device;
 use super::directory::Entry;
 use super::epoll::Epoll;
@@ -23,6 +22,7 @@ use super::pipe::{self, Counter, Pipe};
 use super::signal::SignalReader;
 use super::socket::Socket;
 use super::time::Timer;
+use super::{Kernel, hints, interfaces};
 
 /// The limit on the descriptors of a process.
 pub(super) const DESCRIPTORS_MAX: i32 = 65_536;
@@ -30,6 +30,13 @@ pub(super) const DESCRIPTORS_MAX: i32 = 65_536;
 /// The flags of `open` that stay with the open file.
 const STATUS_FLAGS: i32 =
     libc::O_ACCMODE | libc::O_APPEND | libc::O_NONBLOCK | libc::O_SYNC | libc::O_DIRECT;
+
+/// The high byte of the `ioctl` requests for terminals and for sockets.
+const TERMINAL_REQUESTS: u64 = 0x54;
+const SOCKET_REQUESTS: u64 = 0x89;
+
+/// The command with which the C library implements `F_GETOWN`.
+const F_GETOWN_EX: i32 = 16;
 
 /// Something that a descriptor can refer to.
 pub(super) enum Object {
@@ -92,6 +99,9 @@ impl Pollers {
 pub(super) struct Description {
     pub(super) object: Object,
     flags: Cell<i32>,
+    /// The receiver of `SIGIO`, which is only stored.
+    owner: Cell<i32>,
+    inode: OnceCell<u64>,
     /// The position in the bytes of a file, or in the entries of a directory.
     pub(super) offset: Cell<u64>,
     /// The entries of a directory as of the first read.
@@ -107,6 +117,8 @@ impl Description {
         Rc::new(Self {
             object,
             flags: Cell::new(flags & STATUS_FLAGS),
+            owner: Cell::new(0),
+            inode: OnceCell::new(),
             offset: Cell::new(0),
             entries: RefCell::default(),
             users: Cell::new(0),
@@ -129,6 +141,15 @@ impl Description {
             return Some(file.len());
         }
         Some(File::of(self, Errno::EBADF).ok()?.file.status().len)
+    }
+
+    /// Returns the inode of an object without a path. diff does not read two pipes that share one.
+    pub(super) fn anonymous_inode(&self, kernel: &Kernel) -> u64 {
+        *self.inode.get_or_init(|| {
+            let assigned = &kernel.machine.anonymous_inodes;
+            assigned.update(|count| count + 1);
+            assigned.get()
+        })
     }
 
     pub(super) fn has(&self, flags: i32) -> bool {
@@ -234,6 +255,10 @@ impl Descriptors {
         self.0.last_key_value().map_or(0, |(last, _)| last | 63) + 1
     }
 
+    pub(super) fn numbers(&self) -> Vec<i32> {
+        self.0.keys().copied().collect()
+    }
+
     pub(super) fn get(&self, descriptor: i32) -> nix::Result<Rc<Description>> {
         Ok(self.0.get(&descriptor).ok_or(Errno::EBADF)?.0.clone())
     }
@@ -330,6 +355,16 @@ fn close_on_exec(call: Call<'_>, descriptor: i32, new: Option<bool>) -> Outcome 
     Ok((*flag).into())
 }
 
+fn set_asynchronous(call: Call<'_>, description: &Description, is_on: bool) {
+    description.set(libc::O_ASYNC, is_on);
+    if is_on {
+        call.kernel
+            .program
+            .hints
+            .lacks("`SIGIO` (never sent)".to_owned());
+    }
+}
+
 pub(super) async fn fcntl(call: Call<'_>, descriptor: i32, command: i32, argument: u64) -> Outcome {
     let (description, value) = (call.description(descriptor)?, argument as i32);
     match command {
@@ -338,28 +373,49 @@ pub(super) async fn fcntl(call: Call<'_>, descriptor: i32, command: i32, argumen
         libc::F_GETFD => close_on_exec(call, descriptor, None),
         libc::F_SETFD => close_on_exec(call, descriptor, Some(value & 1 != 0)).and(Ok(0)),
         libc::F_GETFL => Ok(description.flags.get().into()),
-        libc::F_SETFL if description.has(libc::O_APPEND) != (value & libc::O_APPEND != 0) => {
-            unsupported("changing `O_APPEND`")
-        }
         libc::F_SETFL => {
-            description.set(libc::O_NONBLOCK, value & libc::O_NONBLOCK != 0);
-            description.set(libc::O_DIRECT, value & libc::O_DIRECT != 0);
+            for flag in [libc::O_APPEND, libc::O_DIRECT, libc::O_NONBLOCK] {
+                description.set(flag, value & flag != 0);
+            }
+            set_asynchronous(call, &description, value & libc::O_ASYNC != 0);
             Ok(0)
         }
-        libc::F_GETPIPE_SZ if matches!(description.object, Object::Pipe(_)) => {
-            Ok(pipe::CAPACITY as i64)
+        libc::F_GETOWN => Ok(description.owner.get().into()),
+        F_GETOWN_EX => {
+            let owner = description.owner.get();
+            // `F_OWNER_PGRP` or `F_OWNER_PID`.
+            let kind = if owner < 0 { 2 } else { 1 };
+            let fields = [kind, owner.unsigned_abs()].map(u32::to_ne_bytes);
+            call.memory.write(argument, fields.as_flattened())?;
+            Ok(0)
         }
+        libc::F_SETOWN => {
+            description.owner.set(value);
+            Ok(0)
+        }
+        libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ
+            if !matches!(description.object, Object::Pipe(_)) =>
+        {
+            fail(Errno::EBADF)
+        }
+        libc::F_SETPIPE_SZ if value as usize > pipe::CAPACITY => {
+            hints::refuse(call, "`F_SETPIPE_SZ` above 64 KiB", Errno::EPERM)
+        }
+        libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ => Ok(pipe::CAPACITY as i64),
         libc::F_GETLK..=libc::F_SETLKW | libc::F_OFD_GETLK..=libc::F_OFD_SETLKW => {
             locks::record_lock(call, &description, command, argument).await
         }
         // As on a kernel without the command.
-        _ => fail(Errno::EINVAL),
+        _ => hints::refuse(call, &format!("`fcntl` {command}"), Errno::EINVAL),
     }
 }
 
 pub(super) fn ioctl(call: Call<'_>, descriptor: i32, request: u64, address: u64) -> Outcome {
     let description = call.description(descriptor)?;
-    match request & u64::from(u32::MAX) {
+    let request = request & u64::from(u32::MAX);
+    let is_socket = matches!(description.object, Object::Socket(_));
+    match request {
+        libc::FIOASYNC => set_asynchronous(call, &description, call.memory.int(address)? != 0),
         libc::FIONBIO => description.set(libc::O_NONBLOCK, call.memory.int(address)? != 0),
         libc::FIOCLEX => drop(close_on_exec(call, descriptor, Some(true))),
         libc::FIONCLEX => drop(close_on_exec(call, descriptor, Some(false))),
@@ -382,8 +438,13 @@ pub(super) fn ioctl(call: Call<'_>, descriptor: i32, request: u64, address: u64)
                 .write(address, &(available as i32).to_ne_bytes())?;
         }
         libc::FICLONE => return fail(Errno::EOPNOTSUPP),
+        _ if is_socket && request >> 8 == SOCKET_REQUESTS => {
+            return interfaces::ioctl(call, request, address);
+        }
+        libc::TIOCOUTQ if is_socket => return hints::refuse(call, "`SIOCOUTQ`", Errno::ENOTTY),
+        _ if request >> 8 & 0xff == TERMINAL_REQUESTS => return fail(Errno::ENOTTY),
         // As for a device without the request.
-        _ => return fail(Errno::ENOTTY),
+        _ => return hints::refuse(call, &format!("`ioctl` {request:#x}"), Errno::ENOTTY),
     }
     Ok(0)
 }

@@ -30,11 +30,9 @@ pub(super) enum Device {
 impl Device {
     pub(super) fn at(path: &Path) -> Option<Self> {
         Some(match path.strip_prefix("/dev").ok()?.to_str()? {
-            "null" | "stdin" => Self::Null,
+            "null" => Self::Null,
             "zero" => Self::Zero,
             "random" | "urandom" => Self::Random,
-            "stdout" => Self::Output,
-            "stderr" => Self::Errors,
             _ => return None,
         })
     }

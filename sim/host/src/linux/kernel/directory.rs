@@ -5,10 +5,10 @@ use std::path::Path;
 
 use nix::errno::Errno;
 
-use super::Kernel;
 use super::call::{Call, Outcome, fail};
 use super::descriptor::Object;
 use super::metadata::Metadata;
+use super::{Kernel, procfs};
 
 /// The length of the fields before the name in a `dirent64`.
 const HEADER: usize = 19;
@@ -26,6 +26,7 @@ async fn entries(kernel: &Kernel, path: &Path, is_on_disk: bool) -> Outcome<Vec<
     let files = kernel.runtime.files();
     let mut names: Vec<OsString> = vec![".".into(), "..".into()];
     let mut installed = kernel.program.image.list(path);
+    installed.extend(procfs::list(kernel, path));
     if is_on_disk {
         for (name, _) in files.list_unordered(path).await? {
             installed.remove(&name);

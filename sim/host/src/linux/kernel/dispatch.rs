@@ -6,8 +6,8 @@ use nix::libc::{self, AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, F_OK};
 use super::call::{Call, Failure, Outcome, Request, fail, unsupported};
 use super::paths::At;
 use super::{
-    Exit, descriptor, directory, epoll, family, file, futex, identity, inotify, io, locks, mapping,
-    metadata, options, paths, pipe, report, signal, socket, thread, time,
+    Exit, descriptor, directory, epoll, execution, family, file, futex, identity, inotify, io,
+    links, locks, mapping, metadata, options, paths, pipe, report, signal, socket, thread, time,
 };
 use crate::platform::linked::request;
 use crate::platform::memory::Buffers;
@@ -34,6 +34,7 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_pwrite64 => io::write(call, fd, Buffers::one(b, c), Some(d)).await,
         libc::SYS_writev => io::write(call, fd, memory.buffers(b, c)?, None).await,
         libc::SYS_pwritev => io::write(call, fd, memory.buffers(b, c)?, Some(d)).await,
+        libc::SYS_sendfile => io::sendfile(call, arguments).await,
         libc::SYS_recvfrom => io::recvfrom(call, arguments).await,
         libc::SYS_sendto => io::sendto(call, arguments).await,
         libc::SYS_recvmsg => io::recvmsg(call, a, b, c).await,
@@ -96,6 +97,8 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         // Open files
         libc::SYS_lseek => file::seek(call, fd, b as i64, c as i32).await,
         libc::SYS_fsync | libc::SYS_fdatasync => file::sync(call, fd).await,
+        libc::SYS_sync => file::sync_disk(call, None).await,
+        libc::SYS_syncfs => file::sync_disk(call, Some(fd)).await,
         libc::SYS_ftruncate => file::truncate(call, fd, b as i64).await,
         libc::SYS_fallocate => file::allocate(call, fd, b as i32, c as i64, d as i64).await,
         libc::SYS_getdents64 => directory::list(call, fd, b, c as u32).await,
@@ -120,8 +123,14 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_rename => paths::rename(call, At::cwd(a), At::cwd(b), 0).await,
         libc::SYS_renameat => paths::rename(call, At(fd, b), At(c as i32, d), 0).await,
         libc::SYS_renameat2 => paths::rename(call, At(fd, b), At(c as i32, d), e as u32).await,
-        libc::SYS_readlink => paths::read_link(call, At::cwd(a), b, c).await,
-        libc::SYS_readlinkat => paths::read_link(call, At(fd, b), c, d).await,
+        libc::SYS_link => links::link(call, At::cwd(a), At::cwd(b), 0).await,
+        libc::SYS_linkat => links::link(call, At(fd, b), At(c as i32, d), e as i32).await,
+        libc::SYS_symlink => links::symlink(call, a, At::cwd(b)).await,
+        libc::SYS_symlinkat => links::symlink(call, a, At(b as i32, c)).await,
+        libc::SYS_mknod => links::create_node(call, At::cwd(a), b as u32).await,
+        libc::SYS_mknodat => links::create_node(call, At(fd, b), c as u32).await,
+        libc::SYS_readlink => links::read(call, At::cwd(a), b, c).await,
+        libc::SYS_readlinkat => links::read(call, At(fd, b), c, d).await,
         libc::SYS_chdir => paths::change_directory(call, At::cwd(a)).await,
         libc::SYS_fchdir => paths::change_to_open_directory(call, fd),
         libc::SYS_getcwd => paths::current_directory(call, a, b),
@@ -135,11 +144,12 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_access => metadata::access(call, At::cwd(a), b as i32, 0).await,
         libc::SYS_faccessat => metadata::access(call, At(fd, b), c as i32, 0).await,
         libc::SYS_faccessat2 => metadata::access(call, At(fd, b), c as i32, d as i32).await,
-        libc::SYS_chown | libc::SYS_lchown => metadata::access(call, At::cwd(a), F_OK, 0).await,
+        libc::SYS_chown => metadata::access(call, At::cwd(a), F_OK, 0).await,
+        libc::SYS_lchown => metadata::access(call, At::cwd(a), F_OK, AT_SYMLINK_NOFOLLOW).await,
         libc::SYS_fchownat => metadata::access(call, At(fd, b), F_OK, e as i32).await,
         libc::SYS_chmod => metadata::set_mode(call, At::cwd(a), 0, b as u32).await,
         libc::SYS_fchmodat => metadata::set_mode(call, At(fd, b), 0, c as u32).await,
-        libc::SYS_utimensat => metadata::set_times(call, At(fd, b), c).await,
+        libc::SYS_utimensat => metadata::set_times(call, At(fd, b), c, d as i32).await,
         libc::SYS_umask => Ok(kernel.umask.replace(a as u32 & 0o777).into()),
         libc::SYS_inotify_init => inotify::create(call, 0),
         libc::SYS_inotify_init1 => inotify::create(call, fd),
@@ -174,7 +184,7 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_clone => family::clone(call, arguments).await,
         libc::SYS_fork => family::clone(call, [0; 6]).await,
         libc::SYS_vfork => family::clone(call, [(libc::CLONE_VM | libc::CLONE_VFORK) as u64, 0, 0, 0, 0, 0]).await,
-        libc::SYS_execve => family::execute(call, a, b, c),
+        libc::SYS_execve => execution::execute(call, a, b, c).await,
         libc::SYS_wait4 => family::wait4(call, arguments).await,
         libc::SYS_waitid => family::waitid(call, arguments).await,
         libc::SYS_setsid => family::start_session(kernel),
@@ -255,7 +265,7 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         | libc::SYS_perf_event_open | libc::SYS_pidfd_getfd | libc::SYS_pidfd_open
         | libc::SYS_pidfd_send_signal | libc::SYS_pkey_alloc | libc::SYS_preadv2
         | libc::SYS_process_madvise | libc::SYS_process_vm_readv | libc::SYS_pwritev2
-        | libc::SYS_rseq | libc::SYS_sched_getattr | libc::SYS_seccomp | libc::SYS_sendfile
+        | libc::SYS_rseq | libc::SYS_sched_getattr | libc::SYS_seccomp
         | libc::SYS_set_mempolicy | libc::SYS_timer_create | libc::SYS_userfaultfd => fail(Errno::ENOSYS),
 
         // Calls that need a privilege, or a feature of the file system
@@ -265,7 +275,6 @@ pub(super) async fn dispatch(call: Call<'_>, request: Request) -> Outcome {
         libc::SYS_splice => fail(Errno::EINVAL),
         libc::SYS_setxattr..=libc::SYS_fremovexattr => fail(Errno::EOPNOTSUPP),
 
-        libc::SYS_link | libc::SYS_linkat | libc::SYS_symlink | libc::SYS_symlinkat => unsupported("links"),
         _ => unsupported("this system call"),
     }
 }

@@ -1,4 +1,4 @@
-//! New threads and processes: `clone`, `execve`, `wait4` and process groups.
+//! New threads and processes: `clone`, `wait4` and process groups.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -11,11 +11,9 @@ use nix::unistd::Pid;
 use steadfast_sim::__host::spawn_thread;
 
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
-use super::image::ExecutableFile;
-use super::paths::{At, Place};
 use super::signal::{self, Info};
 use super::thread::{THREADS_MAX, Thread};
-use super::{Exit, Kernel, descriptor, metadata, program, turn};
+use super::{Exit, Kernel, turn};
 use crate::platform::tracer::{Registers, Tracee, start_ticks};
 
 /// The ID of the parent of a first process and of orphans.
@@ -23,9 +21,6 @@ const INIT: i32 = 1;
 
 /// The maximum number of processes on a machine, including those that await their parents.
 const PROCESSES_MAX: usize = 1_000;
-
-/// The maximum number of environment variables. Their addresses must fit in the shared pages.
-const VARIABLES_MAX: usize = 10_000;
 
 /// The flags of `clone` that the real kernel sees. It writes no IDs and suspends no thread.
 const REAL_FLAGS: i32 = libc::CLONE_VM
@@ -50,7 +45,7 @@ pub(super) struct Family {
     /// The signal that it receives when its parent ends, or 0.
     pub(super) death_signal: Cell<i32>,
     /// Whether it is the child of a `vfork` and still uses its parent's memory.
-    is_borrowing: Cell<bool>,
+    pub(super) is_borrowing: Cell<bool>,
 }
 
 impl Family {
@@ -228,86 +223,6 @@ async fn lend_memory(child: &Kernel) {
         Poll::Pending
     })
     .await;
-}
-
-/// Stores the path and the environment for the real `execve`, and returns their addresses. The
-/// environment gains the variables that every process needs.
-fn execution_arguments(
-    call: Call<'_>,
-    file: &ExecutableFile,
-    environment: u64,
-) -> Outcome<[u64; 2]> {
-    let program = &call.kernel.program;
-    let mut missing = program::required_variables(program.image.is_own_executable(&file.path));
-    let mut pointers = Vec::new();
-    while environment != 0
-        && let [pointer @ 1..=u64::MAX] =
-            call.memory.words(environment + 8 * pointers.len() as u64)?
-    {
-        if pointers.len() == VARIABLES_MAX {
-            return fail(Errno::E2BIG);
-        }
-        // A variable that is longer than a path is none of those.
-        let variable = call.memory.string(pointer).unwrap_or_default();
-        let name = variable
-            .as_encoded_bytes()
-            .split(|byte| *byte == b'=')
-            .next();
-        missing.retain(|known, _| Some(known.as_encoded_bytes()) != name);
-        pointers.push(pointer);
-    }
-    let start = program.pages.argument(&[])?;
-    let mut bytes = [file.real.as_os_str().as_encoded_bytes(), &[0]].concat();
-    for (name, value) in missing {
-        pointers.push(start + bytes.len() as u64);
-        bytes.extend(
-            [
-                name.as_encoded_bytes(),
-                b"=",
-                value.as_encoded_bytes(),
-                &[0],
-            ]
-            .concat(),
-        );
-    }
-    let environment = start + bytes.len() as u64;
-    bytes.extend(pointers.into_iter().chain([0]).flat_map(u64::to_ne_bytes));
-    Ok([program.pages.argument(&bytes)?, environment])
-}
-
-pub(super) fn execute(call: Call<'_>, path: u64, arguments: u64, environment: u64) -> Outcome {
-    let Call { kernel, thread, .. } = call;
-    let path = At::cwd(path).resolve(call)?;
-    let file = match Place::of(kernel, &path, true) {
-        Place::Installed(node) => kernel.program.image.executable(&path, &node)?,
-        Place::Absent => return fail(Errno::ENOENT),
-        Place::Device(_) => return fail(Errno::EACCES),
-        Place::Disk => {
-            metadata::check_executable(kernel, &path)?;
-            return unsupported("executing a file on the simulated disk");
-        }
-    };
-    if kernel.threads.borrow().len() > 1 {
-        return unsupported("`execve` in a process with several threads");
-    }
-    let [name, environment] = execution_arguments(call, &file, environment)?;
-    let arguments = [name, arguments, environment, 0, 0, 0];
-    thread.tracee.call(libc::SYS_execve, arguments)?;
-    match program::enter(kernel, &thread.tracee, file.path) {
-        Ok(registers) => thread.registers.set(registers),
-        Err(error) => {
-            kernel.fail("every process can be started", &error.to_string());
-            return Err(Failure::Ended);
-        }
-    }
-    thread.exit_word.set(0);
-    thread.robust_list.set(0);
-    signal::reset(call);
-    descriptor::close_for_execution(call);
-    kernel.shares_memory.set(false);
-    kernel.family.is_borrowing.set(false);
-    kernel.pollers.wake();
-    Ok(0)
 }
 
 /// Waits for a child that `target` selects, as in `wait4`. Returns `None` with `WNOHANG` if all

@@ -8,6 +8,7 @@ use steadfast_sim::files::SimFile;
 
 use super::call::{Call, Outcome, fail};
 use super::descriptor::{Description, Object};
+use super::io::Data;
 use super::locks::Holder;
 use super::{metadata, paths};
 use crate::platform::memory::Buffers;
@@ -49,7 +50,7 @@ impl File {
 /// Waits for exclusive use of the file's offset, unless the call has its own. Returns the offset.
 async fn position(
     description: &Description,
-    buffers: &Buffers,
+    data: Data<'_>,
     at: Option<u64>,
 ) -> Outcome<(u64, impl Sized)> {
     let guard = match at {
@@ -57,11 +58,23 @@ async fn position(
         None => Some(description.enter(1).await),
     };
     let offset = at.unwrap_or(description.offset.get());
-    let is_aligned = offset.is_multiple_of(SECTOR) && buffers.is_aligned(SECTOR as usize);
+    let is_aligned = offset.is_multiple_of(SECTOR) && data.is_aligned(SECTOR as usize);
     if (offset as i64) < 0 || description.has(libc::O_DIRECT) && !is_aligned {
         return fail(Errno::EINVAL);
     }
     Ok((offset, guard))
+}
+
+pub(super) async fn read_bytes(
+    description: &Description,
+    offset: u64,
+    max: usize,
+) -> Outcome<Vec<u8>> {
+    if let Object::Installed(file) = &description.object {
+        return file.read_at(offset, max);
+    }
+    let file = File::of(description, Errno::ESPIPE)?;
+    Ok(file.file.read_at(offset, max).await?)
 }
 
 pub(super) async fn read(
@@ -70,13 +83,8 @@ pub(super) async fn read(
     buffers: &Buffers,
     at: Option<u64>,
 ) -> Outcome {
-    let (offset, _guard) = position(description, buffers, at).await?;
-    let bytes = if let Object::Installed(file) = &description.object {
-        file.read_at(offset, buffers.len())?
-    } else {
-        let file = File::of(description, Errno::ESPIPE)?;
-        file.file.read_at(offset, buffers.len()).await?
-    };
+    let (offset, _guard) = position(description, Data::Process(buffers), at).await?;
+    let bytes = read_bytes(description, offset, buffers.len()).await?;
     call.memory.scatter(buffers, 0, &bytes)?;
     if at.is_none() {
         description.offset.set(offset + bytes.len() as u64);
@@ -87,15 +95,20 @@ pub(super) async fn read(
 pub(super) async fn write(
     call: Call<'_>,
     description: &Description,
-    buffers: &Buffers,
+    data: Data<'_>,
     at: Option<u64>,
 ) -> Outcome {
     let file = File::of(description, Errno::ESPIPE)?;
-    let (offset, _guard) = position(description, buffers, at).await?;
-    let bytes = call.memory.gather(buffers, 0, usize::MAX)?;
+    let (offset, _guard) = position(description, data, at).await?;
+    let bytes = data.part(call, 0, usize::MAX)?;
     if bytes.is_empty() {
         return Ok(0);
     }
+    let offset = if description.has(libc::O_APPEND) {
+        file.file.status().len
+    } else {
+        offset
+    };
     let end = file.file.write_at(offset, &bytes).await?;
     file.note_modified(call);
     if at.is_none() {
@@ -141,6 +154,17 @@ pub(super) async fn sync(call: Call<'_>, descriptor: i32) -> Outcome {
         opened.file.sync().await?;
     }
     Ok(0)
+}
+
+/// Implements `sync`, which cannot fail, and with a descriptor `syncfs`.
+pub(super) async fn sync_disk(call: Call<'_>, descriptor: Option<i32>) -> Outcome {
+    if let Some(descriptor) = descriptor {
+        call.description(descriptor)?;
+    }
+    match call.kernel.runtime.files().sync_disk().await {
+        Err(error) if descriptor.is_some() => Err(error.into()),
+        Ok(()) | Err(_) => Ok(0),
+    }
 }
 
 pub(super) async fn truncate(call: Call<'_>, descriptor: i32, len: i64) -> Outcome {

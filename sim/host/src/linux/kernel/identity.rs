@@ -13,7 +13,9 @@ use crate::platform::tracer::STACK_LIMIT;
 /// The user and group ID of every process.
 pub(super) const USER: u32 = 1_000;
 
-const MEMORY: u64 = 8 << 30;
+pub(super) const MEMORY: u64 = 8 << 30;
+
+pub(super) const RELEASE: &str = "6.1.0";
 
 /// Writes the output of a call that returns 0.
 pub(super) fn output(call: Call<'_>, address: u64, bytes: &[u8]) -> Outcome {
@@ -26,7 +28,7 @@ pub(super) fn uname(call: Call<'_>, address: u64) -> Outcome {
     let bytes = structure::<utsname>(&[
         (offset_of!(utsname, sysname), b"Linux"),
         (offset_of!(utsname, nodename), &name[..name.len().min(64)]),
-        (offset_of!(utsname, release), b"6.1.0"),
+        (offset_of!(utsname, release), RELEASE.as_bytes()),
         (offset_of!(utsname, version), b"Steadfast"),
         (offset_of!(utsname, machine), b"x86_64"),
     ]);

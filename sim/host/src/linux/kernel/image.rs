@@ -42,8 +42,27 @@ const ROOTS: [&str; 15] = [
     "/usr",
 ];
 
-/// The directories that a program in `PREFIX/bin` can read in `PREFIX`.
-const BESIDE_EXECUTABLE: [&str; 5] = ["bin", "lib", "lib64", "libexec", "share"];
+/// The entries that a program in `PREFIX/bin` or `PREFIX/sbin` can read in `PREFIX`.
+const BESIDE_EXECUTABLE: [&str; 12] = [
+    "bin",
+    "conf",
+    "config",
+    "lib",
+    "lib64",
+    "libexec",
+    "libs",
+    "plugins",
+    "pyvenv.cfg",
+    "release",
+    "sbin",
+    "share",
+];
+
+/// The prefixes that do not belong to one program.
+const SHARED_PREFIXES: [&str; 2] = ["/usr", "/usr/local"];
+
+/// The maximum number of links that are followed from an executable.
+const LINKS_MAX: usize = 8;
 
 const DIRECTORIES: [&str; 2] = ["/dev/shm", "/home/user"];
 
@@ -72,14 +91,42 @@ fn cpu_list(kernel: &Kernel) -> String {
     format!("0-{}\n", kernel.program.process.cpus - 1)
 }
 
-/// Returns the real path of the interpreter that a script names.
+/// Returns the interpreter that a script names.
 fn interpreter(script: &Path) -> Option<PathBuf> {
     let mut start = [0; 256];
     let len = File::open(script).ok()?.read_at(&mut start, 0).ok()?;
     let text = String::from_utf8_lossy(start[..len].strip_prefix(b"#!")?);
-    Path::new(text.split_whitespace().next()?)
-        .canonicalize()
-        .ok()
+    Some(text.split_whitespace().next()?.into())
+}
+
+/// Returns the path that a real link leads to, which can be another link.
+fn next_link(link: &Path) -> Option<PathBuf> {
+    let target = link.parent()?.join(link.read_link().ok()?);
+    Some(
+        target
+            .parent()?
+            .canonicalize()
+            .ok()?
+            .join(target.file_name()?),
+    )
+}
+
+/// Returns whether a real path is configuration that every user can read.
+fn is_public_configuration(real: &Path) -> bool {
+    let is_public = |path: &Path| {
+        path.metadata()
+            .is_ok_and(|status| status.mode() & 0o004 != 0)
+    };
+    real.parent()
+        .is_some_and(|parent| parent.starts_with("/etc"))
+        && real.ancestors().all(is_public)
+}
+
+/// Returns the paths whose ancestors exist only to lead to them.
+fn leaves(roots: &[PathBuf]) -> impl Iterator<Item = &Path> {
+    let generated = GENERATED.iter().map(|(path, _)| *path);
+    let fixed = generated.chain(DIRECTORIES).map(Path::new);
+    fixed.chain(roots.iter().map(PathBuf::as_path))
 }
 
 /// An entry of the image.
@@ -113,7 +160,9 @@ pub(super) struct ExecutableFile {
 
 /// The image of one program.
 pub(super) struct Image {
-    roots: Vec<PathBuf>,
+    roots: RefCell<Vec<PathBuf>>,
+    /// The directories in which the executed programs are installed, such as that of a JDK.
+    prefixes: RefCell<BTreeSet<PathBuf>>,
     /// The executable that the program starts with, as it sees it.
     executable: PathBuf,
     /// Whether that path stands for the test's own executable.
@@ -124,34 +173,66 @@ pub(super) struct Image {
 
 impl Image {
     pub(super) fn new(name: &str, process: &Process, libraries: &[PathBuf]) -> Self {
-        let mut roots: Vec<PathBuf> = ROOTS.map(PathBuf::from).into();
-        roots.extend(libraries.iter().chain(&process.visible).cloned());
-        let executable = match &process.source {
-            Source::Linked(_) => Path::new("/usr/bin").join(name),
-            Source::Command(path) => {
-                let script = path.canonicalize().unwrap_or_else(|_| path.clone());
-                let real = interpreter(&script).unwrap_or_else(|| script.clone());
-                let directory = real.parent().filter(|directory| directory.ends_with("bin"));
-                if let Some(prefix) = directory.and_then(Path::parent) {
-                    roots.extend(BESIDE_EXECUTABLE.map(|name| prefix.join(name)));
-                }
-                roots.extend([path.clone(), real.clone()]);
-                real
-            }
-        };
-        let targets: Vec<PathBuf> = roots.iter().flat_map(|root| root.canonicalize()).collect();
-        roots.retain(|root| root.exists());
-        roots.extend(targets);
-        let image = Self {
-            roots,
-            executable,
+        let mut image = Self {
+            roots: RefCell::default(),
+            prefixes: RefCell::default(),
+            executable: Path::new("/usr/bin").join(name),
             is_linked: matches!(process.source, Source::Linked(_)),
             dependencies: RefCell::default(),
         };
-        if !image.is_linked {
-            image.depend_on(&image.executable);
+        for root in ROOTS
+            .map(PathBuf::from)
+            .iter()
+            .chain(libraries)
+            .chain(&process.visible)
+        {
+            image.reveal(root);
+        }
+        if let Source::Command(path) = &process.source {
+            image.executable = image.reveal_program(path);
         }
         image
+    }
+
+    /// Adds a real file or directory, if it exists, by this name and by its canonical one.
+    fn reveal(&self, path: &Path) {
+        let Ok(real) = path.canonicalize() else {
+            return;
+        };
+        for root in [path.to_owned(), real] {
+            if !self.contains(&root) {
+                self.roots.borrow_mut().push(root);
+            }
+        }
+    }
+
+    /// Adds the files of a program and of its interpreter, and returns the binary that runs. Each
+    /// link on the way counts, because that of a virtual environment has a prefix of its own.
+    fn reveal_program(&self, program: &Path) -> PathBuf {
+        let mut running = program.to_owned();
+        for first in [program.to_owned()].into_iter().chain(interpreter(program)) {
+            running = first.canonicalize().unwrap_or(running);
+            let links = std::iter::successors(Some(first), |link| next_link(link));
+            for path in links.take(LINKS_MAX).chain([running.clone()]) {
+                self.reveal_prefix(&path);
+                self.reveal(&path);
+            }
+        }
+        self.depend_on(&running);
+        running
+    }
+
+    fn reveal_prefix(&self, executable: &Path) {
+        if let Some(directory) = executable.parent()
+            && (directory.ends_with("bin") || directory.ends_with("sbin"))
+            && let Some(prefix) = directory.parent()
+            && prefix != "/"
+            && self.prefixes.borrow_mut().insert(prefix.to_owned())
+        {
+            for name in BESIDE_EXECUTABLE {
+                self.reveal(&prefix.join(name));
+            }
+        }
     }
 
     pub(super) fn first_executable(&self) -> PathBuf {
@@ -167,14 +248,6 @@ impl Image {
         if let Some((_, generate)) = GENERATED.iter().find(|(known, _)| path == *known) {
             return Some(Node::Generated(generate(kernel).into()));
         }
-        if path == OWN_EXECUTABLE {
-            let target = kernel.executable.borrow().path.clone();
-            return if follows {
-                self.find(kernel, &target, true)
-            } else {
-                Some(Node::Link(target))
-            };
-        }
         if self.is_own_executable(path) {
             let status = unmonitored(|| Path::new(OWN_EXECUTABLE).metadata()).ok()?;
             return Some(Node::Real(OWN_EXECUTABLE.into(), status));
@@ -182,18 +255,26 @@ impl Image {
         if self.contains(path) {
             return unmonitored(|| self.find_real(path, follows));
         }
-        let mut leaves = self.leaves();
-        leaves
-            .any(|leaf| leaf.starts_with(path))
-            .then_some(Node::Directory)
+        let roots = self.roots.borrow();
+        let leads_on = leaves(&roots).any(|leaf| leaf.starts_with(path));
+        leads_on.then_some(Node::Directory)
     }
 
     fn find_real(&self, path: &Path, follows: bool) -> Option<Node> {
-        // Links can lead out of the image, for example to private keys.
-        let real = path
-            .canonicalize()
-            .ok()
-            .filter(|real| self.contains(real))?;
+        let real = path.canonicalize().ok()?;
+        // Links can lead out of the image, for example to private keys. But distributions also
+        // move a program's own configuration to `/etc`, and leave a link.
+        if !self.contains(&real) {
+            let prefixes = self.prefixes.borrow();
+            let is_shared = |prefix: &Path| SHARED_PREFIXES.map(Path::new).contains(&prefix);
+            let is_own = prefixes
+                .iter()
+                .any(|prefix| path.starts_with(prefix) && !is_shared(prefix));
+            if !is_own || !is_public_configuration(&real) {
+                return None;
+            }
+            self.reveal(&real);
+        }
         if !follows && let Ok(target) = path.read_link() {
             return Some(Node::Link(target));
         }
@@ -202,14 +283,10 @@ impl Image {
     }
 
     fn contains(&self, path: &Path) -> bool {
-        self.roots.iter().any(|root| path.starts_with(root))
-    }
-
-    /// Returns the paths whose ancestors exist only to lead to them.
-    fn leaves(&self) -> impl Iterator<Item = &Path> {
-        let generated = GENERATED.iter().map(|(path, _)| *path);
-        let fixed = generated.chain(DIRECTORIES).map(Path::new);
-        fixed.chain(self.roots.iter().map(PathBuf::as_path))
+        self.roots
+            .borrow()
+            .iter()
+            .any(|root| path.starts_with(root))
     }
 
     /// Returns the names in a directory.
@@ -222,7 +299,8 @@ impl Image {
         if self.is_linked && path.parent().is_none() {
             return BTreeSet::new();
         }
-        let below = self.leaves().flat_map(|leaf| leaf.strip_prefix(path));
+        let roots = self.roots.borrow();
+        let below = leaves(&roots).flat_map(|leaf| leaf.strip_prefix(path));
         below
             .filter_map(|rest| Some(rest.iter().next()?.to_owned()))
             .collect()
@@ -239,8 +317,7 @@ impl Image {
                 self.depend_on(real);
                 // A script sees the name by which it was executed.
                 let name = if self.contains(path) { path } else { real };
-                let running = unmonitored(|| interpreter(real)).unwrap_or_else(|| real.clone());
-                self.depend_on(&running);
+                let running = unmonitored(|| self.reveal_program(name));
                 Ok(ExecutableFile {
                     real: name.to_owned(),
                     path: running,

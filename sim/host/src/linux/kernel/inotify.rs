@@ -14,7 +14,7 @@ use super::Kernel;
 use super::call::{Call, Outcome, fail};
 use super::descriptor::{Events, Object};
 use super::metadata::Metadata;
-use super::paths::At;
+use super::paths::{At, Follow};
 
 /// The default of `fs.inotify.max_queued_events`.
 const QUEUE_MAX: usize = 16_384;
@@ -139,8 +139,13 @@ pub(super) fn moved(kernel: &Kernel, inode: Option<u64>) {
     notify_all(kernel, inode, libc::IN_MOVE_SELF, 0, OsStr::new(""));
 }
 
+/// Reports that a file has lost a name.
 pub(super) fn removed(kernel: &Kernel, inode: Option<u64>) {
-    notify_all(kernel, inode, libc::IN_DELETE_SELF, 0, OsStr::new(""));
+    let event = match inode.and_then(|inode| kernel.runtime.files().hard_links(inode)) {
+        Some(1..) => libc::IN_ATTRIB,
+        Some(0) | None => libc::IN_DELETE_SELF,
+    };
+    notify_all(kernel, inode, event, 0, OsStr::new(""));
 }
 
 pub(super) fn create(call: Call<'_>, flags: i32) -> Outcome {
@@ -160,7 +165,9 @@ fn instance(call: Call<'_>, descriptor: i32) -> nix::Result<Rc<Watcher>> {
 
 pub(super) fn add_watch(call: Call<'_>, descriptor: i32, path: u64, mask: u32) -> Outcome {
     let watcher = instance(call, descriptor)?;
-    let file = Metadata::peek(call.kernel, &At::cwd(path).resolve(call)?, true);
+    let follows = mask & libc::IN_DONT_FOLLOW == 0;
+    let path = At::cwd(path).resolve(call, Follow::when(follows))?;
+    let file = Metadata::peek(call.kernel, &path, follows);
     let file = file.ok_or(Errno::ENOENT)?;
     if mask & libc::IN_ONLYDIR != 0 && file.mode & libc::S_IFMT != libc::S_IFDIR {
         return fail(Errno::ENOTDIR);

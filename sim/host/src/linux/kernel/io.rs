@@ -5,15 +5,16 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use nix::errno::Errno;
-use nix::libc::{self, cmsghdr, mmsghdr, msghdr};
+use nix::libc::{self, mmsghdr, msghdr};
 
 use super::address::Address;
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
+use super::control::{self, Passed};
 use super::descriptor::{Description, Object};
 use super::file;
 use super::signal::{self, Info};
 use super::socket::{BLOCKED_MAX, Protocol, Socket};
-use crate::platform::memory::{Buffers, field};
+use crate::platform::memory::Buffers;
 
 /// The maximum number of bytes in one attempt to write to a socket or pipe. It exceeds their
 /// buffers and the size of a datagram.
@@ -28,8 +29,44 @@ const FLAGS: i32 = libc::MSG_CMSG_CLOEXEC
     | libc::MSG_TRUNC
     | libc::MSG_WAITALL;
 
-/// The maximum length of the control messages of a call, as on Linux.
-const CONTROL_MAX: u64 = 20_480;
+/// The data of a write.
+#[derive(Clone, Copy)]
+pub(super) enum Data<'a> {
+    Process(&'a Buffers),
+    /// A part of the input of `sendfile`.
+    Copied(&'a [u8]),
+}
+
+impl Data<'_> {
+    fn len(self) -> usize {
+        match self {
+            Self::Process(buffers) => buffers.len(),
+            Self::Copied(bytes) => bytes.len(),
+        }
+    }
+
+    pub(super) fn is_aligned(self, alignment: usize) -> bool {
+        match self {
+            Self::Process(buffers) => buffers.is_aligned(alignment),
+            Self::Copied(bytes) => bytes.len().is_multiple_of(alignment),
+        }
+    }
+
+    /// Returns up to `max` bytes, after the first `skip`.
+    pub(super) fn part(self, call: Call<'_>, skip: usize, max: usize) -> nix::Result<Vec<u8>> {
+        match self {
+            Self::Process(buffers) => call.memory.gather(buffers, skip, max),
+            Self::Copied(bytes) => Ok(bytes[skip..][..max.min(bytes.len() - skip)].to_vec()),
+        }
+    }
+}
+
+/// The destination of a write to a socket, and the files that it passes.
+#[derive(Default)]
+pub(super) struct Envelope {
+    pub(super) to: Option<Address>,
+    pub(super) passed: Passed,
+}
 
 /// The data of one read.
 #[derive(Default)]
@@ -37,11 +74,15 @@ pub(super) struct Received {
     pub(super) bytes: Vec<u8>,
     /// The sender of a datagram. `bytes` is then the whole datagram, even if it does not fit.
     pub(super) from: Option<Address>,
+    pub(super) passed: Passed,
 }
 
 impl From<Vec<u8>> for Received {
     fn from(bytes: Vec<u8>) -> Self {
-        Self { bytes, from: None }
+        Self {
+            bytes,
+            ..Self::default()
+        }
     }
 }
 
@@ -73,17 +114,64 @@ pub(super) async fn write(
     if !description.is_writable() {
         return fail(Errno::EBADF);
     }
+    write_data(call, &description, Data::Process(&buffers), at).await
+}
+
+async fn write_data(
+    call: Call<'_>,
+    description: &Description,
+    data: Data<'_>,
+    at: Option<u64>,
+) -> Outcome {
     if at.is_some() || description.path().is_some() {
-        return file::write(call, &description, &buffers, at).await;
+        return file::write(call, description, data, at).await;
     }
-    send(call, &description, &buffers, 0, None).await
+    send(call, description, data, 0, Envelope::default()).await
+}
+
+pub(super) async fn sendfile(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
+    let [output, input, position, count, ..] = arguments;
+    let output = call.description(output as i32)?;
+    let input = call.description(input as i32)?;
+    if !input.is_readable() || !output.is_writable() {
+        return fail(Errno::EBADF);
+    }
+    let [start] = match position {
+        0 => [input.offset.get()],
+        _ => call.memory.words(position)?,
+    };
+    if output.has(libc::O_APPEND) || (start as i64) < 0 {
+        return fail(Errno::EINVAL);
+    }
+    let count = count.min(input.len().ok_or(Errno::EINVAL)?.saturating_sub(start));
+    let mut done = 0;
+    while done < count {
+        let max = CHUNK.min((count - done) as usize);
+        let written = match file::read_bytes(&input, start + done, max).await {
+            Ok(bytes) => write_data(call, &output, Data::Copied(&bytes), None).await,
+            Err(failure) => Err(failure.replace(Errno::EISDIR, Errno::EINVAL)),
+        };
+        let written = match written {
+            Err(Failure::Errno(_) | Failure::Restartable) if done > 0 => break,
+            written => written? as u64,
+        };
+        done += written;
+        if written < max as u64 {
+            break;
+        }
+    }
+    if position == 0 {
+        input.offset.set(start + done);
+    }
+    call.memory.write_optional(position, &[start + done])?;
+    Ok(done as i64)
 }
 
 pub(super) async fn recvfrom(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let [descriptor, buffer, len, flags, name, name_len] = arguments;
     let (description, buffers) = (socket(call, descriptor, flags)?, Buffers::one(buffer, len));
-    let (len, datagram) = receive(call, &description, &buffers, flags as i32).await?;
-    let from = datagram.map_or(Address::Unspecified, |(from, _)| from);
+    let (len, last) = receive(call, &description, &buffers, flags as i32).await?;
+    let from = last.from.unwrap_or(Address::Unspecified);
     from.write(call, name, name_len)?;
     Ok(len)
 }
@@ -94,64 +182,60 @@ pub(super) async fn sendto(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let to = (name != 0)
         .then(|| Address::read(call, name, name_len))
         .transpose()?;
+    let buffers = Buffers::one(buffer, len);
+    let envelope = Envelope {
+        to,
+        passed: Passed::new(),
+    };
     send(
         call,
         &description,
-        &Buffers::one(buffer, len),
+        Data::Process(&buffers),
         flags as i32,
-        to,
+        envelope,
     )
     .await
 }
 
 pub(super) async fn recvmsg(call: Call<'_>, descriptor: u64, header: u64, flags: u64) -> Outcome {
     let description = socket(call, descriptor, flags)?;
-    let [name, _, vectors, count] = call.memory.words(header)?;
+    let [name, _, vectors, count, control, room] = call.memory.words(header)?;
     let buffers = call.memory.buffers(vectors, count)?;
-    let (len, datagram) = receive(call, &description, &buffers, flags as i32).await?;
+    let (len, last) = receive(call, &description, &buffers, flags as i32).await?;
     let field = |offset: usize| header + offset as u64;
-    let (from, whole_len) = datagram.unwrap_or((Address::Unspecified, 0));
+    let from = last.from.unwrap_or(Address::Unspecified);
     from.write(call, name, field(offset_of!(msghdr, msg_namelen)))?;
-    let is_truncated = whole_len > buffers.len();
-    let flags = if is_truncated { libc::MSG_TRUNC } else { 0 };
-    // No control messages; the flags follow their length.
+    let room = if control == 0 { 0 } else { room as usize };
+    let (message, has_lost_files) = control::accept(call, last.passed, room, flags as i32);
+    call.memory.write(control, &message)?;
+    let mut flags = if has_lost_files { libc::MSG_CTRUNC } else { 0 };
+    if last.bytes.len() > buffers.len() {
+        flags |= libc::MSG_TRUNC;
+    }
+    // The flags follow the length of the control messages.
     let end = field(offset_of!(msghdr, msg_controllen));
-    call.memory.write_optional(end, &[0, flags as u64])?;
+    call.memory
+        .write_optional(end, &[message.len() as u64, flags as u64])?;
     Ok(len)
 }
 
 pub(super) async fn sendmsg(call: Call<'_>, descriptor: u64, header: u64, flags: u64) -> Outcome {
     let description = socket(call, descriptor, flags)?;
     let [name, name_len, vectors, count, control, control_len] = call.memory.words(header)?;
-    check_control_messages(
-        &call
-            .memory
-            .read(control, control_len.min(CONTROL_MAX) as usize)?,
-    )?;
+    let passed = control::read(call, control, control_len)?;
     let to = (name != 0)
         .then(|| Address::read(call, name, name_len))
         .transpose()?;
     let buffers = call.memory.buffers(vectors, count)?;
-    send(call, &description, &buffers, flags as i32, to).await
-}
-
-/// Accepts the control messages that only mark a datagram or choose its source address.
-fn check_control_messages(mut bytes: &[u8]) -> Outcome<()> {
-    while bytes.len() >= size_of::<cmsghdr>() {
-        let number = |offset| i32::from_ne_bytes(field(bytes, offset));
-        match (
-            number(offset_of!(cmsghdr, cmsg_level)),
-            number(offset_of!(cmsghdr, cmsg_type)),
-        ) {
-            (libc::IPPROTO_IP, libc::IP_PKTINFO | libc::IP_TOS)
-            | (libc::IPPROTO_IPV6, libc::IPV6_PKTINFO | libc::IPV6_TCLASS) => {}
-            (libc::SOL_SOCKET, _) => return unsupported("passing descriptors or credentials"),
-            _ => return fail(Errno::EINVAL),
-        }
-        let len = (number(0) as u32 as usize).max(size_of::<cmsghdr>());
-        bytes = bytes.get(len.next_multiple_of(8)..).unwrap_or_default();
-    }
-    Ok(())
+    let envelope = Envelope { to, passed };
+    send(
+        call,
+        &description,
+        Data::Process(&buffers),
+        flags as i32,
+        envelope,
+    )
+    .await
 }
 
 /// Implements `sendmmsg` and `recvmmsg`, with `transfer` for each message.
@@ -190,14 +274,13 @@ fn socket(call: Call<'_>, descriptor: u64, flags: u64) -> Outcome<Rc<Description
     }
 }
 
-/// Reads from anything but a regular file. Returns the result of the call and, for a datagram,
-/// its sender and length.
+/// Reads from anything but a regular file. Returns the result of the call, and the last part read.
 async fn receive(
     call: Call<'_>,
     description: &Description,
     buffers: &Buffers,
     flags: i32,
-) -> Outcome<(i64, Option<(Address, usize)>)> {
+) -> Outcome<(i64, Received)> {
     let deadline = description.deadline(call.kernel, flags, libc::SO_RCVTIMEO);
     let limit = if deadline.is_none() {
         BLOCKED_MAX
@@ -221,18 +304,23 @@ async fn receive(
                 try_read(call, description, context, max, peeks)
             }
         };
-        let Received { bytes, from } = match call.retry(deadline, attempt).await {
-            Err(_) if done > 0 => return Ok((done as i64, None)),
+        let received = match call.retry(deadline, attempt).await {
+            Err(_) if done > 0 => return Ok((done as i64, Received::default())),
             received => received?,
         };
+        let Received {
+            bytes,
+            from,
+            passed,
+        } = &received;
         let len = bytes.len().min(max);
         call.memory.scatter(buffers, done, &bytes[..len])?;
         done += len;
-        let continues = waits_for_all && from.is_none() && !peeks;
+        let continues = waits_for_all && from.is_none() && passed.is_empty() && !peeks;
         if !continues || len == 0 || len == max {
             let is_whole = flags & libc::MSG_TRUNC != 0 && from.is_some();
             let result = if is_whole { bytes.len() } else { done };
-            return Ok((result as i64, from.map(|from| (from, bytes.len()))));
+            return Ok((result as i64, received));
         }
     }
 }
@@ -258,7 +346,9 @@ fn try_read(
     let bytes = match &description.object {
         Object::Socket(socket) => return socket.read(call.kernel, context, max, peeks),
         Object::Device(device) => return Poll::Ready(Ok(device.read(call.kernel, max).into())),
-        Object::Pipe(pipe) => pipe.read(call.kernel, max, peeks),
+        Object::Pipe(pipe) => pipe
+            .read(call.kernel, max, peeks)
+            .map_ok(|received| received.bytes),
         Object::Watcher(watcher) => watcher.read(max),
         Object::Signals(reader) if max >= 128 => reader.read(call.kernel).map(Ok),
         Object::Counter(counter) if max >= 8 => counter.read().map(number),
@@ -280,16 +370,17 @@ fn try_read(
 async fn send(
     call: Call<'_>,
     description: &Description,
-    buffers: &Buffers,
+    data: Data<'_>,
     flags: i32,
-    to: Option<Address>,
+    mut envelope: Envelope,
 ) -> Outcome {
     let deadline = description.deadline(call.kernel, flags, libc::SO_SNDTIMEO);
     let mut done = 0;
     loop {
-        let bytes = call.memory.gather(buffers, done, CHUNK)?;
-        let attempt =
-            |context: &mut Context<'_>| try_write(call, description, context, &bytes, to.as_ref());
+        let bytes = data.part(call, done, CHUNK)?;
+        let attempt = |context: &mut Context<'_>| {
+            try_write(call, description, context, &bytes, &mut envelope)
+        };
         let written = match call.retry(deadline, attempt).await {
             Err(_) if done > 0 => return Ok(done as i64),
             Err(Failure::Errno(Errno::EPIPE)) if flags & libc::MSG_NOSIGNAL == 0 => {
@@ -301,7 +392,7 @@ async fn send(
         done += written;
         let is_full = written < bytes.len();
         let is_counter = matches!(description.object, Object::Counter(_));
-        if done == buffers.len() || is_counter || (is_full && deadline == Some(NOW)) {
+        if done == data.len() || is_counter || (is_full && deadline == Some(NOW)) {
             return Ok(done as i64);
         }
     }
@@ -312,15 +403,15 @@ fn try_write(
     description: &Description,
     context: &mut Context<'_>,
     bytes: &[u8],
-    to: Option<&Address>,
+    envelope: &mut Envelope,
 ) -> Poll<Outcome<usize>> {
     let written = match &description.object {
-        Object::Socket(socket) => return socket.write(call.kernel, context, bytes, to),
+        Object::Socket(socket) => return socket.write(call.kernel, context, bytes, envelope),
         Object::Device(device) => {
             device.write(call.kernel, bytes);
             return Poll::Ready(Ok(bytes.len()));
         }
-        Object::Pipe(pipe) => pipe.write(call.kernel, bytes),
+        Object::Pipe(pipe) => pipe.write(call.kernel, bytes, &mut envelope.passed),
         Object::Counter(counter) => counter.write(bytes),
         Object::Timer(_)
         | Object::Epoll(_)

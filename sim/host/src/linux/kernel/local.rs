@@ -15,7 +15,7 @@ use super::Kernel;
 use super::call::{Outcome, fail, unsupported};
 use super::descriptor::Events;
 use super::metadata::Metadata;
-use super::paths;
+use super::paths::{self, Follow};
 use super::pipe::Pipe;
 
 /// The bound sockets of a machine.
@@ -55,12 +55,12 @@ pub(super) struct Local {
 }
 
 /// Returns the path in a name, unless it is abstract.
-fn path_of(kernel: &Kernel, name: &[u8]) -> nix::Result<Option<PathBuf>> {
+fn path_of(kernel: &Kernel, name: &[u8], follow: Follow) -> nix::Result<Option<PathBuf>> {
     let path = name
         .split(|byte| *byte == 0)
         .next()
         .filter(|path| !path.is_empty());
-    path.map(|path| paths::normalize(kernel, Path::new(OsStr::from_bytes(path))))
+    path.map(|path| paths::normalize(kernel, Path::new(OsStr::from_bytes(path)), follow))
         .transpose()
 }
 
@@ -123,7 +123,7 @@ impl Local {
         } else if self.backlog.get().is_some() {
             return fail(Errno::EINVAL);
         }
-        let key = if let Some(path) = path_of(kernel, &name)? {
+        let key = if let Some(path) = path_of(kernel, &name, Follow::Never)? {
             let in_use =
                 |failure: super::call::Failure| failure.replace(Errno::EEXIST, Errno::EADDRINUSE);
             paths::prepare_creation(kernel, &path).map_err(in_use)?;
@@ -176,7 +176,7 @@ impl Local {
 
     /// Connects to a listener. It is pending while the backlog is full.
     pub(super) fn connect(&self, kernel: &Kernel, name: &[u8]) -> Poll<Outcome> {
-        let key = match path_of(kernel, name)? {
+        let key = match path_of(kernel, name, Follow::Always)? {
             Some(path) => Name::Inode(
                 Metadata::peek(kernel, &path, true)
                     .ok_or(Errno::ENOENT)?

@@ -1,6 +1,6 @@
 //! The state that the processes on one node share until it crashes or its program ends.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,6 +17,7 @@ use super::local::Names;
 use super::locks::Locks;
 use super::mapping::SharedMemory;
 use super::metadata::Inodes;
+use super::pipe::Fifos;
 use super::tcp::SharedPorts;
 
 /// The base of simulated IDs. It exceeds every real ID.
@@ -55,6 +56,9 @@ pub(super) struct Machine {
     pub(super) ports: SharedPorts,
     pub(super) socket_names: Names,
     pub(super) watchers: Watchers,
+    pub(super) fifos: Fifos,
+    /// The number of inodes that pipes and sockets have been given.
+    pub(super) anonymous_inodes: Cell<u64>,
 }
 
 impl Machine {
@@ -84,6 +88,8 @@ impl Machine {
             ports: SharedPorts::default(),
             socket_names: Names::default(),
             watchers: Watchers::default(),
+            fifos: Fifos::default(),
+            anonymous_inodes: Cell::new(0),
         }
     }
 

@@ -14,18 +14,22 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::call::{Call, Outcome, fail};
 use super::descriptor::{Description, Object};
+use super::device::Device;
+use super::file::File;
 use super::identity::USER;
 use super::image::Node;
-use super::paths::{At, Place};
+use super::paths::{At, Follow, Place};
 use super::time::{self, SECOND, WALL, timespec};
 use super::{Kernel, inotify};
 use crate::platform::memory::structure;
 
 const BLOCK: u64 = 4_096;
 
-/// The device numbers of the simulated disk and of the image.
+/// The device numbers of the simulated disk, the image, `/proc` and `/dev`.
 const DISK: u8 = 1;
 const IMAGE: u8 = 2;
+const PROC: u8 = 3;
+const DEVICES: u8 = 4;
 
 /// The attributes of the files on one disk. Inodes are never reused.
 #[derive(Default)]
@@ -34,7 +38,7 @@ pub(super) struct Inodes(BTreeMap<u64, Attributes>);
 /// The stored attributes of a file. Times are in nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Default)]
 struct Attributes {
-    /// The permissions, and the type of a socket. `None` stands for the usual ones.
+    /// The permissions, and the type of a socket or FIFO. `None` stands for the usual ones.
     mode: Option<u32>,
     created: u64,
     modified: u64,
@@ -67,6 +71,7 @@ pub(super) fn initialize(kernel: &Kernel, path: &Path, mode: u32) -> bool {
 
 /// Records that a process has created a file or directory.
 pub(super) fn created(kernel: &Kernel, path: &Path, mode: u32) {
+    kernel.program.hints.created(path);
     let is_directory = initialize(kernel, path, mode & !kernel.umask.get());
     let kind = if is_directory { libc::IN_ISDIR } else { 0 };
     entry_changed(kernel, path, libc::IN_CREATE | kind, 0);
@@ -96,31 +101,63 @@ pub(super) fn changed(kernel: &Kernel, path: &Path, inode: u64, event: u32) {
     inotify::announce(kernel, path, Some(inode), event, 0);
 }
 
+/// Returns the `S_IF*` constant of a file on the disk, at least if it is not a regular one. This
+/// does not count as a use of the file.
+pub(super) fn special_kind(kernel: &Kernel, path: &Path) -> Option<u32> {
+    let files = kernel.runtime.files();
+    let (inode, _) = files.peek(path)?;
+    if files.link_target(inode).is_some() {
+        return Some(libc::S_IFLNK);
+    }
+    let lasting = kernel.machine.lasting();
+    let inodes = lasting.inodes.get(&kernel.runtime.node().0)?;
+    Some(inodes.0.get(&inode)?.mode? & libc::S_IFMT)
+}
+
 /// The metadata that a process sees.
 pub(super) struct Metadata {
     device: u8,
     pub(super) inode: u64,
     pub(super) mode: u32,
     len: u64,
-    is_linked: bool,
+    links: u32,
     times: Attributes,
 }
 
 impl Metadata {
-    fn special(kind: u32) -> Self {
+    fn special(kind: u32, inode: u64) -> Self {
         Self {
             device: 0,
-            inode: 1,
+            inode,
             mode: kind | 0o666,
             len: 0,
-            is_linked: true,
+            links: 1,
             times: Attributes::default(),
         }
     }
 
+    fn of_device(device: Device) -> Self {
+        // grep prints nothing if its output has the inode of `/dev/null`.
+        Self {
+            device: DEVICES,
+            ..Self::special(libc::S_IFCHR, 1 + device as u64)
+        }
+    }
+
+    fn of_file(kernel: &Kernel, file: &File) -> Self {
+        let mut metadata = Self::on_disk(kernel, file.inode(), file.file.status());
+        if !file.file.is_linked() {
+            metadata.links = 0;
+        }
+        metadata
+    }
+
     fn on_disk(kernel: &Kernel, inode: u64, status: FileStatus) -> Self {
+        let files = kernel.runtime.files();
         let times = update(kernel, inode, |attributes, _| *attributes);
+        let target = files.link_target(inode);
         let mode = match times.mode {
+            _ if target.is_some() => libc::S_IFLNK | 0o777,
             mode if status.is_folder => libc::S_IFDIR | mode.unwrap_or(0o755),
             Some(mode) if mode & libc::S_IFMT != 0 => mode,
             mode => libc::S_IFREG | mode.unwrap_or(0o644),
@@ -129,13 +166,22 @@ impl Metadata {
             device: DISK,
             inode,
             mode,
-            len: if status.is_folder { BLOCK } else { status.len },
-            is_linked: true,
+            len: match target {
+                Some(target) => target.as_os_str().len() as u64,
+                None if status.is_folder => BLOCK,
+                None => status.len,
+            },
+            links: files.hard_links(inode).unwrap_or(1) as u32,
             times,
         }
     }
 
     fn installed(path: &Path, node: &Node) -> Self {
+        let device = if path.starts_with("/proc") {
+            PROC
+        } else {
+            IMAGE
+        };
         let mut times = Attributes::default();
         let (path, mode, len) = match node {
             // Python compares the time with that in its compiled files.
@@ -149,38 +195,39 @@ impl Metadata {
             Node::Directory => (path, libc::S_IFDIR | 0o755, BLOCK),
         };
         Self {
-            device: IMAGE,
+            device,
             // The dynamic loader identifies libraries by their inodes.
             inode: xxh3_64(path.as_os_str().as_encoded_bytes()) >> 8,
             mode,
             len,
-            is_linked: true,
+            links: 1,
             times,
         }
     }
 
     fn of(kernel: &Kernel, description: &Description) -> Self {
         match &description.object {
-            Object::File(file) => Self {
-                is_linked: file.file.is_linked(),
-                ..Self::on_disk(kernel, file.inode(), file.file.status())
-            },
+            Object::File(file) => Self::of_file(kernel, file),
             Object::Installed(file) => Self::installed(&file.path, &file.node),
-            Object::Device(_) => Self::special(libc::S_IFCHR),
-            Object::Pipe(_) => Self::special(libc::S_IFIFO),
-            Object::Socket(_) => Self::special(libc::S_IFSOCK),
+            Object::Device(device) => Self::of_device(*device),
+            Object::Pipe(pipe) => match pipe.file() {
+                Some(file) => Self::of_file(kernel, file),
+                None => Self::special(libc::S_IFIFO, description.anonymous_inode(kernel)),
+            },
+            Object::Socket(_) => Self::special(libc::S_IFSOCK, description.anonymous_inode(kernel)),
             Object::Counter(_)
             | Object::Epoll(_)
             | Object::Signals(_)
             | Object::Timer(_)
-            | Object::Watcher(_) => Self::special(0),
+            | Object::Watcher(_) => Self::special(0, description.anonymous_inode(kernel)),
         }
     }
 
     /// Looks up a normalized path without using the disk.
     pub(super) fn peek(kernel: &Kernel, path: &Path, follows: bool) -> Option<Self> {
         match Place::of(kernel, path, follows) {
-            Place::Device(_) => Some(Self::special(libc::S_IFCHR)),
+            Place::Device(device) => Some(Self::of_device(device)),
+            Place::Open(description) => Some(Self::of(kernel, &description)),
             Place::Installed(node) => Some(Self::installed(path, &node)),
             Place::Absent => None,
             Place::Disk => {
@@ -200,14 +247,16 @@ impl Metadata {
             let path = description.path().map(Path::to_owned);
             return Ok((Self::of(kernel, &description), path.unwrap_or_default()));
         }
+        let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
         let path = if is_empty {
             kernel.directory.borrow().clone()
         } else {
-            at.resolve(call)?
+            at.resolve(call, Follow::when(follows))?
         };
-        let found = Self::peek(kernel, &path, flags & libc::AT_SYMLINK_NOFOLLOW == 0);
+        let found = Self::peek(kernel, &path, follows);
         let uses_disk = match &found {
-            Some(found) => found.device == DISK,
+            // The path can also be that of a descriptor.
+            Some(found) => found.device == DISK && kernel.runtime.files().peek(&path).is_some(),
             None => matches!(Place::of(kernel, &path, false), Place::Disk),
         };
         if uses_disk {
@@ -230,7 +279,7 @@ pub(super) async fn status(call: Call<'_>, at: At, flags: i32, address: u64) -> 
     let bytes = structure::<stat>(&[
         (offset_of!(stat, st_dev), &[file.device]),
         (offset_of!(stat, st_ino), &file.inode.to_ne_bytes()),
-        (offset_of!(stat, st_nlink), &[file.is_linked.into()]),
+        (offset_of!(stat, st_nlink), &file.links.to_ne_bytes()),
         (offset_of!(stat, st_mode), &file.mode.to_ne_bytes()),
         (offset_of!(stat, st_uid), &file.owner().to_ne_bytes()),
         (offset_of!(stat, st_gid), &file.owner().to_ne_bytes()),
@@ -255,7 +304,7 @@ pub(super) async fn extended_status(call: Call<'_>, at: At, flags: i32, address:
         (offset_of!(statx, stx_mask), &mask.to_ne_bytes()),
         (offset_of!(statx, stx_dev_minor), &[file.device]),
         (offset_of!(statx, stx_ino), &file.inode.to_ne_bytes()),
-        (offset_of!(statx, stx_nlink), &[file.is_linked.into()]),
+        (offset_of!(statx, stx_nlink), &file.links.to_ne_bytes()),
         (
             offset_of!(statx, stx_mode),
             &(file.mode as u16).to_ne_bytes(),
@@ -315,7 +364,8 @@ pub(super) async fn file_system(call: Call<'_>, at: At, flags: i32, address: u64
 /// Implements `access`, and with `F_OK` the calls that only need the file to exist.
 pub(super) async fn access(call: Call<'_>, at: At, wanted: i32, flags: i32) -> Outcome {
     let (file, _) = Metadata::at(call, at, flags).await?;
-    let is_read_only = file.device == IMAGE && file.mode & libc::S_IFMT != libc::S_IFDIR;
+    let is_read_only =
+        matches!(file.device, IMAGE | PROC) && file.mode & libc::S_IFMT != libc::S_IFDIR;
     if wanted & libc::W_OK != 0 && is_read_only {
         fail(Errno::EROFS)
     } else if wanted & libc::X_OK != 0 && file.mode & 0o111 == 0 {
@@ -338,7 +388,7 @@ async fn change(
     change: impl FnOnce(&mut Attributes, &Metadata, u64),
 ) -> Outcome {
     let (file, path) = Metadata::at(call, at, flags).await?;
-    if file.device == IMAGE {
+    if matches!(file.device, IMAGE | PROC) {
         return fail(Errno::EROFS);
     } else if file.device == DISK {
         update(call.kernel, file.inode, |attributes, now| {
@@ -357,7 +407,7 @@ pub(super) async fn set_mode(call: Call<'_>, at: At, flags: i32, mode: u32) -> O
 }
 
 /// Implements `utimensat`. The time of the last access is not stored.
-pub(super) async fn set_times(call: Call<'_>, at: At, times: u64) -> Outcome {
+pub(super) async fn set_times(call: Call<'_>, at: At, times: u64, flags: i32) -> Outcome {
     let modified = match times {
         0 => [0, libc::UTIME_NOW as u64],
         _ => call.memory.words(times.wrapping_add(16))?,
@@ -371,5 +421,5 @@ pub(super) async fn set_times(call: Call<'_>, at: At, times: u64) -> Outcome {
                 .saturating_add(modified[1]);
         }
     };
-    change(call, at, libc::AT_EMPTY_PATH, set).await
+    change(call, at, flags | libc::AT_EMPTY_PATH, set).await
 }

@@ -9,19 +9,24 @@
 
 mod address;
 mod call;
+mod control;
 mod descriptor;
 mod device;
 mod directory;
 mod dispatch;
 mod epoll;
+mod execution;
 mod family;
 mod file;
 mod frame;
 mod futex;
+mod hints;
 mod identity;
 mod image;
 mod inotify;
+mod interfaces;
 mod io;
+mod links;
 mod local;
 mod locks;
 mod machine;
@@ -31,6 +36,7 @@ mod netlink;
 mod options;
 mod paths;
 mod pipe;
+mod procfs;
 mod program;
 mod report;
 mod resolver;
@@ -51,7 +57,7 @@ use std::rc::Rc;
 use nix::libc;
 use nix::sys::signal::Signal;
 use steadfast::runtime::{Entropy as _, EntropyStream};
-use steadfast_sim::__host::{is_alive, violate};
+use steadfast_sim::__host::{clocks, is_alive, violate};
 use steadfast_sim::SimRuntime;
 
 use self::descriptor::{DESCRIPTORS_MAX, Descriptors, Pollers};
@@ -114,6 +120,8 @@ struct Kernel {
     shares_memory: Cell<bool>,
     /// The simulated CPU time, in nanoseconds.
     cpu_time: Cell<u64>,
+    /// The monotonic clock's reading at its start.
+    started: u64,
     random: RefCell<EntropyStream>,
     /// The location of the most recent panic.
     panic_place: RefCell<Option<String>>,
@@ -145,6 +153,7 @@ impl Kernel {
             umask: Cell::new(0o022),
             shares_memory: Cell::new(false),
             cpu_time: Cell::new(0),
+            started: clocks(&machine.runtime).0,
             random: RefCell::new(machine.runtime.stream(&format!("process {id}"))),
             panic_place: RefCell::default(),
             exit: Cell::new(None),

@@ -12,6 +12,7 @@ use steadfast_sim::__host::addresses;
 use super::Kernel;
 use super::call::{Outcome, fail};
 use super::descriptor::Events;
+use super::interfaces::{INTERFACES, MTU};
 use crate::platform::memory::field;
 
 const HEADER_LEN: usize = 16;
@@ -103,30 +104,14 @@ fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
 }
 
 fn links() -> [Vec<u8>; 2] {
-    let link = |index: u32, name: &[u8], hardware: u16, flags: i32, address: [u8; 6]| {
-        let flags = (flags | libc::IFF_UP | libc::IFF_RUNNING) as u32;
-        let header = [u32::from(hardware) << 16, index, flags, 0].map(u32::to_ne_bytes);
-        let name = attribute(libc::IFLA_IFNAME, name);
-        let address = attribute(libc::IFLA_ADDRESS, &address);
-        let mtu = attribute(libc::IFLA_MTU, &1_500_u32.to_ne_bytes());
+    INTERFACES.map(|interface| {
+        let hardware = u32::from(interface.hardware) << 16;
+        let header = [hardware, interface.index, interface.flags as u32, 0].map(u32::to_ne_bytes);
+        let name = attribute(libc::IFLA_IFNAME, interface.name);
+        let address = attribute(libc::IFLA_ADDRESS, &interface.hardware_address);
+        let mtu = attribute(libc::IFLA_MTU, &MTU.to_ne_bytes());
         [header.concat(), name, address, mtu].concat()
-    };
-    [
-        link(
-            1,
-            b"lo\0",
-            libc::ARPHRD_LOOPBACK,
-            libc::IFF_LOOPBACK,
-            [0; 6],
-        ),
-        link(
-            2,
-            b"eth0\0",
-            libc::ARPHRD_ETHER,
-            libc::IFF_BROADCAST,
-            [2, 0, 0, 0, 0, 1],
-        ),
-    ]
+    })
 }
 
 fn interface_addresses(own: IpAddr) -> [Vec<u8>; 3] {

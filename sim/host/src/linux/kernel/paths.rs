@@ -1,17 +1,37 @@
 //! The calls that look up, create and remove paths.
 
 use std::path::{Component, Path, PathBuf};
+use std::rc::Rc;
 
 use nix::errno::Errno;
 use nix::libc;
 use steadfast_sim::files::OpenFlags;
 
 use super::call::{Call, Outcome, fail};
-use super::descriptor::{self, Object};
+use super::descriptor::{self, Description, Object};
 use super::device::Device;
 use super::file::{self, File};
 use super::image::{Installed, Node};
-use super::{Kernel, inotify, metadata};
+use super::{Kernel, inotify, links, metadata, pipe, procfs};
+
+/// The maximum number of symbolic links in the resolution of one path, as on Linux.
+const LINKS_MAX: u32 = 40;
+
+/// The treatment of a symbolic link at the end of a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Follow {
+    Always,
+    /// Only if the path ends with a slash.
+    IfSlash,
+    Never,
+}
+
+impl Follow {
+    /// Returns the treatment for a call with a flag such as `AT_SYMLINK_NOFOLLOW`.
+    pub(super) const fn when(follows: bool) -> Self {
+        if follows { Self::Always } else { Self::IfSlash }
+    }
+}
 
 /// A path argument: the descriptor of the directory that it is relative to, and its address.
 #[derive(Debug, Clone, Copy)]
@@ -22,37 +42,57 @@ impl At {
         Self(libc::AT_FDCWD, address)
     }
 
-    /// Returns the absolute path without `.` and `..`.
-    pub(super) fn resolve(self, call: Call<'_>) -> nix::Result<PathBuf> {
+    /// Returns the absolute path without `.`, `..` and links, except for links between installed
+    /// files, which the real kernel resolves.
+    pub(super) fn resolve(self, call: Call<'_>, follow: Follow) -> nix::Result<PathBuf> {
         let path = PathBuf::from(call.memory.string(self.1)?);
         if self.0 == libc::AT_FDCWD || path.is_absolute() {
-            return normalize(call.kernel, &path);
+            return normalize(call.kernel, &path, follow);
         }
         let description = call.description(self.0)?;
         let directory = description.path().ok_or(Errno::ENOTDIR)?;
-        normalize_from(call.kernel, directory.to_owned(), &path)
+        normalize_from(call.kernel, directory.to_owned(), &path, follow, &mut 0)
     }
 }
 
 /// Resolves a path from the working directory.
-pub(super) fn normalize(kernel: &Kernel, path: &Path) -> nix::Result<PathBuf> {
-    normalize_from(kernel, kernel.directory.borrow().clone(), path)
+pub(super) fn normalize(kernel: &Kernel, path: &Path, follow: Follow) -> nix::Result<PathBuf> {
+    let directory = kernel.directory.borrow().clone();
+    normalize_from(kernel, directory, path, follow, &mut 0)
 }
 
-fn normalize_from(kernel: &Kernel, mut whole: PathBuf, path: &Path) -> nix::Result<PathBuf> {
+fn normalize_from(
+    kernel: &Kernel,
+    mut whole: PathBuf,
+    path: &Path,
+    follow: Follow,
+    followed: &mut u32,
+) -> nix::Result<PathBuf> {
     let bytes = path.as_os_str().as_encoded_bytes();
     if bytes.is_empty() {
         return Err(Errno::ENOENT);
     }
-    for component in path.components() {
+    let names_directory = bytes.ends_with(b"/") || bytes.ends_with(b"/.");
+    let mut components = path.components().peekable();
+    while let Some(component) = components.next() {
         if component == Component::ParentDir {
             whole = canonical_directory(kernel, whole)?;
             whole.pop();
         } else if component != Component::CurDir {
             whole.push(component);
         }
+        let is_entered = components.peek().is_some() || names_directory && follow != Follow::Never;
+        if (is_entered || follow == Follow::Always)
+            && let Some(target) = links::target(kernel, &whole, is_entered)
+        {
+            *followed += 1;
+            if *followed > LINKS_MAX {
+                return Err(Errno::ELOOP);
+            }
+            whole.pop();
+            whole = normalize_from(kernel, whole, &target, Follow::Always, followed)?;
+        }
     }
-    let names_directory = bytes.ends_with(b"/") || bytes.ends_with(b"/.");
     if names_directory && canonical_directory(kernel, whole.clone()) == Err(Errno::ENOTDIR) {
         return Err(Errno::ENOTDIR);
     }
@@ -65,6 +105,7 @@ fn canonical_directory(kernel: &Kernel, path: PathBuf) -> nix::Result<PathBuf> {
         Place::Installed(Node::Real(real, status)) if status.is_dir() => Ok(real),
         Place::Installed(Node::Directory) => Ok(path),
         Place::Installed(_) | Place::Device(_) => Err(Errno::ENOTDIR),
+        Place::Open(open) => canonical_directory(kernel, open.path().ok_or(Errno::ENOTDIR)?.into()),
         Place::Absent => Err(Errno::ENOENT),
         Place::Disk => match kernel.runtime.files().peek(&path) {
             Some((_, status)) if status.is_folder => Ok(path),
@@ -78,6 +119,8 @@ fn canonical_directory(kernel: &Kernel, path: PathBuf) -> nix::Result<PathBuf> {
 pub(super) enum Place {
     Device(Device),
     Installed(Node),
+    /// An open file, named by its descriptor as in `/dev/fd/3`.
+    Open(Rc<Description>),
     /// It would be in a directory of the image. Looking for it does not involve the disk.
     Absent,
     /// It is on the simulated disk, or missing there.
@@ -93,6 +136,8 @@ impl Place {
             return Self::Device(device);
         } else if files.peek(path).is_some() {
             return Self::Disk;
+        } else if let Some(place) = procfs::find(kernel, path, follows) {
+            return place;
         } else if let Some(node) = image.find(kernel, path, follows) {
             return Self::Installed(node);
         }
@@ -110,7 +155,8 @@ impl Place {
 /// Prepares the creation of a path on the disk. A parent in the image is created there too.
 pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
     match (Place::of(kernel, path, false), path.parent()) {
-        (Place::Device(_) | Place::Installed(_), _) => fail(Errno::EEXIST),
+        (Place::Device(_) | Place::Installed(_) | Place::Open(_), _) => fail(Errno::EEXIST),
+        (Place::Absent, _) if path.starts_with("/proc") => fail(Errno::ENOENT),
         (Place::Absent, Some(parent)) => {
             canonical_directory(kernel, parent.to_owned())?;
             Ok(kernel.runtime.files().install(parent, None)?)
@@ -122,37 +168,23 @@ pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
 /// Checks that a path can be changed, and returns its inode if it exists.
 pub(super) fn changeable(kernel: &Kernel, path: &Path) -> Outcome<Option<u64>> {
     match Place::of(kernel, path, false) {
-        Place::Device(_) | Place::Installed(_) => fail(Errno::EROFS),
+        Place::Device(_) | Place::Installed(_) | Place::Open(_) => fail(Errno::EROFS),
         Place::Absent => fail(Errno::ENOENT),
         Place::Disk => Ok(kernel.runtime.files().peek(path).map(|(inode, _)| inode)),
     }
 }
 
-/// Returns the descriptor that a path such as `/dev/stdin` or `/dev/fd/3` stands for.
-fn descriptor_at(path: &Path) -> Option<i32> {
-    let name = path.to_str()?;
-    let standard = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
-    if let Some(number) = standard.iter().position(|known| *known == name) {
-        return Some(number as i32);
-    }
-    let number = name
-        .strip_prefix("/dev/fd/")
-        .or(name.strip_prefix("/proc/self/fd/"));
-    number?.parse().ok()
-}
-
 pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outcome {
     let kernel = call.kernel;
-    let path = at.resolve(call)?;
     let has = |flag: i32| flags & flag == flag;
+    let is_exclusive = has(libc::O_CREAT | libc::O_EXCL);
+    let follows = !has(libc::O_NOFOLLOW) && !is_exclusive;
+    let path = at.resolve(call, Follow::when(follows))?;
     if has(libc::O_TMPFILE) {
         return fail(Errno::EOPNOTSUPP);
     }
-    if let Some(descriptor) = descriptor_at(&path) {
-        return descriptor::duplicate(call, descriptor, flags, 0)
-            .map_err(|failure| failure.replace(Errno::EBADF, Errno::ENOENT));
-    }
-    let object = match Place::of(kernel, &path, !has(libc::O_NOFOLLOW)) {
+    let object = match Place::of(kernel, &path, follows) {
+        Place::Open(description) => return descriptor::add(kernel, description, flags, 0),
         Place::Device(device) => Object::Device(device),
         Place::Installed(node) => Object::Installed(Installed::open(kernel, path, node, flags)?),
         Place::Absent if !has(libc::O_CREAT) => return fail(Errno::ENOENT),
@@ -160,7 +192,17 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outco
             prepare_creation(kernel, &path)?;
             Object::File(open_on_disk(kernel, path, flags, mode).await?)
         }
-        Place::Disk => Object::File(open_on_disk(kernel, path, flags, mode).await?),
+        Place::Disk => match metadata::special_kind(kernel, &path) {
+            Some(libc::S_IFLNK) if has(libc::O_DIRECTORY) => return fail(Errno::ENOTDIR),
+            Some(libc::S_IFLNK) if !has(libc::O_PATH) && !is_exclusive => {
+                return fail(Errno::ELOOP);
+            }
+            Some(libc::S_IFIFO) if !has(libc::O_PATH) => {
+                let file = open_on_disk(kernel, path, flags & !libc::O_TRUNC, mode).await?;
+                Object::Pipe(pipe::open_fifo(call, file, flags).await?)
+            }
+            Some(_) | None => Object::File(open_on_disk(kernel, path, flags, mode).await?),
+        },
     };
     call.open(object, flags)
 }
@@ -179,7 +221,7 @@ pub(super) async fn open_on_disk(
         return fail(Errno::ENOTDIR);
     }
     // The description enforces the access mode, because Linux accepts more combinations than
-    // these flags do.
+    // these flags do. It also applies `O_APPEND`, which can change.
     let writes = flags & libc::O_ACCMODE != libc::O_RDONLY;
     let truncates = has(libc::O_TRUNC) && writes;
     let mut how = OpenFlags::default();
@@ -187,10 +229,9 @@ pub(super) async fn open_on_disk(
     how.create = has(libc::O_CREAT) && is_directory.is_none();
     how.create_new = has(libc::O_CREAT | libc::O_EXCL);
     how.write = writes || has(libc::O_CREAT);
-    how.append = has(libc::O_APPEND) && writes;
-    how.truncate = truncates && !how.append;
+    how.truncate = truncates && !has(libc::O_APPEND);
     let file = files.open(&path, how).await?;
-    if truncates && how.append {
+    if truncates && has(libc::O_APPEND) {
         file.set_len(0).await?;
     }
     if how.create {
@@ -208,7 +249,7 @@ pub(super) async fn truncate(call: Call<'_>, at: At, len: i64) -> Outcome {
 }
 
 pub(super) async fn create_directory(call: Call<'_>, at: At, mode: u32) -> Outcome {
-    let path = at.resolve(call)?;
+    let path = at.resolve(call, Follow::IfSlash)?;
     prepare_creation(call.kernel, &path)?;
     call.kernel
         .runtime
@@ -221,7 +262,7 @@ pub(super) async fn create_directory(call: Call<'_>, at: At, mode: u32) -> Outco
 
 pub(super) async fn remove(call: Call<'_>, at: At, flags: i32) -> Outcome {
     let kernel = call.kernel;
-    let path = at.resolve(call)?;
+    let path = at.resolve(call, Follow::Never)?;
     let inode = changeable(kernel, &path)?;
     if flags & libc::AT_REMOVEDIR == 0 {
         kernel.runtime.files().remove_file(&path).await?;
@@ -237,8 +278,8 @@ pub(super) async fn remove(call: Call<'_>, at: At, flags: i32) -> Outcome {
 pub(super) async fn rename(call: Call<'_>, from: At, to: At, flags: u32) -> Outcome {
     let kernel = call.kernel;
     let files = kernel.runtime.files();
-    let from = from.resolve(call)?;
-    let to = to.resolve(call)?;
+    let from = from.resolve(call, Follow::Never)?;
+    let to = to.resolve(call, Follow::Never)?;
     let moved = changeable(kernel, &from)?;
     prepare_creation(kernel, &to)
         .map_err(|failure| failure.replace(Errno::EEXIST, Errno::EROFS))?;
@@ -259,22 +300,9 @@ pub(super) async fn rename(call: Call<'_>, from: At, to: At, flags: u32) -> Outc
     Ok(0)
 }
 
-/// Implements `readlink`. Only the image has links.
-pub(super) async fn read_link(call: Call<'_>, at: At, buffer: u64, room: u64) -> Outcome {
-    let Place::Installed(Node::Link(target)) = Place::of(call.kernel, &at.resolve(call)?, false)
-    else {
-        metadata::access(call, at, libc::F_OK, 0).await?;
-        return fail(Errno::EINVAL);
-    };
-    let target = target.as_os_str().as_encoded_bytes();
-    let len = target.len().min(room as usize);
-    call.memory.write(buffer, &target[..len])?;
-    Ok(len as i64)
-}
-
 pub(super) async fn change_directory(call: Call<'_>, at: At) -> Outcome {
     metadata::access(call, at, libc::F_OK, 0).await?;
-    let path = canonical_directory(call.kernel, at.resolve(call)?)?;
+    let path = canonical_directory(call.kernel, at.resolve(call, Follow::Always)?)?;
     call.kernel.directory.replace(path);
     Ok(0)
 }

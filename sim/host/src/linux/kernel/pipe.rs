@@ -1,8 +1,9 @@
-//! Channels within a machine: pipes, the connections of Unix sockets, and event counters.
+//! Channels within a machine: pipes, FIFOs, the connections of Unix sockets, and event counters.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::rc::Rc;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::rc::{Rc, Weak};
 use std::task::Poll;
 
 use nix::errno::Errno;
@@ -10,10 +11,16 @@ use nix::libc;
 
 use super::Kernel;
 use super::call::{Call, Outcome, fail};
+use super::control::Passed;
 use super::descriptor::{Events, Object};
+use super::file::File;
+use super::io::Received;
 
 /// The capacity of a pipe, in bytes.
 pub(super) const CAPACITY: usize = 64 * 1024;
+
+/// The maximum number of unread writes that pass files, in one direction of a connection.
+const PARCELS_MAX: usize = 1_024;
 
 /// One direction of a pipe or socket pair.
 #[derive(Default)]
@@ -21,6 +28,13 @@ struct Buffer {
     bytes: VecDeque<u8>,
     /// The lengths of the messages in `bytes`, unless it is a stream.
     messages: Option<VecDeque<usize>>,
+    /// The passed files, each with the positions of the data that they accompany.
+    parcels: VecDeque<(Range<usize>, Passed)>,
+    /// The position of the next read. The end of a message takes up one position.
+    position: usize,
+    /// The ends of a FIFO.
+    readers: Ends,
+    writers: Ends,
     writes: u64,
     reads: u64,
     /// Whether either end has been closed or shut down.
@@ -41,10 +55,47 @@ impl Buffer {
     }
 }
 
-/// One end of a pipe, or of a socket pair if it has both directions.
+/// The number of readers or writers of a FIFO.
+#[derive(Default, Clone, Copy)]
+struct Ends {
+    opened: u64,
+    closed: u64,
+}
+
+impl Ends {
+    const fn are_closed(self) -> bool {
+        self.opened == self.closed
+    }
+}
+
+/// The FIFOs of a machine that are open, by inode.
+#[derive(Default)]
+pub(super) struct Fifos(RefCell<BTreeMap<u64, Weak<RefCell<Buffer>>>>);
+
+impl Fifos {
+    fn buffer(&self, inode: u64) -> Rc<RefCell<Buffer>> {
+        let mut buffers = self.0.borrow_mut();
+        buffers.retain(|_, buffer| buffer.strong_count() > 0);
+        let known = buffers.entry(inode).or_default();
+        let buffer = known.upgrade().unwrap_or_default();
+        *known = Rc::downgrade(&buffer);
+        buffer
+    }
+}
+
+/// The state of one end of a FIFO.
+struct Fifo {
+    file: File,
+    /// The numbers of readers and writers that were closed before this end was opened.
+    past_readers: u64,
+    past_writers: u64,
+}
+
+/// One end of a pipe, a FIFO or a socket pair.
 pub(super) struct Pipe {
     input: Option<Rc<RefCell<Buffer>>>,
     output: Option<Rc<RefCell<Buffer>>>,
+    fifo: Option<Fifo>,
 }
 
 impl Pipe {
@@ -56,11 +107,41 @@ impl Pipe {
                 ..Buffer::default()
             })))
         });
-        [(one.clone(), other.clone()), (other, one)].map(|(input, output)| Self { input, output })
+        [(one.clone(), other.clone()), (other, one)].map(|(input, output)| Self {
+            input,
+            output,
+            fifo: None,
+        })
     }
 
     const fn is_socket(&self) -> bool {
-        self.input.is_some() && self.output.is_some()
+        self.input.is_some() && self.output.is_some() && self.fifo.is_none()
+    }
+
+    /// Returns the file of a FIFO.
+    pub(super) fn file(&self) -> Option<&File> {
+        self.fifo.as_ref().map(|fifo| &fifo.file)
+    }
+
+    /// Returns whether the opposite end has been open at any time since this one was opened.
+    fn has_had_peer(&self, buffer: &Buffer) -> bool {
+        self.fifo.as_ref().is_none_or(|fifo| {
+            buffer.readers.opened > fifo.past_readers && buffer.writers.opened > fifo.past_writers
+        })
+    }
+
+    /// Counts this end of a FIFO as opened or closed.
+    fn count(&self, change: fn(&mut Ends)) {
+        if let Some(buffer) = self.input.as_ref().or(self.output.as_ref()) {
+            let mut buffer = buffer.borrow_mut();
+            if self.input.is_some() {
+                change(&mut buffer.readers);
+            }
+            if self.output.is_some() {
+                change(&mut buffer.writers);
+            }
+            buffer.is_closed = buffer.readers.are_closed() || buffer.writers.are_closed();
+        }
     }
 
     pub(super) fn available(&self) -> usize {
@@ -77,9 +158,9 @@ impl Pipe {
                 false => libc::EPOLLHUP,
             };
             events = events.with(libc::EPOLLIN, input.readable().is_some());
-            events = events.with(end, input.is_closed);
+            events = events.with(end, input.is_closed && self.has_had_peer(&input));
             closed += u64::from(input.is_closed);
-            events.input = input.writes;
+            events.input = input.writes + input.writers.opened;
         }
         if let Some(output) = self.output.as_ref().map(|it| it.borrow()) {
             let has_room = output.room() >= libc::PIPE_BUF;
@@ -92,27 +173,47 @@ impl Pipe {
         events.with(libc::EPOLLHUP, closed == 2)
     }
 
-    /// Reads up to `max` bytes of a stream, or a whole message.
-    pub(super) fn read(&self, kernel: &Kernel, max: usize, peeks: bool) -> Poll<Outcome<Vec<u8>>> {
+    /// Reads up to `max` bytes of a stream, or a whole message. A read ends with the first write
+    /// that has passed files.
+    pub(super) fn read(&self, kernel: &Kernel, max: usize, peeks: bool) -> Poll<Outcome<Received>> {
         let mut input = self.input.as_ref().ok_or(Errno::EBADF)?.borrow_mut();
-        let len = match input.readable() {
+        let mut len = match input.readable() {
             None if input.is_closed || max == 0 => 0,
             None => return Poll::Pending,
             Some(len) if input.messages.is_some() => len,
             Some(len) => len.min(max),
         };
+        let terminator = usize::from(input.messages.is_some() && input.readable().is_some());
+        let mut passed = Passed::new();
+        if let Some((range, files)) = input.parcels.front()
+            && range.start < input.position + len + terminator
+        {
+            len = len.min(range.end - input.position);
+            passed.clone_from(files);
+        }
         let bytes: Vec<u8> = input.bytes.iter().take(len).copied().collect();
         if !peeks {
             // Linux notifies the writer of a pipe only if it was full.
             input.reads += u64::from(self.is_socket() || input.room() < libc::PIPE_BUF);
             input.bytes.drain(..len);
+            input.position += len + terminator;
+            input.parcels.pop_front_if(|_| !passed.is_empty());
             input.messages.as_mut().map(VecDeque::pop_front);
             kernel.pollers.wake();
         }
-        Poll::Ready(Ok(bytes))
+        Poll::Ready(Ok(Received {
+            passed,
+            ..bytes.into()
+        }))
     }
 
-    pub(super) fn write(&self, kernel: &Kernel, bytes: &[u8]) -> Poll<Outcome<usize>> {
+    /// Writes as much as fits, and takes the `passed` files along.
+    pub(super) fn write(
+        &self,
+        kernel: &Kernel,
+        bytes: &[u8],
+        passed: &mut Passed,
+    ) -> Poll<Outcome<usize>> {
         let mut output = self.output.as_ref().ok_or(Errno::EBADF)?.borrow_mut();
         // A message and a small write are atomic.
         let needed = match output.messages {
@@ -125,6 +226,15 @@ impl Pipe {
             return Poll::Pending;
         }
         let len = bytes.len().min(output.room());
+        if !passed.is_empty() && needed > 0 {
+            if output.parcels.len() == PARCELS_MAX {
+                return Poll::Ready(fail(Errno::ETOOMANYREFS));
+            }
+            let start = output.position + CAPACITY - output.room();
+            output
+                .parcels
+                .push_back((start..start + len, std::mem::take(passed)));
+        }
         output.bytes.extend(&bytes[..len]);
         if let Some(messages) = &mut output.messages {
             messages.push_back(len);
@@ -144,8 +254,45 @@ impl Pipe {
 
 impl Drop for Pipe {
     fn drop(&mut self) {
+        if self.fifo.is_some() {
+            return self.count(|ends| ends.closed += 1);
+        }
         self.shut_down(true, true);
+        if let Some(input) = &self.input {
+            // One of these files can be the other end, which borrows the buffer as it closes.
+            let unread = std::mem::take(&mut input.borrow_mut().parcels);
+            drop(unread);
+        }
     }
+}
+
+/// Opens an end of the FIFO `file`, and waits for the opposite one unless `flags` prevent that.
+pub(super) async fn open_fifo(call: Call<'_>, file: File, flags: i32) -> Outcome<Pipe> {
+    let buffer = call.kernel.machine.fifos.buffer(file.inode());
+    let Buffer {
+        readers, writers, ..
+    } = *buffer.borrow();
+    let access = flags & libc::O_ACCMODE;
+    let blocks = flags & libc::O_NONBLOCK == 0;
+    if access == libc::O_WRONLY && !blocks && readers.are_closed() {
+        return fail(Errno::ENXIO);
+    }
+    let pipe = Pipe {
+        input: (access != libc::O_WRONLY).then(|| buffer.clone()),
+        output: (access != libc::O_RDONLY).then(|| buffer.clone()),
+        fifo: Some(Fifo {
+            file,
+            past_readers: readers.closed,
+            past_writers: writers.closed,
+        }),
+    };
+    pipe.count(|ends| ends.opened += 1);
+    call.kernel.pollers.wake();
+    if blocks {
+        call.wait_for_files(None, |_| pipe.has_had_peer(&buffer.borrow()).then_some(()))
+            .await?;
+    }
+    Ok(pipe)
 }
 
 pub(super) fn pipe(call: Call<'_>, address: u64, flags: i32) -> Outcome {
@@ -156,7 +303,11 @@ pub(super) fn pipe(call: Call<'_>, address: u64, flags: i32) -> Outcome {
     ];
     for ((input, output, access), offset) in ends.into_iter().zip([0, 4]) {
         let descriptor = call.open(
-            Object::Pipe(Pipe { input, output }),
+            Object::Pipe(Pipe {
+                input,
+                output,
+                fifo: None,
+            }),
             flags & !libc::O_DIRECT | access,
         )? as i32;
         call.memory

@@ -20,6 +20,7 @@ use steadfast_sim::__host::{asked_to_end, unmonitored, violate};
 use steadfast_sim::SimRuntime;
 
 use super::device::Console;
+use super::hints::Hints;
 use super::identity::USER;
 use super::image::{Image, OWN_EXECUTABLE};
 use super::machine::Machine;
@@ -53,6 +54,7 @@ pub(super) struct Program {
     pub(super) process: Arc<Process>,
     pub(super) machine: Rc<Machine>,
     pub(super) image: Image,
+    pub(super) hints: Hints,
     pub(super) pages: Pages,
     pub(super) console: Console,
     /// The last reading of the time stamp counter.
@@ -66,6 +68,8 @@ pub(super) struct Program {
 pub(super) struct Executable {
     /// Its path, as the process sees it.
     pub(super) path: PathBuf,
+    /// The file name by which it was started, which can be that of a link or a script.
+    pub(super) name: OsString,
     /// Whether it is the test's own.
     pub(super) is_linked: bool,
     /// The address of the function that sends a backtrace, once a linked program is loaded.
@@ -82,11 +86,13 @@ impl Executable {
     }
 }
 
-/// Takes control of a process that has just executed `path`, and returns its first registers.
+/// Takes control of a process that has just executed `path` by the name `command`, and returns its
+/// first registers.
 pub(super) fn enter(
     kernel: &Kernel,
     tracee: &Tracee,
     path: PathBuf,
+    command: &Path,
 ) -> Result<Registers, tracer::StartError> {
     let program = &kernel.program;
     let is_linked = program.image.is_own_executable(&path);
@@ -98,6 +104,7 @@ pub(super) fn enter(
     };
     kernel.executable.replace(Executable {
         path,
+        name: command.file_name().unwrap_or_default().to_owned(),
         is_linked,
         ..Executable::default()
     });
@@ -117,6 +124,7 @@ impl Drop for Running {
         }
         program.console.flush(&self.0);
         program.image.report_dependencies();
+        program.hints.report(program);
     }
 }
 
@@ -133,6 +141,7 @@ fn start(
         name,
         machine: Machine::of(runtime),
         image: Image::new(name, &process, &libraries),
+        hints: Hints::default(),
         pages: Pages::new().map_err(StartError::Memory)?,
         console: Console::default(),
         time_stamp: Cell::new(0),
@@ -143,7 +152,16 @@ fn start(
     let kernel = &running.0;
     provide_files(kernel)?;
     let tracee = tracer::spawn(command(&program), &program.pages)?;
-    let registers = enter(kernel, &tracee, program.image.first_executable())?;
+    let started_as = match &program.process.source {
+        Source::Linked(_) => Path::new(name),
+        Source::Command(path) => path,
+    };
+    let registers = enter(
+        kernel,
+        &tracee,
+        program.image.first_executable(),
+        started_as,
+    )?;
     tracer::confine(&tracee, &program.pages)?;
     let thread = Thread::add(kernel, tracee, registers, ThreadSignals::default());
     Ok((running, thread))
@@ -215,8 +233,15 @@ fn provide_files(kernel: &Kernel) -> Result<(), StartError> {
         }
     }
     for (path, contents) in &process.files {
+        let is_script = contents
+            .as_ref()
+            .is_some_and(|bytes| bytes.starts_with(b"#!"));
+        let is_new_script = is_script && files.peek(path).is_none();
         let installed = files.install(path, contents.as_deref());
         installed.map_err(|error| StartError::File(path.clone(), error))?;
+        if is_new_script {
+            metadata::initialize(kernel, path, 0o755);
+        }
     }
     Ok(())
 }
@@ -243,6 +268,24 @@ fn copy(kernel: &Kernel, real: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Requests the exit of a program, and returns the exit that the signal itself would cause.
+fn terminate(kernel: &Kernel) -> Exit {
+    // It may no longer listen, as after the `exec` of a shell.
+    let Some(signal) = signal::termination_signal(kernel) else {
+        kernel.end(Exit::KILLED);
+        return Exit::KILLED;
+    };
+    // A shell waits for its command, which must receive the signal too.
+    let group = kernel.family.group.get();
+    for member in kernel
+        .machine
+        .select(|other| other.family.group.get() == group)
+    {
+        signal::send(&member, Info::of(signal));
+    }
+    Exit::Signal(signal)
+}
+
 /// Runs a program on the current node until its first process exits.
 pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(), String> {
     let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
@@ -256,21 +299,12 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
     let mut main = pin!(turn::run(kernel.clone(), thread));
     let mut request = pin!(asked_to_end(&runtime));
     let mut sent = None;
+    let mut has_listened = false;
     poll_fn(|context| {
-        // The simulator waits for the exit only of a program that listens for the signal.
-        if sent.is_none()
-            && let Some(signal) = signal::termination_signal(kernel)
-            && request.as_mut().poll(context).is_ready()
-        {
-            sent = Some(Exit::Signal(signal));
-            // A shell waits for its command, which must receive the signal too.
-            let group = kernel.family.group.get();
-            for member in kernel
-                .machine
-                .select(|other| other.family.group.get() == group)
-            {
-                signal::send(&member, Info::of(signal));
-            }
+        // The simulator waits for the exit of a program that has ever listened for the signal.
+        has_listened = has_listened || signal::termination_signal(kernel).is_some();
+        if sent.is_none() && has_listened && request.as_mut().poll(context).is_ready() {
+            sent = Some(terminate(kernel));
         }
         main.as_mut().poll(context)
     })

@@ -12,7 +12,7 @@ use super::Kernel;
 use super::address::Address;
 use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
 use super::descriptor::{Description, Events, Object};
-use super::io::Received;
+use super::io::{Envelope, Received};
 use super::local::Local;
 use super::netlink::Netlink;
 use super::options::Options;
@@ -100,9 +100,9 @@ impl Socket {
         max: usize,
         peeks: bool,
     ) -> Poll<Outcome<Received>> {
-        let datagram = |bytes, from| Received {
-            bytes,
+        let datagram = |bytes: Vec<u8>, from| Received {
             from: Some(from),
+            ..Received::from(bytes)
         };
         match &self.protocol {
             Protocol::Tcp(tcp) => tcp.read(kernel, context, max, peeks).map_ok(Received::from),
@@ -113,7 +113,7 @@ impl Socket {
             Protocol::Local(local) => {
                 let read = local.pipe()?.read(kernel, max, peeks);
                 let from = (local.kind != libc::SOCK_STREAM).then_some(Address::Unspecified);
-                read.map_ok(|bytes| Received { bytes, from })
+                read.map_ok(|received| Received { from, ..received })
             }
             Protocol::Netlink(netlink) => netlink
                 .read(peeks)
@@ -126,8 +126,9 @@ impl Socket {
         kernel: &Kernel,
         context: &mut Context<'_>,
         bytes: &[u8],
-        to: Option<&Address>,
+        envelope: &mut Envelope,
     ) -> Poll<Outcome<usize>> {
+        let to = envelope.to.as_ref();
         match (&self.protocol, to) {
             (Protocol::Tcp(tcp), _) => tcp.write(kernel, context, bytes),
             (Protocol::Udp(udp), _) => {
@@ -140,7 +141,7 @@ impl Socket {
             {
                 local.connect(kernel, name).map_ok(|_| 0)
             }
-            (Protocol::Local(local), _) => local.pipe()?.write(kernel, bytes),
+            (Protocol::Local(local), _) => local.pipe()?.write(kernel, bytes, &mut envelope.passed),
             (Protocol::Netlink(netlink), _) => Poll::Ready(netlink.write(kernel, bytes)),
         }
     }

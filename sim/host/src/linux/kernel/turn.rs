@@ -12,11 +12,12 @@ use steadfast::runtime::Clock as _;
 use steadfast_sim::__host::{during_turn, mark_as_thread};
 
 use super::call::{Call, Failure, Outcome, Request};
+use super::descriptor::{Description, Object};
 use super::dispatch::dispatch;
 use super::signal::{self, Completion, Info};
 use super::thread::Thread;
 use super::time::{self, MONOTONIC, WALL};
-use super::{Kernel, frame, report};
+use super::{Kernel, frame, hints, report};
 use crate::platform::linked::request;
 use crate::platform::tracer::{Cycle, READINGS_MAX, Stop};
 use crate::process::Source;
@@ -36,6 +37,16 @@ const TURN_TIME: u64 = 1_000;
 /// The most by which the time stamp counter advances between two readings in a turn. Generators
 /// of jitter entropy refuse a counter that does not vary.
 const JITTER_MAX: u64 = 256;
+
+/// The calls with which libraries read a file that they have opened.
+const READING_CALLS: [i64; 6] = [
+    libc::SYS_close,
+    libc::SYS_fstat,
+    libc::SYS_lseek,
+    libc::SYS_newfstatat,
+    libc::SYS_read,
+    libc::SYS_statx,
+];
 
 /// The reason why a thread's turn has ended.
 pub(super) enum Turn {
@@ -128,6 +139,7 @@ async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<C
             request::DIVERT,
         ]
         .contains(&request.number);
+    let is_free = pace.is_free(call, request);
     let mut polls = 0;
     let mut serving = pin!(dispatch(call, request));
     let outcome = poll_fn(|context| {
@@ -136,7 +148,10 @@ async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<C
     });
     let completion = match outcome.await {
         Ok(result) => Completion::Returned(result),
-        Err(Failure::Errno(error)) => Completion::Returned(-(error as i64)),
+        Err(Failure::Errno(error)) => {
+            hints::observe(call, request, error);
+            Completion::Returned(-(error as i64))
+        }
         Err(Failure::Restartable) => Completion::Interrupted(request.number),
         Err(Failure::Unsupported(feature)) => return report::unsupported(call, request, &feature),
         Err(Failure::Ended) => return Err(Failure::Ended),
@@ -144,7 +159,10 @@ async fn perform(call: Call<'_>, request: Request, pace: &mut Pace) -> Outcome<C
     if call.kernel.has_ended() {
         return Err(Failure::Ended);
     }
-    if !is_private {
+    if is_free {
+        call.thread.cpu_time.update(|time| time - TURN_TIME);
+        call.kernel.cpu_time.update(|time| time - TURN_TIME);
+    } else if !is_private {
         pace.wait(call, request.number, polls > 1).await;
     }
     Ok(completion)
@@ -178,6 +196,9 @@ fn resume(call: Call<'_>) -> Outcome<Turn> {
         clock.store(reading, Relaxed);
     }
     clocks.readings.store(0, Relaxed);
+    if kernel.shares_memory.get() {
+        kernel.runtime.files().expect_mapped_writes();
+    }
     thread.cpu_time.update(|time| time + TURN_TIME);
     kernel.cpu_time.update(|time| time + TURN_TIME);
     let turn = loop {
@@ -238,9 +259,24 @@ struct Pace {
     calls: u32,
     /// The number of pauses since the thread last blocked.
     pauses: u32,
+    /// The number of consecutive [free](Self::is_free) calls.
+    free_calls: u32,
 }
 
 impl Pace {
+    /// Returns whether a call uses an open file of `/proc`, and takes no time. A seed's schedule is
+    /// thus the same whether or not a file that a runtime probes is simulated.
+    fn is_free(&mut self, call: Call<'_>, request: Request) -> bool {
+        let is_in_proc = |description: Rc<Description>| matches!(&description.object, Object::Installed(file) if file.path.starts_with("/proc"));
+        let is_free = READING_CALLS.contains(&request.number)
+            && self.free_calls < BURST
+            && call
+                .description(request.arguments[0] as i32)
+                .is_ok_and(is_in_proc);
+        self.free_calls = if is_free { self.free_calls + 1 } else { 0 };
+        is_free
+    }
+
     /// Lets other tasks run after a call.
     async fn wait(&mut self, call: Call<'_>, number: i64, has_blocked: bool) {
         match self.pause(number, has_blocked) {

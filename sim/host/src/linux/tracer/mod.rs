@@ -31,7 +31,7 @@ use steadfast_sim::__host::unmonitored;
 pub(super) use self::core_file::write_core_file;
 pub(super) use self::cycle::Cycle;
 pub(super) use self::maps::{Mapping, mappings};
-pub(super) use self::pages::{Pages, READINGS_MAX, SIGNAL_RETURN, memory_file};
+pub(super) use self::pages::{ARGUMENT_MAX, Pages, READINGS_MAX, SIGNAL_RETURN, memory_file};
 pub(super) use self::start::{StartError, Startup, confine, prepare, spawn, start_ticks};
 use super::memory::Memory;
 

@@ -17,6 +17,9 @@ pub(super) const DATA: u64 = CODE + 0x1000;
 pub(super) const SCRATCH: u64 = CODE + 0x2000;
 pub(super) const LEN: u64 = 0x2_0000;
 
+/// The maximum length of an [argument](Pages::argument), in bytes.
+pub(in crate::platform) const ARGUMENT_MAX: usize = (CODE + LEN - SCRATCH - 1) as usize;
+
 /// The address of the code that returns from a signal handler.
 pub(in crate::platform) const SIGNAL_RETURN: u64 = CODE + 0x10;
 

@@ -19,14 +19,18 @@ macro_rules! on_both_kernels {
 }
 
 mod datagrams;
+mod fifos;
 mod files;
+mod links;
 mod local;
 mod locks;
 mod processes;
+mod procfs;
 pub(super) mod raw;
 mod readiness;
 mod streams;
 mod threads;
+mod transfers;
 
 use std::io;
 use std::net::{TcpListener, TcpStream};

@@ -1,6 +1,7 @@
 //! Child processes, signals that are waited for, and the properties of a process.
 
 use std::io::{Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, Stdio};
 use std::thread;
@@ -84,5 +85,29 @@ on_both_kernels! {
         let loopback = nix::ifaddrs::getifaddrs()?.filter(|interface| interface.interface_name == "lo");
         let mut addresses = loopback.filter_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip()));
         assert_eq!(addresses.next(), Some([127, 0, 0, 1].into()));
+    }
+
+    fn written_script_runs_with_its_interpreter(directory: &Path) {
+        let run = |name: &str, text: &str| {
+            let path = directory.join(name);
+            std::fs::write(&path, text)?;
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))?;
+            Command::new(path).arg("last").output().map(|output| String::from_utf8(output.stdout).unwrap())
+        };
+        let root = directory.display();
+        assert_eq!(run("inner", "#! /bin/echo  a  b \n")?, format!("a  b {root}/inner last\n"));
+        assert_eq!(run("outer", &format!("#!{root}/inner"))?, format!("a  b {root}/inner {root}/outer last\n"));
+        assert_eq!(errno(run("cycle", &format!("#!{root}/cycle"))), Errno::ELOOP);
+        assert_eq!(errno(run("windows", "#!/bin/sh\r\n")), Errno::ENOENT);
+        for text in ["echo", "#!\n", "\x7fELF"] {
+            assert_eq!(errno(run("invalid", text)), Errno::ENOEXEC);
+        }
+    }
+
+    fn copied_binary_runs(directory: &Path) {
+        let path = directory.canonicalize()?.join("readlink");
+        std::fs::copy("/bin/readlink", &path)?;
+        let output = Command::new(&path).args(["-n", "/proc/self/exe"]).output()?;
+        assert_eq!(output.stdout, path.as_os_str().as_encoded_bytes());
     }
 }

@@ -3,7 +3,7 @@
 #![expect(unsafe_code, reason = "the programs under test call the C library")]
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Seek as _, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::ptr::null_mut;
@@ -291,5 +291,67 @@ on_both_kernels! {
         // SAFETY: the call does not return.
         let child = fork(|| unsafe { libc::syscall(libc::SYS_exit, 9) } as i32)?;
         assert_eq!(waitpid(child, None)?, WaitStatus::Exited(child, 9));
+    }
+
+    fn sendfile_advances_one_offset_by_the_bytes_that_were_sent(directory: &Path) {
+        let text = "0123456".repeat(30_000);
+        fs::write(directory.join("file"), &text)?;
+        let mut file = File::open(directory.join("file"))?;
+        let input = file.as_raw_fd();
+        // SAFETY: the offset is null or valid for writes.
+        let send = |output, offset, len| Errno::result(unsafe { libc::sendfile(output, input, offset, len) });
+        let (client, server) = super::connection()?;
+        let reader = thread::spawn(|| io::read_to_string(server));
+        let mut offset = 3;
+        assert_eq!((send(client.as_raw_fd(), &raw mut offset, 1 << 20)?, offset), (209_997, 210_000));
+        drop(client);
+        assert_eq!(reader.join().unwrap()?, text[3..]);
+        let (_reader, writer) = nix::unistd::pipe2(nix::fcntl::OFlag::O_NONBLOCK)?;
+        let sent = send(writer.as_raw_fd(), null_mut(), 1 << 20)?;
+        assert_eq!(send(writer.as_raw_fd(), null_mut(), 1), Err(Errno::EAGAIN));
+        assert_eq!(file.stream_position()?, sent as u64);
+        assert_eq!(send(input, null_mut(), 1), Err(Errno::EBADF));
+    }
+
+    fn append_mode_can_be_changed(directory: &Path) {
+        use nix::fcntl::{FcntlArg, OFlag, fcntl};
+        let mut file = File::options().create(true).append(true).open(directory.join("file"))?;
+        for (flags, text) in [(OFlag::O_APPEND, "ab"), (OFlag::empty(), "c"), (OFlag::O_APPEND, "d")] {
+            fcntl(&file, FcntlArg::F_SETFL(flags))?;
+            file.rewind()?;
+            file.write_all(text.as_bytes())?;
+        }
+        assert_eq!(fs::read(directory.join("file"))?, b"cbd");
+    }
+
+    fn asynchronous_mode_owner_and_pipe_size_are_accepted() {
+        let (reader, _writer) = io::pipe()?;
+        let pipe = reader.as_raw_fd();
+        // SAFETY: the only pointer is valid for reads.
+        unsafe {
+            assert_eq!(libc::ioctl(pipe, libc::FIOASYNC, &1), 0);
+            assert_eq!(libc::fcntl(pipe, libc::F_GETFL), libc::O_ASYNC);
+            assert_eq!(libc::fcntl(pipe, libc::F_SETFL, 0), 0);
+            assert_eq!(libc::fcntl(pipe, libc::F_SETOWN, libc::getpid()), 0);
+            assert_eq!(libc::fcntl(pipe, libc::F_GETOWN), libc::getpid());
+            assert!(libc::fcntl(pipe, libc::F_SETPIPE_SZ, 5_000) >= 5_000);
+        }
+    }
+
+    fn ioctl_describes_the_loopback_interface() {
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0")?;
+        let mut entry = [0_u8; 50];
+        let mut list = [entry.len(), entry.as_mut_ptr() as usize];
+        // SAFETY: the arrays have the layouts of `ifconf` and `ifreq`.
+        unsafe {
+            Errno::result(libc::ioctl(socket.as_raw_fd(), libc::SIOCGIFCONF, &raw mut list))?;
+            assert_eq!((list[0], &entry[..3], &entry[20..24]), (40, &b"lo\0"[..], &[127, 0, 0, 1][..]));
+            Errno::result(libc::ioctl(socket.as_raw_fd(), libc::SIOCGIFNETMASK, &raw mut entry))?;
+            assert_eq!(entry[20..24], [255, 0, 0, 0]);
+            Errno::result(libc::ioctl(socket.as_raw_fd(), libc::SIOCGIFFLAGS, &raw mut entry))?;
+            assert_eq!(i32::from(entry[16]), libc::IFF_UP | libc::IFF_LOOPBACK | libc::IFF_RUNNING);
+        }
+        assert_eq!(nix::net::if_::if_indextoname(nix::net::if_::if_nametoindex("lo")?)?.to_str()?, "lo");
+        assert_eq!(nix::net::if_::if_nametoindex("none"), Err(Errno::ENODEV));
     }
 }

@@ -1,0 +1,196 @@
+//! The differences from Linux that a program has met, for the report of a failed run.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::libc;
+use steadfast_sim::__host::{hint, unmonitored};
+
+use super::call::{Call, Outcome, Request, fail};
+use super::paths::{At, Follow};
+use super::program::Program;
+
+/// The number of features, and of paths, that are kept for one program.
+const KEPT_MAX: usize = 64;
+
+/// The calls that the C library and the common runtimes try, and do not need.
+const ROUTINE_CALLS: [i64; 7] = [
+    libc::SYS_capget,
+    libc::SYS_clone3,
+    libc::SYS_copy_file_range,
+    libc::SYS_getcpu,
+    libc::SYS_pidfd_open,
+    libc::SYS_pkey_alloc,
+    libc::SYS_rseq,
+];
+
+/// The options of `prctl` that libcap and libcap-ng try as they are loaded.
+const ROUTINE_OPTIONS: [i32; 4] = [
+    libc::PR_CAP_AMBIENT,
+    libc::PR_CAPBSET_READ,
+    libc::PR_GET_NO_NEW_PRIVS,
+    libc::PR_GET_SECUREBITS,
+];
+
+/// The paths that most programs look for, and do not need.
+const ROUTINE_PATHS: [&str; 24] = [
+    "/dev/tty",
+    "/etc/gai.conf",
+    "/etc/gnutls",
+    "/etc/gss",
+    "/etc/host.conf",
+    "/etc/ld.so.preload",
+    "/etc/locale.alias",
+    "/etc/localtime",
+    "/etc/selinux",
+    "/etc/timezone",
+    "/proc/cgroups",
+    "/proc/filesystems",
+    "/proc/self/cgroup",
+    "/proc/self/coredump_filter",
+    "/proc/self/maps",
+    "/proc/sys/crypto",
+    "/proc/sys/kernel/cap_last_cap",
+    "/proc/sys/kernel/ngroups_max",
+    "/proc/sys/net/core/somaxconn",
+    "/proc/sys/vm/overcommit_memory",
+    "/sys/devices/system",
+    "/sys/fs",
+    "/sys/kernel/mm",
+    "/usr/share/zoneinfo",
+];
+
+/// The directories that describe the real machine, and must stay hidden.
+const INTERFACES: [&str; 3] = ["/dev", "/proc", "/sys"];
+
+/// The features that a program has used in vain, and the real paths that it could not see.
+#[derive(Default)]
+pub(super) struct Hints {
+    features: RefCell<VecDeque<String>>,
+    paths: RefCell<VecDeque<PathBuf>>,
+}
+
+fn keep<T: PartialEq>(list: &RefCell<VecDeque<T>>, item: T) {
+    let mut list = list.borrow_mut();
+    list.retain(|known| *known != item);
+    if list.len() == KEPT_MAX {
+        list.pop_front();
+    }
+    list.push_back(item);
+}
+
+fn is_within(path: &Path, directories: &[&str]) -> bool {
+    directories
+        .iter()
+        .any(|directory| path.starts_with(directory))
+}
+
+impl Hints {
+    pub(super) fn lacks(&self, feature: String) {
+        keep(&self.features, feature);
+    }
+
+    /// Records a path that the program has not found, if the real machine has it.
+    pub(super) fn misses(&self, path: &Path) {
+        // The simulator's own descriptors are irrelevant.
+        let is_ignored = is_within(path, &ROUTINE_PATHS) || path.starts_with("/proc/self/fd");
+        if !is_ignored && unmonitored(|| path.exists()) {
+            keep(&self.paths, path.to_owned());
+        }
+    }
+
+    /// Forgets a path, because the program has created it.
+    pub(super) fn created(&self, path: &Path) {
+        self.paths.borrow_mut().retain(|missed| missed != path);
+    }
+
+    /// Passes the hints on to the test.
+    pub(super) fn report(&self, program: &Program) {
+        let mut features = Vec::from(self.features.take());
+        let mut hidden = Vec::new();
+        for path in self.paths.take() {
+            if program.process.has_minimal_proc && path.starts_with("/proc") {
+                continue;
+            }
+            if is_within(&path, &INTERFACES) {
+                features.push(path.display().to_string());
+            } else if unmonitored(|| path.canonicalize())
+                .is_ok_and(|real| !is_within(&real, &ROUTINE_PATHS))
+            {
+                hidden.push(path.display().to_string());
+            }
+        }
+        let name = program.name;
+        let lacking = format!(
+            "{name} used features that process hosts do not simulate: {{}}; if it depends on one of these, \
+             turn off that feature of the program, or provide the file"
+        );
+        let missing = format!(
+            "{name} could not see paths that exist on this machine: {{}}; if it needs one of them, \
+             add that to `visible`"
+        );
+        hint(&lacking, &features);
+        hint(&missing, &hidden);
+    }
+}
+
+/// Fails a call that Linux may have performed.
+pub(super) fn refuse<T>(call: Call<'_>, feature: &str, error: Errno) -> Outcome<T> {
+    call.kernel
+        .program
+        .hints
+        .lacks(format!("{feature} ({error:?})"));
+    fail(error)
+}
+
+/// Records the error of a call if it is due to the simulation.
+pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
+    let program = &call.kernel.program;
+    let [a, b, c, ..] = request.arguments;
+    if error == Errno::ENOENT {
+        let at = match request.number {
+            libc::SYS_access
+            | libc::SYS_chdir
+            | libc::SYS_lstat
+            | libc::SYS_open
+            | libc::SYS_readlink
+            | libc::SYS_stat => At::cwd(a),
+            libc::SYS_faccessat
+            | libc::SYS_faccessat2
+            | libc::SYS_newfstatat
+            | libc::SYS_openat
+            | libc::SYS_readlinkat
+            | libc::SYS_statx => At(a as i32, b),
+            _ => return,
+        };
+        if let Ok(path) = at.resolve(call, Follow::Always) {
+            program.hints.misses(&path);
+        }
+        return;
+    }
+    let detail = match (request.number, error) {
+        (number, _) if ROUTINE_CALLS.contains(&number) => return,
+        (libc::SYS_getsockopt | libc::SYS_setsockopt, Errno::ENOPROTOOPT) => {
+            format!(" {} at level {}", c as i32, b as i32)
+        }
+        (libc::SYS_socket, Errno::EAFNOSUPPORT | Errno::EPROTONOSUPPORT) => {
+            format!(" of family {} and protocol {}", a as i32, c as i32)
+        }
+        (libc::SYS_open | libc::SYS_openat, Errno::EOPNOTSUPP) => " with `O_TMPFILE`".to_owned(),
+        (libc::SYS_prctl, Errno::EINVAL) if !ROUTINE_OPTIONS.contains(&(a as i32)) => {
+            format!(" {}", a as i32)
+        }
+        (_, Errno::ENOSYS)
+        | (libc::SYS_clone | libc::SYS_renameat2 | libc::SYS_splice, Errno::EINVAL)
+        | (libc::SYS_fallocate | libc::SYS_setxattr..=libc::SYS_fsetxattr, Errno::EOPNOTSUPP) => {
+            String::new()
+        }
+        _ => return,
+    };
+    let name = request.name();
+    if !program.process.failing_calls.contains_key(&name) {
+        program.hints.lacks(format!("`{name}`{detail} ({error:?})"));
+    }
+}

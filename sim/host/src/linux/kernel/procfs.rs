@@ -1,0 +1,321 @@
+//! `/proc`, and the links in `/dev` that lead there.
+//!
+//! A file's contents are fixed when it is opened. They describe the simulated machine, so the use
+//! of memory is a constant.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use nix::libc;
+
+use super::Kernel;
+use super::descriptor::{Description, Object};
+use super::device::Device;
+use super::identity::{MEMORY, RELEASE, USER};
+use super::image::Node;
+use super::paths::Place;
+use super::thread::Thread;
+use super::time::{self, MONOTONIC, SECOND, WALL};
+use crate::platform::memory::field;
+use crate::platform::tracer::STACK_LIMIT;
+
+/// The unit of times, in nanoseconds.
+const TICK: u64 = SECOND / 100;
+
+/// The memory that each process appears to use, in bytes and in pages.
+const RESIDENT: u64 = 64 << 20;
+const RESIDENT_PAGES: u64 = RESIDENT / 4_096;
+
+const MOUNTS: &str = "/dev/vda / ext4 rw 0 0\nproc /proc proc rw 0 0\n";
+const MOUNT_DETAILS: &str =
+    "1 1 0:1 / / rw - ext4 /dev/vda rw\n2 1 0:3 / /proc rw - proc proc rw\n";
+
+const MACHINE_ENTRIES: [&str; 9] = [
+    "cpuinfo", "loadavg", "meminfo", "mounts", "self", "stat", "sys", "uptime", "version",
+];
+const KERNEL_ENTRIES: [&str; 3] = ["hostname", "osrelease", "ostype"];
+const PROCESS_ENTRIES: [&str; 15] = [
+    "auxv",
+    "cmdline",
+    "comm",
+    "cwd",
+    "environ",
+    "exe",
+    "fd",
+    "limits",
+    "mountinfo",
+    "mounts",
+    "root",
+    "stat",
+    "statm",
+    "status",
+    "task",
+];
+
+enum Entry {
+    File(Vec<u8>),
+    Directory(Vec<String>),
+    Link(PathBuf),
+    Descriptor(Rc<Description>),
+}
+
+fn directory(names: impl IntoIterator<Item: ToString>) -> Option<Entry> {
+    let names = names.into_iter().map(|name| name.to_string());
+    Some(Entry::Directory(names.collect()))
+}
+
+/// Locates a normalized path. `follows` applies to a link at its end.
+pub(super) fn find(kernel: &Kernel, path: &Path, follows: bool) -> Option<Place> {
+    Some(Place::Installed(match look_up(kernel, path)? {
+        // It stays in normalized paths, so that `Process::file` can provide files below it.
+        _ if path == "/proc/self" && !follows => Node::Link(kernel.id.to_string().into()),
+        Entry::File(bytes) => Node::Generated(bytes),
+        Entry::Directory(_) => Node::Directory,
+        Entry::Link(target) => Node::Link(target),
+        Entry::Descriptor(description) if follows => return Some(Place::Open(description)),
+        Entry::Descriptor(description) => Node::Link(describe(kernel, &description)),
+    }))
+}
+
+/// Returns the path that a link stands for. A descriptor stands for one only if it `is_entered`.
+pub(super) fn link_target(kernel: &Kernel, path: &Path, is_entered: bool) -> Option<PathBuf> {
+    match look_up(kernel, path)? {
+        Entry::Link(target) => Some(target),
+        Entry::Descriptor(description) if is_entered => description.path().map(Path::to_owned),
+        Entry::Descriptor(_) | Entry::Directory(_) | Entry::File(_) => None,
+    }
+}
+
+/// Returns the names in a directory.
+pub(super) fn list(kernel: &Kernel, path: &Path) -> Vec<OsString> {
+    let Some(Entry::Directory(names)) = look_up(kernel, path) else {
+        return Vec::new();
+    };
+    names.into_iter().map(OsString::from).collect()
+}
+
+fn look_up(kernel: &Kernel, path: &Path) -> Option<Entry> {
+    let link = |target: &str| Some(Entry::Link(target.into()));
+    let names: Vec<&str> = match path.to_str()? {
+        "/dev/fd" => return link("/proc/self/fd"),
+        "/dev/stdin" => return link("/proc/self/fd/0"),
+        "/dev/stdout" => return link("/proc/self/fd/1"),
+        "/dev/stderr" => return link("/proc/self/fd/2"),
+        "/proc" => Vec::new(),
+        other => other.strip_prefix("/proc/")?.split('/').collect(),
+    };
+    if kernel.program.process.has_minimal_proc
+        && !matches!(names[..], ["self", "exe"] | ["self", "fd", _])
+    {
+        return None;
+    }
+    let text = match names[..] {
+        [] => {
+            let processes = kernel.machine.processes.borrow();
+            let ids = processes.keys().map(i32::to_string);
+            return directory(ids.chain(MACHINE_ENTRIES.map(String::from)));
+        }
+        ["cpuinfo"] => processors(kernel),
+        ["loadavg"] => format!("0.00 0.00 0.00 1/1 {}\n", kernel.id),
+        ["meminfo"] => memory(),
+        ["mounts"] => MOUNTS.to_owned(),
+        ["stat"] => activity(kernel),
+        ["sys"] => return directory(["kernel"]),
+        ["sys", "kernel"] => return directory(KERNEL_ENTRIES),
+        ["sys", "kernel", "hostname"] => format!("{}\n", kernel.program.name),
+        ["sys", "kernel", "osrelease"] => format!("{RELEASE}\n"),
+        ["sys", "kernel", "ostype"] => "Linux\n".to_owned(),
+        ["uptime"] => {
+            let ticks = time::readings(kernel)[MONOTONIC] / TICK;
+            format!("{}.{:02} 0.00\n", ticks / 100, ticks % 100)
+        }
+        ["version"] => format!("Linux version {RELEASE} (Steadfast)\n"),
+        ["self", ref rest @ ..] => return of_process(kernel, rest),
+        [id, ref rest @ ..] => {
+            return of_process(&*kernel.machine.process(id.parse().ok()?)?, rest);
+        }
+    };
+    Some(Entry::File(text.into()))
+}
+
+fn of_process(process: &Kernel, names: &[&str]) -> Option<Entry> {
+    let threads = process.threads.borrow();
+    match names {
+        ["task"] => directory(threads.keys()),
+        ["task", id, rest @ ..] => of_thread(process, threads.get(&id.parse().ok()?)?, rest),
+        _ => of_thread(process, threads.get(&process.id)?, names),
+    }
+}
+
+fn of_thread(process: &Kernel, thread: &Thread, names: &[&str]) -> Option<Entry> {
+    let descriptors = process.descriptors.borrow();
+    let real = |name: &str| std::fs::read(format!("/proc/{}/{name}", thread.tracee.process())).ok();
+    let text = match *names {
+        [] => return directory(PROCESS_ENTRIES),
+        ["auxv"] => return Some(Entry::File(with_simulated_user(real("auxv")?))),
+        // These are parts of the process's memory.
+        [name @ ("cmdline" | "environ")] => return real(name).map(Entry::File),
+        ["comm"] => format!("{}\n", name(process, thread)),
+        ["cwd"] => return Some(Entry::Link(process.directory.borrow().clone())),
+        ["exe"] => return Some(Entry::Link(process.executable.borrow().path.clone())),
+        ["fd"] => return directory(descriptors.numbers()),
+        ["fd", number] => {
+            return Some(Entry::Descriptor(
+                descriptors.get(number.parse().ok()?).ok()?,
+            ));
+        }
+        ["limits"] => limits(process),
+        ["mountinfo"] => MOUNT_DETAILS.to_owned(),
+        ["mounts"] => MOUNTS.to_owned(),
+        ["root"] => return Some(Entry::Link("/".into())),
+        ["stat"] => statistics(process, thread),
+        ["statm"] => format!("{RESIDENT_PAGES} {RESIDENT_PAGES} 0 0 0 {RESIDENT_PAGES} 0\n"),
+        ["status"] => status(process, thread),
+        _ => return None,
+    };
+    Some(Entry::File(text.into()))
+}
+
+/// Returns the text of a descriptor's link.
+fn describe(kernel: &Kernel, description: &Description) -> PathBuf {
+    let numbered = |kind: &str| format!("{kind}:[{}]", description.anonymous_inode(kernel)).into();
+    match &description.object {
+        Object::File(file) => file.path.clone(),
+        Object::Installed(file) => file.path.clone(),
+        Object::Device(Device::Null) => "/dev/null".into(),
+        Object::Device(Device::Zero) => "/dev/zero".into(),
+        Object::Device(Device::Random) => "/dev/urandom".into(),
+        Object::Device(Device::Output | Device::Errors) => numbered("pipe"),
+        Object::Pipe(pipe) => pipe
+            .file()
+            .map_or_else(|| numbered("pipe"), |file| file.path.clone()),
+        Object::Socket(_) => numbered("socket"),
+        Object::Counter(_) => "anon_inode:[eventfd]".into(),
+        Object::Epoll(_) => "anon_inode:[eventpoll]".into(),
+        Object::Signals(_) => "anon_inode:[signalfd]".into(),
+        Object::Timer(_) => "anon_inode:[timerfd]".into(),
+        Object::Watcher(_) => "anon_inode:inotify".into(),
+    }
+}
+
+/// Replaces the IDs in the real kernel's copy of an auxiliary vector.
+fn with_simulated_user(mut vector: Vec<u8>) -> Vec<u8> {
+    for entry in vector.chunks_exact_mut(16) {
+        if (libc::AT_UID..=libc::AT_EGID).contains(&u64::from_ne_bytes(field(entry, 0))) {
+            entry[8..].copy_from_slice(&u64::from(USER).to_ne_bytes());
+        }
+    }
+    vector
+}
+
+fn name(process: &Kernel, thread: &Thread) -> String {
+    let mut name = thread.name.get().to_vec();
+    name.retain(|byte| *byte != 0);
+    if name.is_empty() {
+        name.extend(
+            process
+                .executable
+                .borrow()
+                .name
+                .as_encoded_bytes()
+                .iter()
+                .take(15),
+        );
+    }
+    String::from_utf8_lossy(&name).into_owned()
+}
+
+fn statistics(process: &Kernel, thread: &Thread) -> String {
+    // The indexes are the numbers of the fields in proc_pid_stat(5).
+    let mut fields = [0; 53];
+    fields[4] = process.family.parent.get() as u64;
+    fields[5] = process.family.group.get() as u64;
+    fields[6] = process.family.session.get() as u64;
+    fields[14] = process.cpu_time.get() / TICK;
+    fields[18] = 20;
+    fields[20] = process.threads.borrow().len() as u64;
+    fields[22] = process.started / TICK;
+    fields[23] = RESIDENT;
+    fields[24] = RESIDENT_PAGES;
+    fields[25] = libc::RLIM_INFINITY;
+    let numbers = fields.map(|field| field.to_string())[4..].join(" ");
+    format!("{} ({}) R {numbers}\n", thread.id, name(process, thread))
+}
+
+fn status(process: &Kernel, thread: &Thread) -> String {
+    let ids = format!("{USER}\t{USER}\t{USER}\t{USER}");
+    let mut fields = vec![
+        ("Name", name(process, thread)),
+        ("Umask", format!("{:04o}", process.umask.get())),
+        ("State", "R (running)".to_owned()),
+        ("Tgid", process.id.to_string()),
+        ("Pid", thread.id.to_string()),
+        ("PPid", process.family.parent.get().to_string()),
+        ("TracerPid", "0".to_owned()),
+        ("Uid", ids.clone()),
+        ("Gid", ids),
+    ];
+    let sizes = ["VmPeak", "VmSize", "VmHWM", "VmRSS"];
+    fields.extend(sizes.map(|name| (name, format!("{:8} kB", RESIDENT / 1_024))));
+    fields.push(("Threads", process.threads.borrow().len().to_string()));
+    fields
+        .iter()
+        .map(|(name, value)| format!("{name}:\t{value}\n"))
+        .collect()
+}
+
+fn limits(process: &Kernel) -> String {
+    let [soft, hard] = process
+        .descriptor_limit
+        .get()
+        .map(|limit| limit.to_string());
+    let stack = STACK_LIMIT.to_string();
+    let rows = [
+        ["Limit", "Soft Limit", "Hard Limit", "Units"],
+        ["Max stack size", &stack, &stack, "bytes"],
+        ["Max processes", "unlimited", "unlimited", "processes"],
+        ["Max open files", &soft, &hard, "files"],
+        ["Max address space", "unlimited", "unlimited", "bytes"],
+    ];
+    rows.map(|[name, soft, hard, unit]| format!("{name:26}{soft:21}{hard:21}{unit:10}\n"))
+        .concat()
+}
+
+fn processors(kernel: &Kernel) -> String {
+    let count = kernel.program.process.cpus;
+    let describe = |cpu| {
+        format!(
+            "processor\t: {cpu}\nvendor_id\t: Steadfast\nmodel name\t: Simulated CPU\n\
+             cpu MHz\t\t: 1000.000\nphysical id\t: 0\nsiblings\t: {count}\ncore id\t\t: {cpu}\n\
+             cpu cores\t: {count}\nflags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall lm\n\n"
+        )
+    };
+    (0..count).map(describe).collect()
+}
+
+fn memory() -> String {
+    let line = |name: &str, bytes: u64| format!("{name:16}{:8} kB\n", bytes / 1_024);
+    let free = ["MemTotal:", "MemFree:", "MemAvailable:"];
+    let unused = [
+        "Buffers:",
+        "Cached:",
+        "Active:",
+        "Inactive:",
+        "SwapTotal:",
+        "SwapFree:",
+        "Shmem:",
+    ];
+    free.map(|name| line(name, MEMORY)).concat() + &unused.map(|name| line(name, 0)).concat()
+}
+
+/// Returns `/proc/stat` for CPUs that have always been idle.
+fn activity(kernel: &Kernel) -> String {
+    let readings = time::readings(kernel);
+    let idle = readings[MONOTONIC] / TICK;
+    let count = u64::from(kernel.program.process.cpus);
+    let mut text = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * count);
+    text.extend((0..count).map(|cpu| format!("cpu{cpu} 0 0 0 {idle} 0 0 0 0 0 0\n")));
+    let boot = readings[WALL].saturating_sub(readings[MONOTONIC]) / SECOND;
+    text + &format!("intr 0\nctxt 0\nbtime {boot}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n")
+}
