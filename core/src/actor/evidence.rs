@@ -9,7 +9,7 @@ use tracing::Level;
 use super::context::ActorContext;
 use super::definition::Actor;
 use crate::process::Context;
-use crate::runtime::audit::{ActorEvidence, Evidence, STEPS_TARGET};
+use crate::runtime::audit::{ActorEvidence, EncodedValue, Evidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
 
 pub(super) fn started<A>(context: &Context) {
@@ -21,16 +21,21 @@ pub(super) fn started<A>(context: &Context) {
     });
 }
 
-/// Attests that another node could not decode a message or reply, even if this one stays on its node.
+/// Attests the encoding of a message or reply, even if it stays on its node.
 pub(super) fn check_encoding<A, T: Serialize + DeserializeOwned>(runtime: &AnyRuntime, value: &T) {
-    if runtime.is_audited()
-        && let Ok(bytes) = postcard::to_stdvec(value)
-        && let Err(error) = postcard::from_bytes::<T>(&bytes)
-    {
-        runtime.audit(&Evidence::Actor(ActorEvidence::Undecodable {
-            actor: type_name::<A>(),
-            error: format!("`{}`: {error}", type_name::<T>()),
-        }));
+    if !runtime.is_audited() {
+        return;
+    }
+    let bytes = postcard::to_stdvec(value);
+    // A skipped variant may be meant only for messages to the actor itself.
+    if bytes != Err(postcard::Error::SerdeSerCustom) {
+        let value = EncodedValue {
+            type_name: type_name::<T>(),
+            bytes,
+            decode: |bytes| postcard::from_bytes::<T>(bytes).map(drop),
+        };
+        let actor = type_name::<A>();
+        runtime.audit(&Evidence::Actor(ActorEvidence::Encoded { actor, value }));
     }
 }
 
@@ -43,6 +48,10 @@ impl Step {
         let is_wanted =
             tracing::enabled!(target: STEPS_TARGET, Level::TRACE) && context.runtime().is_audited();
         Self(is_wanted.then(Vec::new))
+    }
+
+    pub(super) const fn is_wanted(&self) -> bool {
+        self.0.is_some()
     }
 
     pub(super) fn text(mut self, phrase: &'static str) -> Self {

@@ -305,8 +305,8 @@ impl<A: ClusterActor> Instance<A> {
         {
             check_encoding::<A, _>(self.runner.context.runtime(), reply);
             let mut step = self.step().value("replies", reply);
-            if !self.activity.is_saved.load(Ordering::Relaxed) {
-                step = step.text("without a checkpoint");
+            if step.is_wanted() && !self.is_stored(self.fingerprint()) {
+                step = step.text("with unsaved changes");
             }
             step.attest(&self.runner.context);
         }
@@ -426,6 +426,12 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn finish(&mut self) -> Result<(), ExitReason> {
+        let step = if self.runner.context.has_timers() {
+            "stops, and drops its timers"
+        } else {
+            "stops"
+        };
+        self.step().text(step).attest(&self.runner.context);
         // The hook may fail or hang. It may also shrink a state that is too large to store.
         if self.activity.is_saved.load(Ordering::Relaxed) || format::encode(&self.actor).is_ok() {
             self.save_for_handover().await?;

@@ -68,7 +68,11 @@ impl<A: Actor> Responder<A> {
 #[cold]
 fn report_dropped_error(context: &Context, actor: &'static str, error: String) {
     let runtime = context.runtime();
-    telemetry::system::reply_dropped(runtime, context.path(), &error);
+    let count = context.node().reporter().count_dropped_reply(actor);
+    // One client can cause any number of these.
+    if count.is_power_of_two() {
+        telemetry::system::reply_dropped(runtime, context.path(), &error, count);
+    }
     runtime.attest(|| Evidence::Actor(ActorEvidence::ErrorDropped { actor, error }));
 }
 

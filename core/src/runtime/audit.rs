@@ -15,7 +15,7 @@ use super::identity::Observer as _;
 use crate::label::Label;
 use crate::types::{ExitReason, FailureId, Incarnation, Key, LeaseId, Member, NodeId, ProcessId};
 
-pub use super::result::error_in;
+pub use super::result::{error_in, inner_error_in};
 
 /// The `tracing` target that turns on [`ActorEvidence::Step`].
 pub const STEPS_TARGET: &str = "steadfast::simulation";
@@ -52,12 +52,12 @@ pub enum ActorEvidence {
         /// The error.
         error: String,
     },
-    /// A message or a reply can be encoded, but not decoded.
-    Undecodable {
+    /// A message or a reply would have this encoding between nodes.
+    Encoded {
         /// The actor.
         actor: &'static str,
-        /// The type of the value, and the error.
-        error: String,
+        /// The value.
+        value: EncodedValue,
     },
     /// A process has spawned an actor.
     Spawned {
@@ -82,6 +82,38 @@ pub enum ActorEvidence {
         parts: Vec<(&'static str, Vec<u8>)>,
     },
 }
+
+/// A value that the simulator decodes after the run. Decoding it at once could create hash maps, and
+/// so change the iteration order of later ones.
+#[derive(Debug, Clone)]
+pub struct EncodedValue {
+    pub(crate) type_name: &'static str,
+    pub(crate) bytes: postcard::Result<Vec<u8>>,
+    pub(crate) decode: fn(&[u8]) -> postcard::Result<()>,
+}
+
+impl EncodedValue {
+    /// Returns the memory that it uses, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        size_of::<Self>() + self.bytes.as_ref().map_or(0, Vec::len)
+    }
+
+    /// Returns the reason why another node could not receive the value, if there is one.
+    #[must_use]
+    pub fn into_error(self) -> Option<String> {
+        let error = self.bytes.and_then(|bytes| (self.decode)(&bytes)).err()?;
+        Some(format!("`{}`: {error}", self.type_name))
+    }
+}
+
+impl PartialEq for EncodedValue {
+    fn eq(&self, other: &Self) -> bool {
+        self.type_name == other.type_name && self.bytes == other.bytes
+    }
+}
+
+impl Eq for EncodedValue {}
 
 /// Evidence about requests between nodes, and about cluster children. A request is
 /// identified by its sender and an ID, which increases in the order of sending.

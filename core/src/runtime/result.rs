@@ -19,6 +19,26 @@ pub fn error_in<T: 'static>(value: &T) -> Option<String> {
     Some(message(value).unwrap_or_else(|| format!("the `Err` of a `{}`", without_paths(name))))
 }
 
+/// Like [`error_in`], for the inner result of a `Result<Result<(), E>, Outer>` with a common `E`.
+#[must_use]
+pub fn inner_error_in<Outer: 'static>(value: &dyn Any) -> Option<String> {
+    fn inner<E: 'static, Outer: 'static>(value: &dyn Any) -> Option<String> {
+        error_in(
+            value
+                .downcast_ref::<Result<Result<(), E>, Outer>>()?
+                .as_ref()
+                .ok()?,
+        )
+    }
+    let describers = [
+        inner::<io::Error, Outer>,
+        inner::<anyhow::Error, Outer>,
+        inner::<Box<dyn Error + Send + Sync>, Outer>,
+        inner::<String, Outer>,
+    ];
+    describers.iter().find_map(|describe| describe(value))
+}
+
 fn variant<T>(value: &T) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(discriminant(value))
 }

@@ -109,7 +109,7 @@
 //! | `store.installed` | info | `store term leader index` |
 //! | `store.receiving` | info | `store bytes total_bytes` |
 //! | `store.applied` | trace | `store since term leader index` |
-//! | `actor.error_dropped` | warn | `path error` |
+//! | `actor.error_dropped` | warn, when `count` for the type reaches a power of two | `path error count` |
 //! | `system.started` | info | `cluster address data parts version took_ms` |
 //! | `system.checkpoints_in_memory` | warn | `what` |
 //! | `system.store_not_shared` | warn | `what` |

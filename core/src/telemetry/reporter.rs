@@ -9,9 +9,11 @@ use super::incidents::{Incident, Incidents, describe};
 #[cfg(feature = "http")]
 use super::metrics::Metrics;
 use super::peers::{EndedOutage, PeerView, Peers};
+use crate::collections::SortedMap;
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
+use crate::sync::Mutex;
 use crate::types::{ExitReason, ProcessId};
 
 /// The shortest unreported outage whose end is logged at `info`.
@@ -23,6 +25,8 @@ const INFO_OUTAGE_MIN: Duration = Duration::from_secs(1);
 pub(crate) struct Reporter {
     peers: Peers,
     retained: OnceLock<Retained>,
+    /// The number of errors in replies without a caller, by actor type.
+    dropped_replies: Mutex<SortedMap<&'static str, u64>>,
 }
 
 /// The data retained for operators.
@@ -56,6 +60,14 @@ impl Reporter {
     pub(crate) fn incidents(&self) -> Vec<Incident> {
         let retained = self.retained.get();
         retained.map_or_else(Vec::new, |retained| retained.incidents.list())
+    }
+
+    /// Counts an error in a reply without a caller, and returns the total for its actor type.
+    pub(crate) fn count_dropped_reply(&self, actor: &'static str) -> u64 {
+        let mut counts = self.dropped_replies.lock();
+        let count = counts.entry(actor).or_default();
+        *count += 1;
+        *count
     }
 
     /// Returns all known peers.

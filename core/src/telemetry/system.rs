@@ -60,9 +60,9 @@ pub(crate) fn store_usage_unknown(runtime: &AnyRuntime, error: &str) {
 }
 
 /// Logs that an actor has replied with an error to a message without a caller.
-pub(crate) fn reply_dropped(runtime: &AnyRuntime, path: &str, error: &str) {
+pub(crate) fn reply_dropped(runtime: &AnyRuntime, path: &str, error: &str, count: u64) {
     let source = Source::of(runtime);
-    emit!(source warn "actor.error_dropped" path, error);
+    emit!(source warn "actor.error_dropped" path, error, count);
 }
 
 /// Logs that the node is stopping.

@@ -89,7 +89,6 @@ fn report_explains_a_lost_entry() {
       assertion: acknowledged entries are durable
       n1 acknowledged entry 71, but its disk ends at 69
       at +2.900058050s, record 127 of 129
-      stored key: claims: acknowledged entries stay
       relevant events, by record number:
          111 +1.805086654s n1.1 disk lost 32 bytes of "journal/entries" in the crash
          112 +1.805086654s n1.1 node crashed, incarnation 1
@@ -110,7 +109,6 @@ fn report_explains_a_lost_restart() {
       restart limits: every required restart takes place
       <n1.1.2> has not restarted child2 after 4.415999936s
       at +4.804000238s, record 37 of 39
-      stored key: restart_budget: no_restart_is_lost
       relevant events, by record number:
           22 +0.000000478s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" started as <n1.1.5> "top/homemade/child2", start 1
           31 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: told to panic

@@ -61,16 +61,26 @@ impl AnnotatedRun {
                 Some("logs are omitted, because recording them changes the outcome"),
             ),
         ];
+        let mut similar = None;
         for (verbosity, omission) in attempts {
+            // Logs are worth more than an exact replay without any.
+            if verbosity == Verbosity::Off && similar.is_some() {
+                break;
+            }
             let (planned, annotations) =
                 run_annotated(scenario, &original.plan, verbosity, watchdog)?;
-            if is_same_failure(&planned, original) {
-                return Ok(Self {
-                    planned,
-                    annotations,
-                    omission,
-                });
+            let replay = Self {
+                planned,
+                annotations,
+                omission,
+            };
+            if replay.planned.run.report.outcome == original.run.report.outcome {
+                return Ok(replay);
             }
+            similar = similar.or(is_same_failure(&replay.planned, original).then_some(replay));
+        }
+        if let Some(replay) = similar {
+            return Ok(replay);
         }
         let omission = Some("logs are omitted, because a replay has another outcome");
         Ok(Self {
@@ -87,11 +97,14 @@ impl AnnotatedRun {
     /// Returns [`FailureReport::text_with`] for this replay, in the terms of its programs.
     #[must_use]
     pub fn report(&self, report: FailureReport<'_>, more: &[String]) -> String {
-        let has_changed = self.planned.run.report.digest != report.planned.run.report.digest;
-        let change = has_changed
-            .then_some("this is a replay with logs, whose side effects change the digest");
-        let remark = self.omission.or(change).map(str::to_owned);
-        let more: Vec<String> = remark.into_iter().chain(more.iter().cloned()).collect();
+        let original = &report.planned.run.report;
+        let replay = &self.planned.run.report;
+        let has_changed = replay.digest != original.digest || replay.outcome != original.outcome;
+        let change = has_changed.then_some(
+            "this is a replay with logs, which differs from the run: a log has side effects",
+        );
+        let remarks = self.omission.into_iter().chain(change).map(str::to_owned);
+        let more: Vec<String> = remarks.chain(more.iter().cloned()).collect();
         let timeline = self.timeline();
         if timeline.annotations.is_empty() {
             return report.text_with(&more);

@@ -86,7 +86,7 @@ fn shrink_run(failure: &Failure<'_>, planned: &mut PlannedRun) -> Option<String>
             .shrink
             .unwrap_or(Duration::from_secs(shrunk.elapsed.as_secs()));
         Some(format!(
-            "not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
+            "the faults were not shrunk within {limit:?}: raise the limit with `.shrink(…)`"
         ))
     } else {
         None

@@ -5,13 +5,15 @@ use std::sync::atomic::Ordering;
 
 use steadfast::collections::{CompactSort, SortedMap, SortedSet};
 
+use crate::record::Outcome;
 use crate::run::Scenario;
-use crate::run::runtime::ownership::{Finding, Observation, Policy, Problem};
+use crate::run::runtime::ownership::{Finding, Observation, Policy, Problem, Site};
 use crate::sweep::{Keep, Source, Watchdog, run_isolated};
 
-/// The maximum number of seeds that are replayed for one kind of suspect, and in all.
-const REPLAYS_PER_KIND_MAX: usize = 3;
-const REPLAYS_MAX: usize = 12;
+/// The number of seeds with suspects for which one is replayed, and the bounds of the total.
+const SEEDS_PER_REPLAY: usize = 8;
+const REPLAYS_MIN: usize = 4;
+const REPLAYS_MAX: usize = 16;
 
 fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
     let Some(list) = &policy.observations else {
@@ -26,15 +28,55 @@ fn observations(policy: &Policy) -> Result<Vec<(u64, Observation)>, String> {
 }
 
 /// Replays the runs that ended with the most suspects, and gives those time to finish. Doing so in the
-/// runs themselves would change their digests. `source` returns the run of a seed.
+/// runs themselves would change their digests. `source` returns the run of a seed. Returns a
+/// warning if a replay fails.
 pub(super) fn confirm_suspects<'a>(
     policy: &Policy,
     scenario: &dyn Scenario,
     source: impl Fn(u64) -> Source<'a>,
     watchdog: Watchdog,
-) -> Result<(), String> {
-    let mut kinds = SortedMap::<_, SortedMap<Reverse<u64>, u64>>::new();
-    for (seed, observation) in observations(policy)? {
+) -> Result<Option<String>, String> {
+    let queue = replay_order(observations(policy)?);
+    let seeds: SortedSet<u64> = queue.iter().map(|(seed, _)| *seed).collect();
+    let budget = (seeds.len() / SEEDS_PER_REPLAY).clamp(REPLAYS_MIN, REPLAYS_MAX);
+    policy.is_confirming.store(true, Ordering::Relaxed);
+    let mut replayed = SortedSet::new();
+    let mut confirmed = Vec::new();
+    for (seed, site) in queue {
+        if replayed.len() == budget || confirmed.contains(&site) || !replayed.insert(seed) {
+            continue;
+        }
+        let replay = run_isolated(scenario, source(seed), Keep::Report, watchdog.silent());
+        let outcome = replay
+            .map_err(|error| error.to_string())?
+            .run
+            .report
+            .outcome;
+        if outcome != Outcome::Passed {
+            return Ok(Some(format!(
+                "seed {seed}: cannot determine whether {} leaves orphans, because a longer run fails \
+                 ({})\n  `.check_tasks()` shows that failure",
+                site.place,
+                outcome.key()
+            )));
+        }
+        let findings = first_findings(policy, |other| other == seed)?.into_iter();
+        let orphans = findings.filter(|(_, finding)| {
+            matches!(
+                finding.problem,
+                Problem::OrphanedTask | Problem::OrphanedActor
+            )
+        });
+        confirmed.extend(orphans.map(|(_, finding)| finding.site));
+    }
+    Ok(None)
+}
+
+/// Orders the seeds with suspects. The kinds of suspects take turns, and each starts with its highest
+/// counts. Seeds that look like an earlier one come last.
+fn replay_order(observations: Vec<(u64, Observation)>) -> Vec<(u64, Site)> {
+    let mut kinds = SortedMap::<_, SortedMap<Reverse<u64>, Vec<u64>>>::new();
+    for (seed, observation) in observations {
         if let Observation::Suspects {
             site,
             reason,
@@ -45,20 +87,22 @@ pub(super) fn confirm_suspects<'a>(
                 .entry((site, reason))
                 .or_default()
                 .entry(Reverse(count))
-                .or_insert(seed);
+                .or_default()
+                .push(seed);
         }
     }
-    policy.is_confirming.store(true, Ordering::Relaxed);
-    let mut replayed = SortedSet::new();
-    for rank in 0..REPLAYS_PER_KIND_MAX {
-        for seed in kinds.values().filter_map(|seeds| seeds.values().nth(rank)) {
-            if replayed.len() < REPLAYS_MAX && replayed.insert(*seed) {
-                run_isolated(scenario, source(*seed), Keep::Report, watchdog.silent())
-                    .map_err(|error| error.to_string())?;
-            }
+    let mut queue = Vec::new();
+    for ((site, _), counts) in kinds {
+        for (rank, seeds) in counts.into_values().enumerate() {
+            let seeds = seeds.into_iter().enumerate();
+            queue.extend(seeds.map(|(repeats, seed)| (repeats, rank, seed, site.clone())));
         }
     }
-    Ok(())
+    queue.compact_sort();
+    queue
+        .into_iter()
+        .map(|(.., seed, site)| (seed, site))
+        .collect()
 }
 
 /// Returns the finding of the lowest seed for each problem and site, among the selected seeds.

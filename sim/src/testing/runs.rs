@@ -102,12 +102,13 @@ impl Runs {
         summary.run_warnings = self.monitor.warnings();
         // A replay on a thread would repeat the test's side effects in its own process.
         if separation == Separation::Process {
-            confirm_suspects(
+            let failure = confirm_suspects(
                 &self.policy,
                 &*self.scenario,
                 |seed| self.source(seed),
                 watchdog,
             )?;
+            summary.run_warnings.extend(failure);
         }
         summary.run_warnings.extend(warnings(&self.policy)?);
         Ok(TestResult::Passed(Box::new(summary)))

@@ -1,7 +1,9 @@
 //! Snapshot testing of traces.
 
 use super::failure::failure_text;
+use super::findings::warnings;
 use super::runs::{Runs, plan_digest};
+use super::summary::warn;
 use crate::fault::{Episode, Fault};
 use crate::isolation::relay_with_digest;
 use crate::plan::SimulationModel;
@@ -39,8 +41,9 @@ pub(super) fn event_log(
                 failure_text(&planned, replay().ok().as_ref(), &[], &command)
             ));
         }
+        let warnings = warnings(&runs.policy)?;
         let Some(stable) = stable else {
-            return Ok(render(&planned.run.trace, options));
+            return Ok((render(&planned.run.trace, options), warnings));
         };
         let text = if stable.log_targets().is_empty() {
             stable.render(&planned.run.trace)
@@ -51,7 +54,7 @@ pub(super) fn event_log(
             stable.render_annotated(&replay.planned.run.trace, &replay.annotations)
         };
         match text {
-            Ok(text) if !text.is_empty() => Ok(text),
+            Ok(text) if !text.is_empty() => Ok((text, warnings)),
             Ok(_) => Err(format!("the stable trace of seed {seed} selects no event")),
             Err(error) => Err(format!(
                 "cannot select the stable trace of seed {seed}: {error}"
@@ -59,7 +62,12 @@ pub(super) fn event_log(
         }
     });
     match text {
-        Ok(Ok(text)) => text,
+        Ok(Ok((text, warnings))) => {
+            for warning in warnings {
+                warn(&format!("{}: {warning}", scenario.name()));
+            }
+            text
+        }
         Ok(Err(error)) => panic!("{error}"),
         Err(error) => panic!("seed {seed} could not be run: {error}"),
     }

@@ -46,7 +46,9 @@ enum Class {
     Fault,
     Warning,
     Loss,
+    /// A step of an actor that the failure is about.
     Actor,
+    OtherActor,
     Info,
     /// Any other record of the [`Explanation`].
     Record,
@@ -62,7 +64,8 @@ impl Class {
             Self::Fault => (950, 6),
             Self::Warning => (900, 5),
             Self::Loss => (850, 2),
-            Self::Actor => (650, 16),
+            Self::Actor => (700, 12),
+            Self::OtherActor => (520, 8),
             Self::Info => (650, 10),
             Self::Record => (550, 6),
             Self::Traffic => (480, 8),
@@ -86,7 +89,7 @@ struct Focus {
     end: usize,
     anchors: Vec<usize>,
     task: Option<u64>,
-    /// The keys of the conflicting operations.
+    /// The keys of the conflicting operations, or else that of the last actor that has run.
     keys: SortedSet<Label>,
 }
 
@@ -130,6 +133,7 @@ pub(crate) fn relevant_lines(
         .peekable();
     let mut renderer =
         Renderer::new(Options::STORY.only(Domains::ALL)).with_programs(&timeline.names);
+    let mut omitted = SortedSet::new();
     let mut lines = Vec::new();
     for (position, entry) in timeline.entries.iter().enumerate() {
         match (entry, selected.next_if(|next| next.position == position)) {
@@ -144,7 +148,9 @@ pub(crate) fn relevant_lines(
                         .or(plain),
                 );
             }
-            (Entry::Annotation(_), None) => {}
+            (Entry::Annotation(annotation), None) => {
+                omitted.insert(kind(annotation));
+            }
             (Entry::Annotation(annotation), Some(Candidate { count, .. })) => {
                 let repeats = if count > 1 {
                     format!("(first of {count}) ")
@@ -152,7 +158,12 @@ pub(crate) fn relevant_lines(
                     String::new()
                 };
                 let text = format!("{repeats}{annotation}{}", timeline.remark(position));
-                lines.push(format!("{:>6} {}", "", line(annotation, text)));
+                let gap = if omitted.remove(&kind(annotation)) {
+                    "…"
+                } else {
+                    ""
+                };
+                lines.push(format!("{gap:>6} {}", line(annotation, text)));
             }
         }
     }
@@ -273,26 +284,39 @@ impl Focus {
                 focus.keys.extend(operation.key);
             }
         }
+        if focus.keys.is_empty() {
+            let last = timeline.annotations.iter().rev().find_map(|annotation| {
+                let ProgramEvent::Actor { key, .. } = &annotation.event else {
+                    return None;
+                };
+                Some(key.clone())
+            });
+            focus.keys.extend(last);
+        }
         if let Some(last) = focus.anchors.iter().max()
             && matches!(outcome, Outcome::Violated(_))
         {
             focus.end = last + 1;
         }
-        if focus.task.is_none() {
-            focus.anchors.push(focus.end);
-            return focus;
+        match focus.task {
+            Some(_) => focus.follow_task(timeline),
+            None => focus.anchors.push(focus.end),
         }
-        // A finding is reported at the end of the run, long after its cause.
+        focus
+    }
+
+    /// Moves the focus to the events of the task, which is reported long after them.
+    fn follow_task(&mut self, timeline: &Timeline<'_>) {
         for (position, entry) in timeline.entries.iter().enumerate() {
             if let Entry::Annotation(annotation) = entry
                 && let ProgramEvent::Task(change) = &annotation.event
-                && task(annotation) == focus.task
+                && task(annotation) == self.task
             {
                 match change {
-                    TaskChange::Spawned => focus.anchors.push(position),
+                    TaskChange::Spawned => self.anchors.push(position),
                     TaskChange::Failed(_) | TaskChange::Abandoned => {
-                        focus.anchors.push(position);
-                        focus.end = position + 1;
+                        self.anchors.push(position);
+                        self.end = position + 1;
                     }
                     TaskChange::Returned
                     | TaskChange::Dropped
@@ -302,10 +326,9 @@ impl Focus {
             } else if let Entry::Record(record) = entry
                 && record.event == TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop })
             {
-                focus.end = focus.end.min(position);
+                self.end = self.end.min(position);
             }
         }
-        focus
     }
 
     fn classify(&self, annotation: &Annotation) -> Option<Class> {
@@ -331,10 +354,8 @@ impl Focus {
             | ProgramEvent::TimedOut { .. }
             | ProgramEvent::Task(TaskChange::Failed(_) | TaskChange::Abandoned) => Class::Warning,
             ProgramEvent::Wrote { .. } => Class::Traffic,
-            ProgramEvent::Actor { key, .. } if self.keys.is_empty() || self.keys.contains(key) => {
-                Class::Actor
-            }
-            ProgramEvent::Actor { .. } => Class::Debug,
+            ProgramEvent::Actor { key, .. } if self.keys.contains(key) => Class::Actor,
+            ProgramEvent::Actor { .. } => Class::OtherActor,
             // No program expects these files to survive a crash.
             ProgramEvent::Lost { path, .. } if path.starts_with("/dev/shm/") => return None,
             ProgramEvent::Lost { path, .. } if path.starts_with("/tmp/") => Class::Debug,
@@ -412,10 +433,12 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
             .map(|split| (2 * number + 1).abs_diff(2 * split));
         let distance = distances.min().unwrap_or(0);
         kinds
-            .entry((&annotation.source.name, kind(annotation)))
+            .entry(kind(annotation))
             .or_default()
             .push((distance, *position));
     }
+    // The messages of a start are all rare.
+    let first_anchor = anchors.iter().min().copied().unwrap_or(0);
     let mut ordered = Vec::new();
     for mut similar in kinds.into_values() {
         let count = similar.len();
@@ -441,7 +464,8 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
             continue;
         }
         for (repeats, (distance, position)) in similar.into_iter().enumerate() {
-            let cost = if count <= RARE_MAX {
+            let cost = if count <= RARE_MAX && (position > first_anchor || class == Class::Warning)
+            {
                 distance.isqrt()
             } else {
                 distance
@@ -456,14 +480,15 @@ fn order(class: Class, members: &[(usize, &Annotation)], anchors: &[usize]) -> V
         .collect()
 }
 
-/// Returns a key that is equal for repetitions of an event: its call site, or else its letters.
-fn kind(annotation: &Annotation) -> (String, Option<u32>) {
+/// Returns a key that is equal for repetitions of an event: its call site, or else its text without
+/// numbers.
+fn kind(annotation: &Annotation) -> (&Label, String, Option<u32>) {
     if let ProgramEvent::Log(log) = &annotation.event {
-        return (log.target.clone(), log.line);
+        return (&annotation.source.name, log.target.clone(), log.line);
     }
     let mut text = annotation.to_string();
     if !matches!(annotation.event, ProgramEvent::TimedOut { .. }) {
-        text.retain(char::is_alphabetic);
+        text.retain(|character| character.is_alphabetic() && !character.is_ascii_hexdigit());
     }
-    (text, None)
+    (&annotation.source.name, text, None)
 }

@@ -169,7 +169,7 @@ impl fmt::Display for Annotation {
             ProgramEvent::Wrote {
                 peer, len, start, ..
             } => {
-                write!(f, "sends to {}: \"{}\"", Name(peer), start.escape_ascii())?;
+                write!(f, "sends to {}: {}", Name(peer), payload(start))?;
                 if *len > start.len() as u64 {
                     write!(f, "… ({len} bytes)")?;
                 }
@@ -209,13 +209,25 @@ impl fmt::Display for Annotation {
                 };
                 write!(
                     f,
-                    "disk lost {len} unsynced bytes of {} in the crash{torn}",
+                    "disk lost {len} bytes of {} in the crash{torn}",
                     Name(path)
                 )
             }
             ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => OneLine(text).fmt(f),
         }
     }
+}
+
+/// Returns bytes as a string if they are mostly text, and otherwise in hexadecimal.
+fn payload(bytes: &[u8]) -> String {
+    let letters = bytes
+        .iter()
+        .filter(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
+    if 2 * letters.count() > bytes.len() {
+        return format!("\"{}\"", bytes.escape_ascii());
+    }
+    let digits: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("0x {}", digits.join(" "))
 }
 
 impl fmt::Display for TaskChange {

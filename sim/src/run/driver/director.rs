@@ -122,7 +122,7 @@ impl<'a> Director<'a> {
         self.safety().await?;
         self.liveness().await?;
         self.recovery().await?;
-        let suspects = Suspects::new(&self.shared.lock());
+        let suspects = Suspects::new(&mut self.shared.lock());
         let policy = self.shared.lock().findings.policy.clone();
         if !policy.is_some_and(|policy| policy.lingers()) {
             suspects.defer(&mut self.shared.lock());

@@ -21,7 +21,7 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
-use super::runtime::ownership::conclude_findings;
+use super::runtime::ownership::{check_encodings, conclude_findings};
 use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash};
 use super::scenario::Scenario;
 use crate::plan::{Plan, PlanError, SimulationModel};
@@ -114,6 +114,7 @@ fn simulate(
         let director = director.expect("the workload's host was created in madsim");
         director.run().await;
         let now = shared.now();
+        check_encodings(&shared);
         conclude_findings(&mut shared.lock(), now);
         shared.lock().conclude(now);
         director.kill_all();

@@ -21,6 +21,13 @@ impl Failure {
             Outcome::Violated(violation) if is_scenario_error(violation) => {
                 wording(&violation.detail)
             }
+            // The last line of a finding depends only on its site.
+            Outcome::Violated(violation) if violation.checker == "program" => violation
+                .detail
+                .lines()
+                .last()
+                .unwrap_or_default()
+                .to_owned(),
             Outcome::Stalled { bound, .. } => bound.clone(),
             Outcome::Panicked { text, place: None } => wording(text),
             Outcome::Violated(_) | Outcome::Panicked { .. } | Outcome::Diverged { .. } => {

@@ -37,7 +37,6 @@
 //! ```text
 //! Test failed:
 //! n2_never_crashes seed 1: violated
-//!   workload: the workload completes without an error
 //!   n2 has crashed
 //!   …
 //!     0 crash on n2 at 0ns for 1ms (effective, healed)

@@ -96,7 +96,7 @@ fn hang_and_abort_fail_their_seed() {
         });
     });
     assert!(
-        text.starts_with("hangs seed 0: stalled\n  bound: wall clock"),
+        text.starts_with("hangs seed 0: stalled\n  the run was killed"),
         "{text}"
     );
     let text = failure(|| {
@@ -175,7 +175,7 @@ fn unfinished_test_body_fails_and_names_the_limit() {
         assert!(text.starts_with(name), "{text}");
         let after = format!("did not finish within {limit} of simulated time: plan.limits.safety");
         for part in [
-            "bound: safety",
+            "the workload did not finish",
             &after,
             ".duration(",
             ".endless()",
@@ -202,7 +202,10 @@ fn fixed_stored_run_gets_the_full_duration() {
     };
     ends_after(SECOND);
     let too_late = failure(|| ends_after(20 * SECOND));
-    assert!(too_late.contains("bound: safety"), "{too_late}");
+    assert!(
+        too_late.contains("the workload did not finish"),
+        "{too_late}"
+    );
 }
 
 #[test]
@@ -246,7 +249,7 @@ fn nodes_that_do_not_settle_fail_and_name_the_limit() {
         torn.settle(|_| std::future::pending())
             .run(|_| async { Ok(()) });
     });
-    for part in ["bound: liveness", "after 30s", "plan.limits.liveness"] {
+    for part in ["had not converged", "after 30s", "plan.limits.liveness"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 }

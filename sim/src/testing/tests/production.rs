@@ -169,7 +169,7 @@ fn report_about_an_actor_shows_its_calls() {
         .crash("n1", 2 * SECOND..3 * SECOND);
     let parts = [
         "handles \"Add\"",
-        "without a checkpoint",
+        "with unsaved changes",
         "starts without a stored state",
     ];
     assert_fails(|| test.run_actor::<Till>(|_| Request::Add), &parts);

@@ -42,7 +42,7 @@ impl<T> JoinHandle<T> {
     /// Returns `true` if the task has finished.
     #[must_use]
     pub fn is_finished(&self) -> bool {
-        self.owner.watched();
+        self.owner.checked();
         self.task.is_finished()
     }
 

@@ -6,13 +6,14 @@ use std::future::{Future, poll_fn};
 use std::panic::resume_unwind;
 use std::task::{Context, Poll};
 
-use steadfast_sim::__tokio::{self as simulated, Interest, TaskOwner, track};
+use steadfast_sim::__tokio::{self as simulated, Interest, TaskOwner};
 use steadfast_sim::SimRuntime;
 use tokio::task::{AbortHandle, Id, JoinError};
 
 use super::LocalSet;
 use super::join_handle::mark_observed;
 use super::local_context::check_spawn_local;
+use super::spawn::track;
 use crate::runtime::{Handle, Kind};
 
 /// A collection of tasks that are joined in completion order. Dropping it aborts them.
@@ -144,7 +145,7 @@ impl<T: 'static> JoinSet<T> {
 
     fn adopt(&mut self, handle: AbortHandle, owner: TaskOwner) -> AbortHandle {
         if self.is_watched {
-            owner.watched();
+            owner.checked();
         }
         self.owners.insert(handle.id(), owner);
         handle
@@ -155,8 +156,11 @@ impl<T: 'static> JoinSet<T> {
         &mut self,
         end: Option<Result<(Id, T), JoinError>>,
     ) -> Option<Result<(Id, T), JoinError>> {
-        if !std::mem::replace(&mut self.is_watched, true) {
-            self.owners.values().for_each(TaskOwner::watched);
+        self.is_watched = true;
+        if end.is_none()
+            && let Some(owner) = self.owners.values().next_back()
+        {
+            owner.checked();
         }
         let end = end?;
         let id = end.as_ref().map_or_else(JoinError::id, |(id, _)| *id);

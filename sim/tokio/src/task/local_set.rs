@@ -6,11 +6,11 @@ use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-use steadfast_sim::__tokio::track;
 use steadfast_sim::SimRuntime;
 
 use super::JoinHandle;
 use super::local_context::{Scope, check_spawn_local};
+use super::spawn::track;
 use crate::runtime::Runtime;
 
 /// A set of tasks that run on the thread that polls the set.

@@ -7,11 +7,13 @@
 
 use std::future::Future;
 
-use steadfast_sim::__tokio::{self as simulated, Interest, track};
+use steadfast::runtime::audit::inner_error_in;
+use steadfast_sim::__tokio::{self as simulated, Interest, TaskOwner, Tracked};
 use steadfast_sim::SimRuntime;
 
 use super::JoinHandle;
 use super::local_context::check_block_in_place;
+use crate::time::error::Elapsed;
 
 /// Spawns a task.
 ///
@@ -69,6 +71,12 @@ where
     F: Future + 'static,
 {
     spawn_as::<F, _>(node, future)
+}
+
+/// Lets the simulator follow the owner and the result of a future that the caller spawns.
+#[track_caller]
+pub(super) fn track<Code, F>(node: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
+    simulated::track::<Code, F>(node, future, inner_error_in::<Elapsed>)
 }
 
 /// Spawns a future that reports name after the type `Code`.

@@ -1,16 +1,16 @@
 //! Timeouts for futures.
 
+use std::any::type_name;
 use std::error::Error;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::io;
-use std::panic::Location;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
-use steadfast_sim::__tokio::timed_out;
+use steadfast_sim::__tokio::{TimeoutStart, timed_out};
 use tokio::task::coop;
 
 use super::{Instant, Sleep, sleep, sleep_until};
@@ -40,7 +40,7 @@ fn limited<F: IntoFuture>(future: F, limit: Sleep) -> Timeout<F::IntoFuture> {
     Timeout {
         future: future.into_future(),
         limit,
-        location: Location::caller(),
+        start: TimeoutStart::here(),
     }
 }
 
@@ -53,7 +53,7 @@ pin_project! {
         future: T,
         #[pin]
         limit: Sleep,
-        location: &'static Location<'static>,
+        start: TimeoutStart,
     }
 }
 
@@ -84,7 +84,7 @@ impl<T: Future> Future for Timeout<T> {
         }
         // The timeout must fire even if the future exhausts the task's cooperative budget.
         ready!(pin!(coop::unconstrained(this.limit)).poll(context));
-        timed_out::<T>(this.location, context.waker());
+        timed_out(*this.start, type_name::<T>(), context.waker());
         Poll::Ready(Err(Elapsed(())))
     }
 }

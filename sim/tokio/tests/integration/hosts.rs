@@ -226,8 +226,8 @@ fn stall_names_each_waiting_program_and_what_it_waits_for() {
     for line in [
         r#"client "stuck" is waiting for a channel, a lock, a signal or another task"#,
         r#"client "sleeper" is waiting for a timer due at +60.00"#,
-        r#"client "reader" is waiting for data from n1:80"#,
-        r#"n1.1 host "server" is waiting for a connection on port 80"#,
+        r#"client "reader" is waiting for data from server:80"#,
+        r#"host "server" is waiting for a connection on port 80"#,
     ] {
         assert!(text.contains(line), "{line}: {text}");
     }
@@ -367,7 +367,7 @@ fn host_that_ignores_the_shutdown_signal_fails_the_test() {
             .host("server", server)
             .run(|_world| async { Ok(()) });
     });
-    assert!(text.contains("a_node_stops_in_time"), "{text}");
+    assert!(text.contains("not gracefully"), "{text}");
 }
 
 #[test]

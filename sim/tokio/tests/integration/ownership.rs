@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use steadfast_sim::{Test, this_test};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{sleep, timeout};
@@ -87,6 +87,17 @@ fn unread_error_is_found_however_its_handle_ends() {
         &["2 tasks spawned at sim/tokio/tests", "never joined"],
     );
 
+    let joined_once = host(async || {
+        let mut set = JoinSet::from_iter([refuse()]);
+        set.spawn(async { Ok(()) });
+        set.join_next().await;
+        set
+    });
+    assert_found(joined_once, &["never joined"]);
+
+    let within_timeout = host(async || drop(tokio::spawn(timeout(2 * SECOND, refuse()))));
+    assert_found(within_timeout, &["on server: refused"]);
+
     let shut_down = host(async || {
         let mut set = JoinSet::from_iter([refuse()]);
         sleep(2 * SECOND).await;
@@ -137,6 +148,35 @@ fn abandoned_task_is_an_orphan_unless_it_finishes() {
 }
 
 #[test]
+fn poller_of_an_operation_that_timed_out_is_an_orphan() {
+    let test = host(async || {
+        for is_lost in [false, true] {
+            let (sender, receiver) = oneshot::channel();
+            tokio::spawn(async move {
+                if is_lost {
+                    tick().await;
+                }
+                sender.send(()).unwrap();
+            });
+            assert_eq!(timeout(SECOND, receiver).await.is_err(), is_lost);
+        }
+    });
+    assert_found(test, &["orphan: 1 task", "has timed out"]);
+}
+
+#[test]
+fn service_that_is_detached_after_a_check_of_its_start_is_not_an_orphan() {
+    let gossip = async || {
+        let socket = UdpSocket::bind("0.0.0.0:0").await.unwrap();
+        while socket.send_to(b"alive", "server:9").await.is_ok() {
+            sleep(SECOND).await;
+        }
+    };
+    let test = host(move || timeout(SECOND, tokio::spawn(gossip())));
+    test.check_tasks().run_programs();
+}
+
+#[test]
 fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
     let of_connection = server(async |_stream| drop(tokio::spawn(tick())));
     assert_found(
@@ -164,10 +204,14 @@ fn helper_that_outlives_its_connection_or_spawner_is_an_orphan() {
 #[test]
 fn tickers_idle_workers_and_long_timeouts_are_not_orphans() {
     let test = server(async |stream| {
-        let (sender, mut jobs) = mpsc::channel::<()>(1);
-        tokio::spawn(async move { while jobs.recv().await.is_some() {} });
+        let (sender, mut jobs) = mpsc::channel::<TcpStream>(1);
+        tokio::spawn(async move {
+            while let Some(mut stream) = jobs.recv().await {
+                stream.read_u8().await.unwrap();
+            }
+        });
+        sender.send(stream).await.unwrap();
         std::mem::forget(sender);
-        drop(stream);
     });
     let background = async || {
         let start = tokio::spawn(async { drop([tokio::spawn(tick()), tokio::spawn(tick())]) });

@@ -31,6 +31,8 @@ pub(super) struct Page<'a> {
     failure: Option<Failure<'a>>,
     plan: String,
     lanes: Lanes,
+    /// Whether the events include those of the programs.
+    has_programs: bool,
     /// The time of the last record.
     end: u64,
     marks: [char; 3],
@@ -111,6 +113,7 @@ impl<'a> Page<'a> {
             messages: messages(chart, timeline, &positions),
             events: Events::new(timeline, &lanes, &positions),
             lanes,
+            has_programs: !timeline.annotations.is_empty(),
             why: why
                 .iter()
                 .filter_map(|position| positions.binary_search(position).ok())

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use steadfast::runtime::NodeId;
 use tracing::Dispatch;
 use tracing::dispatcher::{DefaultGuard, set_default};
+use tracing::subscriber::NoSubscriber;
 
 use self::subscriber::LogSubscriber;
 use super::{SimRuntime, State};
@@ -88,6 +89,8 @@ pub(crate) fn collect_annotations<T>(
     run: impl FnOnce() -> T,
 ) -> T {
     NEXT.set(Some(Annotator { list, bytes: 0 }));
+    // With only one subscriber, `tracing` would cache the interest of any default that the program sets.
+    let _second = Dispatch::new(NoSubscriber::new());
     if verbosity != Verbosity::Off {
         SUBSCRIBER.set(Some(Dispatch::new(LogSubscriber::new(verbosity))));
     }

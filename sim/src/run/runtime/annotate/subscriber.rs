@@ -7,6 +7,7 @@ use std::error::Error;
 use std::fmt;
 
 use steadfast::collections::SortedMap;
+use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::STEPS_TARGET;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -34,7 +35,8 @@ pub(super) struct LogSubscriber {
 struct Spans {
     open: SortedMap<u64, Span>,
     created: u64,
-    entered: Vec<u64>,
+    /// The entered spans, each with its host.
+    entered: Vec<(Option<NodeId>, u64)>,
 }
 
 struct Span {
@@ -46,9 +48,15 @@ struct Span {
 }
 
 impl Spans {
+    fn current(&self) -> Option<u64> {
+        let host = current_host();
+        let entry = self.entered.iter().rfind(|(other, _)| *other == host);
+        entry.map(|(_, id)| *id)
+    }
+
     fn parent(&self, explicit: Option<&Id>, is_contextual: bool) -> Option<u64> {
         if is_contextual {
-            self.entered.last().copied()
+            self.current()
         } else {
             explicit.map(Id::into_u64)
         }
@@ -147,12 +155,18 @@ impl Subscriber for LogSubscriber {
     }
 
     fn enter(&self, id: &Id) {
-        self.spans.lock().entered.push(id.into_u64());
+        self.spans
+            .lock()
+            .entered
+            .push((current_host(), id.into_u64()));
     }
 
     fn exit(&self, id: &Id) {
         let entered = &mut self.spans.lock().entered;
-        if let Some(position) = entered.iter().rposition(|other| *other == id.into_u64()) {
+        if let Some(position) = entered
+            .iter()
+            .rposition(|(_, other)| *other == id.into_u64())
+        {
             entered.remove(position);
         }
     }
@@ -186,8 +200,8 @@ impl Subscriber for LogSubscriber {
             ))
         };
         spans
-            .entered
-            .last()
+            .current()
+            .as_ref()
             .and_then(current)
             .unwrap_or_else(Current::none)
     }
@@ -203,6 +217,10 @@ impl Visit for Fields {
         let messages: Vec<String> = chain.take(DEPTH_MAX).map(ToString::to_string).collect();
         self.0.push((field.name().to_owned(), messages.join(": ")));
     }
+}
+
+fn current_host() -> Option<NodeId> {
+    SimRuntime::current().map(|runtime| runtime.0.node)
 }
 
 fn level(metadata: &Metadata<'_>) -> Level {

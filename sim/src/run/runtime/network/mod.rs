@@ -150,6 +150,9 @@ impl State {
     ) -> u64 {
         /// The loopback latency, in nanoseconds.
         const LOOPBACK_DELAY: u64 = 20_000;
+        if packet.content().is_some() {
+            self.tracked.sent();
+        }
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);
         let (id, is_full, delay) = (submission.id, submission.is_full, submission.delay);

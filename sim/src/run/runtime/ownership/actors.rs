@@ -3,16 +3,19 @@
 use steadfast::collections::SortedMap;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
-use steadfast::runtime::audit::ActorEvidence;
+use steadfast::runtime::audit::{ActorEvidence, EncodedValue};
 
 use super::finding::{Problem, Site, report};
 use super::tasks::source;
-use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate;
+use crate::run::runtime::{Shared, State};
 use crate::trace::annotation::ProgramEvent;
 
 /// The maximum length of a message or state in an annotation, in characters.
 const VALUE_MAX: usize = 400;
+
+/// The size of a run's messages and replies, in bytes, after which no more are checked.
+const ENCODED_BYTES_MAX: usize = 64 << 20;
 
 /// The actors of a run.
 #[derive(Default)]
@@ -23,6 +26,9 @@ pub(crate) struct Actors {
     helpers: SortedMap<(NodeId, u64), Helper>,
     /// Those processes, each with whether it has left its helpers behind.
     spawners: SortedMap<ProcessId, bool>,
+    /// The messages and replies that have yet to be decoded, and their size.
+    encoded: Vec<(NodeId, &'static str, EncodedValue)>,
+    encoded_bytes: usize,
 }
 
 struct Helper {
@@ -58,18 +64,11 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
                 error,
             );
         }
-        ActorEvidence::Undecodable { actor, error } => {
-            let detail = format!(
-                "{error}; messages do not support `#[serde(tag)]`, `untagged`, `flatten`, \
-                 `skip_serializing_if` or `serde_json::Value`"
-            );
-            report(
-                state,
-                Problem::Undecodable,
-                &site(actor),
-                source(state, node, None),
-                &detail,
-            );
+        ActorEvidence::Encoded { actor, value } => {
+            if state.findings.policy.is_some() && actors.encoded_bytes < ENCODED_BYTES_MAX {
+                actors.encoded_bytes += value.size();
+                actors.encoded.push((node, actor, value.clone()));
+            }
         }
         ActorEvidence::Spawned { actor, number, by } => {
             let helper = Helper {
@@ -100,6 +99,28 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
                 step: parts.join(" "),
             }
         }),
+    }
+}
+
+/// Reports the messages and replies that another node could not have received.
+pub(crate) fn check_encodings(shared: &Shared) {
+    let encoded = std::mem::take(&mut shared.lock().actors.encoded);
+    for (node, actor, value) in encoded {
+        if let Some(error) = value.into_error() {
+            let detail = format!(
+                "{error}; messages do not support `#[serde(tag)]`, `untagged`, `flatten`, \
+                 `skip_serializing_if` or `serde_json::Value`"
+            );
+            let mut state = shared.lock();
+            let source = source(&state, node, None);
+            report(
+                &mut state,
+                Problem::Undecodable,
+                &site(actor),
+                source,
+                &detail,
+            );
+        }
     }
 }
 

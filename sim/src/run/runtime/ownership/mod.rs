@@ -17,6 +17,7 @@ mod tracked;
 mod verdict;
 mod wait;
 
+pub(crate) use actors::check_encodings;
 pub(super) use actors::{Actors, on_evidence, on_exit};
 pub(super) use finding::Findings;
 pub(crate) use finding::{Finding, Observation, Policy, Problem, Site, conclude_findings, report};
@@ -25,4 +26,4 @@ pub(crate) use tasks::source;
 pub(super) use tasks::{Link, Tasks};
 pub(super) use tracked::current_task;
 pub(crate) use tracked::track_program;
-pub use tracked::{TaskOwner, Tracked, timed_out, track};
+pub use tracked::{TaskOwner, TimeoutStart, Tracked, timed_out, track};

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use steadfast::collections::SortedMap;
+use steadfast::collections::{SortedMap, SortedSet};
 
 use super::finding::{Observation, Problem, Site, observe, report};
 use super::tasks::{Handle, Task, report_error, source};
@@ -31,7 +31,8 @@ pub(crate) struct Suspects {
 }
 
 impl Suspects {
-    pub(crate) const fn new(state: &State) -> Self {
+    pub(crate) const fn new(state: &mut State) -> Self {
+        state.tracked.is_workload_over = true;
         Self {
             last_number: state.tracked.last_number,
         }
@@ -46,7 +47,11 @@ impl Suspects {
         tasks.filter_map(|(number, task)| {
             let site = task.site.as_ref()?;
             let reason = match task.error {
-                Some(_) => (task.handle == Handle::Held).then_some("unread")?,
+                // A loop that joins finished tasks with each request has not seen the last ones.
+                Some(_) if state.tracked.sites.get(&(task.host, site.clone()))?.checks > 1 => {
+                    return None;
+                }
+                Some(_) => "unread",
                 None => facts(state, task)?.causes().next()?.describe(),
             };
             let is_allowed = state.findings.policy.as_ref()?.allows(site);
@@ -106,12 +111,12 @@ impl Suspects {
         };
         // The task that reaches its deadline may end the others of its connection.
         let timed = state.tracked.all.values().filter(|task| has_deadline(task));
-        let timed: Vec<_> = timed.filter_map(|task| task.origin).collect();
+        let timed: SortedSet<_> = timed.filter_map(|task| Some(task.origin?.end)).collect();
         let mut orphans = Vec::new();
         for (number, site, _) in self.tasks(state) {
             let task = &state.tracked.all[&number];
             let may_end =
-                has_deadline(task) || task.origin.is_some_and(|link| timed.contains(&link));
+                has_deadline(task) || task.origin.is_some_and(|link| timed.contains(&link.end));
             if let Some(wait) = &task.wait
                 && let Some(facts) = facts(state, task)
                 && let Some(cause) = facts.verdict(&wait.operations, wait.idle >= idle_min, may_end)
@@ -162,6 +167,8 @@ fn facts(state: &State, task: &Task) -> Option<Facts> {
         is_abandoned: task.handle == Handle::Abandoned,
         is_detached: task.handle == Handle::Detached,
         is_replaced: task.is_replaced && task.origin.is_some(),
+        has_timed_out: task.has_timed_out,
+        is_sending: task.is_sending,
         spawner: task.spawner,
         request: request.map(|link| state.sockets.status(link.end)),
         serves_request: request.is_some() && task.has_used_origin,

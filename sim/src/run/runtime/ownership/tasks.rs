@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::task::Waker;
 
 use steadfast::Label;
-use steadfast::collections::SortedMap;
+use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::finding::{Problem, Site, report};
@@ -20,12 +20,9 @@ use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 const BATCH_INTERVAL: u64 = 100_000_000;
 
 /// The state of a task's join handle.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Handle {
-    #[default]
     Held,
-    /// It is held, and the program checks it from time to time.
-    Watched,
     Joined,
     /// It was dropped without being awaited.
     Detached,
@@ -49,7 +46,6 @@ pub(super) struct Task {
     pub(super) site: Option<Site>,
     program: Option<Label>,
     parent: Option<u64>,
-    has_children: bool,
     spawned_at: u64,
     pub(super) spawner: Spawner,
     pub(super) handle: Handle,
@@ -60,6 +56,8 @@ pub(super) struct Task {
     pub(super) link: Option<Link>,
     /// Whether its spawner has reconnected, and spawned the same task for the new connection.
     pub(super) is_replaced: bool,
+    pub(super) has_timed_out: bool,
+    pub(super) is_sending: bool,
     pub(super) error: Option<String>,
     pub(super) waker: Option<Waker>,
     /// Whether its next poll must determine `wait`.
@@ -74,6 +72,8 @@ pub(super) struct SiteHistory {
     pub(super) running: u64,
     /// The number of tasks that have returned without an error.
     pub(super) succeeded: u64,
+    /// The number of times that the program has checked whether they have finished.
+    pub(super) checks: u64,
     /// The batches in which the tasks were spawned, and those in which their spawners were.
     pub(super) batches: Batches,
     pub(super) spawner_batches: Batches,
@@ -100,8 +100,11 @@ impl Batches {
 #[derive(Default)]
 pub(crate) struct Tasks {
     pub(super) all: SortedMap<u64, Task>,
+    /// The number of the spawner of each running task, and the time and number of that task.
+    children: SortedSet<(u64, u64, u64)>,
     pub(super) sites: SortedMap<(NodeId, Site), SiteHistory>,
     pub(super) last_number: u64,
+    pub(super) is_workload_over: bool,
     /// The last accepted connection that an untracked task, such as one of axum, used on each host.
     library_links: SortedMap<NodeId, Link>,
     /// The time of the last poll in which a task's error was read.
@@ -137,6 +140,44 @@ impl Tasks {
         }
     }
 
+    /// Records that the running code has sent data.
+    #[inline]
+    pub(crate) fn sent(&mut self) {
+        if self.is_workload_over
+            && let Some(task) = current_task().and_then(|number| self.all.get_mut(&number))
+        {
+            task.is_sending = true;
+        }
+    }
+
+    /// Records that a timeout has elapsed which the running task created at the time `since`.
+    pub(super) fn timed_out(&mut self, since: u64) {
+        if let Some(parent) = current_task() {
+            self.update_children(parent, since, |child| child.has_timed_out = true);
+        }
+    }
+
+    fn update_children(&mut self, parent: u64, since: u64, update: impl Fn(&mut Task)) {
+        for (.., child) in self.children.range((parent, since, 0)..(parent + 1, 0, 0)) {
+            if let Some(child) = self.all.get_mut(child) {
+                update(child);
+            }
+        }
+    }
+
+    /// Records that the program has checked, without waiting, whether a task has finished.
+    pub(super) fn checked(&mut self, number: u64) {
+        if let Some(Task {
+            host,
+            site: Some(site),
+            ..
+        }) = self.all.get(&number)
+            && let Some(history) = self.sites.get_mut(&(*host, site.clone()))
+        {
+            history.checks += 1;
+        }
+    }
+
     /// Remembers a task's waker, and returns whether this poll must be inspected.
     pub(super) fn before_poll(&mut self, number: u64, waker: &Waker) -> bool {
         self.all.get_mut(&number).is_some_and(|task| {
@@ -148,7 +189,8 @@ impl Tasks {
     /// Forgets the tasks of a host that has crashed or exited, and returns their wakers. Unread errors
     /// stay if `keeps_errors` is set.
     pub(crate) fn remove_host(&mut self, host: NodeId, keeps_errors: bool) -> Vec<Waker> {
-        self.sites.retain(|(other, _), _| *other != host);
+        self.sites
+            .retain(|(other, _), _| keeps_errors || *other != host);
         self.library_links.remove(&host);
         let is_removed =
             |_: &u64, task: &mut Task| task.host == host && !(keeps_errors && task.error.is_some());
@@ -200,7 +242,6 @@ pub(super) fn spawned(
         site: site.clone(),
         program: name.clone().or_else(|| tasks.program(parent)),
         parent,
-        has_children: false,
         spawned_at: now,
         spawner: Spawner::Running,
         handle: Handle::Held,
@@ -208,6 +249,8 @@ pub(super) fn spawned(
         has_used_origin: false,
         link: None,
         is_replaced: false,
+        has_timed_out: false,
+        is_sending: false,
         error: None,
         waker: None,
         is_inspected: false,
@@ -224,8 +267,10 @@ pub(super) fn spawned(
     history.spawned += 1;
     history.running += 1;
     history.batches.add(now);
-    if let Some(parent) = parent.and_then(|parent| tasks.all.get_mut(&parent)) {
-        parent.has_children = true;
+    tasks
+        .children
+        .extend(parent.map(|parent| (parent, now, number)));
+    if let Some(parent) = parent.and_then(|parent| tasks.all.get(&parent)) {
         history.spawner_batches.add(parent.spawned_at);
     }
     if let Some(link) = origin.filter(|link| !link.is_accepted)
@@ -278,20 +323,15 @@ pub(super) fn ended(state: &mut State, now: u64, number: u64, end: &TaskChange) 
         history.running -= 1;
         history.succeeded += u64::from(has_succeeded);
     }
-    if task.has_children {
-        let spawner = if has_succeeded {
-            Spawner::Returned
-        } else {
-            Spawner::Failed
-        };
-        for child in tasks
-            .all
-            .values_mut()
-            .filter(|child| child.parent == Some(number))
-        {
-            child.spawner = spawner;
-        }
+    if let Some(parent) = task.parent {
+        tasks.children.remove(&(parent, task.spawned_at, number));
     }
+    let spawner = if has_succeeded {
+        Spawner::Returned
+    } else {
+        Spawner::Failed
+    };
+    tasks.update_children(number, 0, |child| child.spawner = spawner);
     annotate_task(state, now, number, ProgramEvent::Task(end.clone()));
     if !has_failed {
         state.tracked.all.remove(&number);
@@ -318,7 +358,7 @@ pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handl
         return;
     }
     match handle {
-        Handle::Held | Handle::Watched => {}
+        Handle::Held => {}
         // Code that returns the first error of several tasks drops the others in the same poll.
         Handle::Detached | Handle::Abandoned if tasks.error_read_at != Some(now) => {
             report_error(state, number)
@@ -343,9 +383,7 @@ pub(super) fn report_error(state: &mut State, number: u64) {
         let reason = match handle {
             Handle::Abandoned => "its owner had stopped waiting for it",
             Handle::Detached => "its handle or `JoinSet` was dropped",
-            Handle::Held | Handle::Watched | Handle::Joined => {
-                "its handle or `JoinSet` was never joined"
-            }
+            Handle::Held | Handle::Joined => "its handle or `JoinSet` was never joined",
         };
         report(
             state,

@@ -1,6 +1,6 @@
 //! The wrappers through which a tokio task and its handle report to the simulator.
 
-use std::any::type_name;
+use std::any::{Any, type_name};
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
@@ -49,12 +49,16 @@ fn with_state<T>(instance: &NodeInstance, update: impl FnOnce(&mut State, u64) -
     Some(update(&mut state, now))
 }
 
+/// A function that finds an error within an `Ok` output.
+type InnerError = fn(&dyn Any) -> Option<String>;
+
 /// The registration of a running task. Dropping it reports the task's end.
 struct Running {
     instance: Arc<NodeInstance>,
     number: u64,
     polled_at: Option<u64>,
     end: TaskChange,
+    inner_error: InnerError,
 }
 
 impl Running {
@@ -71,6 +75,7 @@ impl Running {
             number,
             polled_at: None,
             end: TaskChange::Dropped,
+            inner_error: |_| None,
         })
     }
 
@@ -124,7 +129,8 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
             polled = this.future.as_mut().poll(&mut Context::from_waker(waker));
         });
         if let Poll::Ready(output) = &polled {
-            running.end = error_in(output).map_or(TaskChange::Returned, TaskChange::Failed);
+            let error = error_in(output).or_else(|| (running.inner_error)(output));
+            running.end = error.map_or(TaskChange::Returned, TaskChange::Failed);
             *this.running = None;
         }
         polled
@@ -145,9 +151,11 @@ impl TaskOwner {
         self.was_awaited = true;
     }
 
-    /// Records that the program checks from time to time whether the task has finished.
-    pub fn watched(&self) {
-        self.set(Handle::Watched);
+    /// Records that the program has checked, without waiting, whether the task has finished.
+    pub fn checked(&self) {
+        if let Some(instance) = self.instance.upgrade() {
+            with_state(&instance, |state, _| state.tracked.checked(self.number));
+        }
     }
 
     /// Records that the program has received the task's result.
@@ -177,14 +185,20 @@ impl Drop for TaskOwner {
 /// Prepares a future that the caller spawns on `runtime`. `Code` is the type of the program's future
 /// or closure. Without a runtime, the results have no effect.
 #[track_caller]
-pub fn track<Code, F>(runtime: Option<&SimRuntime>, future: F) -> (Tracked<F>, TaskOwner) {
+pub fn track<Code, F>(
+    runtime: Option<&SimRuntime>,
+    future: F,
+    inner_error: InnerError,
+) -> (Tracked<F>, TaskOwner) {
     let location = Location::caller();
     let running = runtime.and_then(|runtime| {
         let site = Site {
             place: runtime.0.shared.lock().locations.label(location),
             function: function_name(type_name::<Code>()).into(),
         };
-        Running::new(runtime, Some(site), None)
+        let mut running = Running::new(runtime, Some(site), None)?;
+        running.inner_error = inner_error;
+        Some(running)
     });
     let owner = running.as_ref().map(|running| TaskOwner {
         instance: AssertUnwindSafe(Arc::downgrade(&running.instance)),
@@ -201,18 +215,33 @@ pub(crate) fn track_program<F>(runtime: &SimRuntime, name: Option<Label>, future
     Tracked { future, running }
 }
 
-/// Records that the timeout from `location` has elapsed while a future of the type `F` was pending.
-pub fn timed_out<F>(location: &'static Location<'static>, waker: &Waker) {
+/// The source location of a timeout, and the simulated time at which it was created.
+#[derive(Debug, Clone, Copy)]
+pub struct TimeoutStart(&'static Location<'static>, u64);
+
+impl TimeoutStart {
+    /// Returns the start of a timeout that the caller creates.
+    #[track_caller]
+    #[must_use]
+    pub fn here() -> Self {
+        let now = SimRuntime::current().map_or(0, |runtime| runtime.0.shared.now());
+        Self(Location::caller(), now)
+    }
+}
+
+/// Records that a timeout has elapsed while it waited for a future of the type `future`.
+pub fn timed_out(TimeoutStart(location, since): TimeoutStart, future: &str, waker: &Waker) {
     let Some(runtime) = SimRuntime::current() else {
         return;
     };
     with_state(&runtime.0, |state, now| {
+        state.tracked.timed_out(since);
         if state.annotator.is_none() {
             return;
         }
         let mut wait = io_waits(state, WakerId::of(waker)).join(" or ");
         if wait.is_empty() {
-            let name = function_name(type_name::<F>());
+            let name = function_name(future);
             wait = if name.ends_with("::JoinHandle") {
                 "a task".to_owned()
             } else {

@@ -37,6 +37,7 @@ pub(super) enum Cause {
     Replaced,
     ConnectionEnded,
     SpawnerEnded,
+    SpawnerTimedOut,
     PeerVanished,
     /// It is detached, and its site spawns tasks again and again.
     Straggler,
@@ -49,6 +50,7 @@ impl Cause {
             Self::Replaced => "its connection has ended, and a new task serves the next one",
             Self::ConnectionEnded => "the connection for which it was spawned has ended",
             Self::SpawnerEnded => "the task that spawned it has ended",
+            Self::SpawnerTimedOut => "the operation that spawned it has timed out",
             Self::PeerVanished => "its peer has vanished, and it has no timeout or keepalive",
             Self::Straggler => "its handle was dropped, and it has no timeout",
         }
@@ -60,6 +62,10 @@ pub(super) struct Facts {
     pub(super) is_abandoned: bool,
     pub(super) is_detached: bool,
     pub(super) is_replaced: bool,
+    /// Whether it was spawned within a timeout, or just before one, that has elapsed.
+    pub(super) has_timed_out: bool,
+    /// Whether it still sends data, after the faults and the clients.
+    pub(super) is_sending: bool,
     pub(super) spawner: Spawner,
     /// The accepted connection for which it was spawned.
     pub(super) request: Option<ConnectionStatus>,
@@ -87,6 +93,7 @@ impl Facts {
         };
         let is_unowned = self.is_detached && self.request.is_none();
         let may_straggle = self.is_detached && !self.serves_request;
+        let is_recurring = self.has_finished_sibling || self.accumulates;
         let causes = [
             (self.is_abandoned, Cause::Abandoned),
             (self.is_replaced, Cause::Replaced),
@@ -102,9 +109,10 @@ impl Facts {
             ),
             (is_unowned && has_lost_spawner, Cause::SpawnerEnded),
             (
-                may_straggle && (self.has_finished_sibling || self.accumulates),
-                Cause::Straggler,
+                self.is_detached && self.has_timed_out,
+                Cause::SpawnerTimedOut,
             ),
+            (may_straggle && is_recurring, Cause::Straggler),
         ];
         causes
             .into_iter()
@@ -127,10 +135,10 @@ impl Facts {
             *operation == Operation::Handoff || *operation == Operation::Socket && awaits_reply
         };
         let is_stuck = is_idle && operations.iter().all(is_owed);
-        let has_request_socket =
-            self.serves_request || self.request.is_some_and(|status| status.is_held);
+        let has_request_socket = self.request.is_some_and(|status| status.is_held);
         self.causes().find(|cause| match cause {
-            Cause::Abandoned => true,
+            // A program may wait briefly for an early failure of a service, and then detach it.
+            Cause::Abandoned => !(self.is_singleton && self.is_sending),
             _ if has_deadline => false,
             Cause::Replaced => true,
             Cause::PeerVanished => {
@@ -141,9 +149,15 @@ impl Facts {
             Cause::ConnectionEnded => {
                 has_request_socket
                     || is_stuck
-                    || self.is_detached && !self.is_singleton && !self.is_worker(operations)
+                    || (self.serves_request || self.is_detached && !self.is_singleton)
+                        && !self.is_worker(operations)
             }
             Cause::SpawnerEnded => is_stuck || !self.is_worker(operations),
+            Cause::SpawnerTimedOut => {
+                is_stuck
+                    || (self.has_finished_sibling || self.accumulates)
+                        && !self.is_worker(operations)
+            }
             Cause::Straggler => is_stuck,
         })
     }

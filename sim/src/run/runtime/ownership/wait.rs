@@ -143,7 +143,10 @@ pub(super) fn poll_and_inspect(
         let (paths, caller) = library_call(&backtrace.to_string());
         place = place.or(caller);
         let (operation, description) = primitive(&paths);
-        if !*is_simulated && !descriptions.iter().any(|known| known == description) {
+        // A `Sleep` of `steadfast-tokio` keeps a second clone for its simulated timer.
+        let is_known =
+            *is_simulated || operation != Operation::Timer && paths.contains("time/sleep");
+        if !is_known && !descriptions.iter().any(|known| known == description) {
             operations.push(operation);
             descriptions.push(description.to_owned());
         }

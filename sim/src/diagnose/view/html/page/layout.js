@@ -76,11 +76,11 @@ class Layout {
   }
 }
 
-// Faults start collapsed if only some are marked, so that only those are shown.
+// Many faults start collapsed if only some are marked, so that only those are shown.
 function isOpen({ id, rows }, isNarrow) {
   const hasMarked = rows.some((row) => row.marked) && !rows.every((row) => row.marked);
   const isShort = rows.length <= (isNarrow ? 3 : ROWS_OPEN_MAX);
-  return id === "nodes" || (isShort && !(id === "faults" && hasMarked));
+  return id === "nodes" || (isShort && !(id === "faults" && hasMarked && rows.length > 3));
 }
 
 function readRow({ group, node, path, bars }, trace) {

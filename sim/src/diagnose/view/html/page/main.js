@@ -25,7 +25,7 @@ function showHead() {
     $("to-failure").hidden = false;
     $("led").hidden = trace.why.length === 0;
     const { title, detail } = trace.failure;
-    $("failure-title").textContent = `${trace.outcome}: ${title}`;
+    $("failure-title").textContent = title.startsWith(trace.outcome) ? title : `${trace.outcome}: ${title}`;
     $("failure-detail").append(...withLinks(detail.startsWith(title) ? detail.slice(title.length + 1) : detail));
   }
   const notices = [];
@@ -61,6 +61,7 @@ function choose(event) {
   list.select(event);
   const parts = [
     element("p", { className: "where" },
+      trace.eventOf(trace.record[event]) === event ? "" : "before ",
       linkTo(trace.record[event], `record ${trace.record[event]}`),
       ` ${clock(trace.time[event])} ${trace.place(event)} · ${trace.domain(event)}`),
     element("p", {}, ...wordsOf(trace, event)),
@@ -205,6 +206,10 @@ function showFailure() {
 function shortBefore(failed) {
   const distances = trace.why.map((event) => failed - trace.time[event]).filter((distance) => distance > 0);
   distances.sort((left, right) => left - right);
+  // The events of programs are selected around the faults, however distant those are.
+  if (trace.has_programs) {
+    return distances.at(-1) ?? 0;
+  }
   let [length, widest] = [distances.at(-1) ?? 0, FAR];
   for (let place = 1; place < distances.length; place += 1) {
     const ratio = distances[place] / distances[place - 1];
