@@ -2,7 +2,7 @@
 //! batch in another process.
 //!
 //! One seed each, since this build is slow; `.ci/run` compares more seeds, with one and
-//! with two jobs, in the release build.
+//! with two jobs.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

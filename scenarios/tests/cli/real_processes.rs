@@ -46,7 +46,7 @@ fn failing_real_run_writes_a_readable_trace() {
     let steadfast = Steadfast::new();
     let output = steadfast.run("run --world real commit_without_quorum --for 5s --out here");
     assert_eq!(output.code, 10, "{output:?}");
-    output.assert_stdout_contains("raft_logs");
+    output.assert_stdout_contains("Raft log");
     let files = steadfast.files();
     let trace = files.iter().find(|name| name.ends_with(".trace")).unwrap();
     let shown = steadfast.run(&format!("trace {trace}"));

@@ -10,7 +10,7 @@ fn failing_seed_shrinks_to_a_capsule_and_a_test() {
     let output = steadfast.run("shrink swallowed_send_error --seed 0");
     assert_eq!(output.code, 10, "{output:?}");
     for part in [
-        "books: every_failure_is_settled",
+        "every error is returned, escalated or reported",
         "replay capsules/swallowed_send_error-0-small.json\n",
         " faults became 1 after ",
         "\nregression test: capsules/swallowed_send_error-0-small.rs\n",

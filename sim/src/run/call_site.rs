@@ -109,8 +109,7 @@ pub(crate) fn library_call(backtrace: &str) -> (String, Option<String>) {
 /// Returns one line for each of the innermost frames of `backtrace`, in the format of
 /// [`std::backtrace::Backtrace`]. Of the standard library's frames, only the function that
 /// other code called is kept.
-#[must_use]
-pub fn call_site(backtrace: &str) -> String {
+pub(crate) fn call_site(backtrace: &str) -> String {
     let frames = frames(backtrace);
     let caller = frames.iter().position(|frame| !frame.is_in(STANDARD));
     let (called, callers) = frames.split_at(caller.unwrap_or(0));

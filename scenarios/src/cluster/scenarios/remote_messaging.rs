@@ -220,7 +220,7 @@ impl Client {
         };
         let run = self.cluster.run(node, TIMEOUT, Work(duration, number));
         let is_correct = match timeout(self.context.runtime(), cancel_after, run).await {
-            Ok(Ok(output)) => output == number && number % 2 == 0,
+            Ok(Ok(output)) => output == number && number.is_multiple_of(2),
             Ok(Err(RemoteError::Failed(ReceiverError::Exited(reason)))) => {
                 reason == ExitReason::failed(format!("{number} is odd"))
             }

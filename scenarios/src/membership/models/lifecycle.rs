@@ -397,7 +397,7 @@ async fn run(world: World) -> Checked {
         let mut cluster = Cluster::new(&world, &mut rng);
         match action {
             Action::Leave | Action::Stop => {
-                cluster.leave_and_rejoin(action == Action::Leave).await?
+                cluster.leave_and_rejoin(action == Action::Leave).await?;
             }
             Action::KillDriver => cluster.kill_driver().await?,
             Action::LeaveUnacknowledged => cluster.leave_unacknowledged().await?,

@@ -384,7 +384,7 @@ impl Model {
             Action::Register => self.register(scope, 1, rng).await?,
             Action::RegisterAll => self.register(scope, 30, rng).await?,
             Action::Unregister | Action::Update => {
-                self.change(action == Action::Unregister, rng).await?
+                self.change(action == Action::Unregister, rng).await?;
             }
             Action::UnregisterMatching => {
                 let (query, mut found) = self.query(scope, rng);

@@ -85,7 +85,7 @@ async fn run(world: World) -> Checked {
     let members = &[0, 1, 2].map(|index| model.members[index].clone());
     match action {
         Action::IsolateLeader | Action::IsolateLeaderOneWay => {
-            lose_leader(model, members, action == Action::IsolateLeader).await?
+            lose_leader(model, members, action == Action::IsolateLeader).await?;
         }
         Action::IsolateFollower => isolate_follower(model, members, &mut rng).await?,
         Action::FailSends => fail_sends(model, members).await?,

@@ -113,7 +113,7 @@ fn stalled_threads_are_listed_without_a_location_in_the_simulator() {
     let main = || thread::spawn(thread::park).join().unwrap();
     let parts = [
         "client \"client\" is waiting for another thread or process",
-        "workload client thread 1 is waiting for another thread or process",
+        "client thread 1 is waiting for another thread or process",
     ];
     assert_fails(test().process_client("client", Process::new(main)), &parts);
 }

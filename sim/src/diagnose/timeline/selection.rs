@@ -404,7 +404,7 @@ fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
                     }
                 }
                 FaultEvent::Healed { episode, .. } => {
-                    positions.extend(shown.contains(&episode).then_some(position))
+                    positions.extend(shown.contains(&episode).then_some(position));
                 }
             }
         } else if let TraceEvent::Node(event) = &record.event {

@@ -34,6 +34,11 @@ pub(crate) use real_io::{Monitor, RealIo, depend_on, hint, unmonitored};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{is_inner, relay_with_digest, test_name, with_environment};
 
-pub use super::call_site::call_site;
 pub use super::os::Stopwatch;
 pub(crate) use super::os::shared_file;
+
+/// Returns the frames of a backtrace that locate a call, one per line.
+#[must_use]
+pub fn call_site(backtrace: &str) -> String {
+    super::call_site::call_site(backtrace)
+}

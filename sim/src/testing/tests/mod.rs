@@ -361,7 +361,7 @@ fn unobserved_panic_fails_the_test_with_its_location() {
             PanicSite::ProcessAtStop,
             "(request), a process that is neither",
         ),
-        (PanicSite::RawTask, "(request), which was never joined"),
+        (PanicSite::RawTask, "(request) from sim/src/testing"),
     ];
     for (site, expected) in expected {
         let text = run_with_panic(site).unwrap_or_else(|| panic!("{site:?} passes"));

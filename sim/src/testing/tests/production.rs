@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor};
 use steadfast::runtime::NodeId;
-use steadfast::supervision::{ChildSpec, Shutdown};
+use steadfast::supervision::{ChildSpec, ShutdownPolicy};
 use steadfast::{Context, SystemBuilder};
 
 use super::failure;
@@ -66,7 +66,7 @@ fn stop_is_bounded_by_the_configured_limit() {
             });
             let slow = slow
                 .trap_exit(true)
-                .shutdown(Shutdown::Timeout(30 * SECOND));
+                .shutdown(ShutdownPolicy::Timeout(30 * SECOND));
             system
                 .child(slow)
                 .configure(|config| config.stop_limit = stop_limit)

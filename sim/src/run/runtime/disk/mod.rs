@@ -186,6 +186,7 @@ mod tests {
         let losses = disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"kept "[..]));
         let expected = Loss {
+            path: file.to_string(),
             file,
             len: 4,
             torn: false,

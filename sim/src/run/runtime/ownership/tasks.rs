@@ -232,6 +232,7 @@ pub(super) fn spawned(
     site: Option<Site>,
     name: Option<Label>,
 ) -> u64 {
+    let is_main = name.is_some();
     let parent = current_task();
     let origin = inherited_link(state, host, parent);
     let tasks = &mut state.tracked;
@@ -240,7 +241,7 @@ pub(super) fn spawned(
     let task = Task {
         host,
         site: site.clone(),
-        program: name.clone().or_else(|| tasks.program(parent)),
+        program: name.or_else(|| tasks.program(parent)),
         parent,
         spawned_at: now,
         spawner: Spawner::Running,
@@ -258,7 +259,7 @@ pub(super) fn spawned(
     };
     tasks.all.insert(number, task);
     let Some(site) = site else {
-        if name.is_some() && host == state.workload_host() {
+        if is_main && host == state.workload_host() {
             annotate_task(state, now, number, ProgramEvent::Started);
         }
         return number;
@@ -361,7 +362,7 @@ pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handl
         Handle::Held => {}
         // Code that returns the first error of several tasks drops the others in the same poll.
         Handle::Detached | Handle::Abandoned if tasks.error_read_at != Some(now) => {
-            report_error(state, number)
+            report_error(state, number);
         }
         Handle::Joined | Handle::Detached | Handle::Abandoned => {
             tasks.error_read_at = Some(now);

@@ -102,7 +102,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         with_state(&self.instance, |state, now| {
-            tasks::ended(state, now, self.number, &self.end)
+            tasks::ended(state, now, self.number, &self.end);
         });
     }
 }
@@ -166,7 +166,7 @@ impl TaskOwner {
     fn set(&self, handle: Handle) {
         if let Some(instance) = self.instance.upgrade() {
             with_state(&instance, |state, now| {
-                tasks::set_handle(state, now, self.number, handle)
+                tasks::set_handle(state, now, self.number, handle);
             });
         }
     }

@@ -98,7 +98,7 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
     match (id == state.workload_host(), program) {
         (true, Some(client)) => format!("client {:?}", client.as_str()),
         // The location of a thread's task is inside the simulator.
-        (_, None) if task.is_thread => format!("{} {}", state.program_name(id), task.name),
+        (_, None) if task.is_thread => task.name.to_string(),
         (_, None) if task.name == TOKIO_TASK => {
             format!("{} task from {}", state.program_name(id), task.place)
         }
