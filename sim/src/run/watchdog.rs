@@ -136,7 +136,15 @@ pub(crate) fn run_annotated(
     let run = || run_on_this_thread(scenario, source, watchdog.model, None, Keep::Trace);
     let work = || collect_annotations(list.clone(), verbosity, run);
     let planned = run_in_isolation(scenario, source, false, watchdog, work)?;
-    Ok((planned, list.read().map_err(IsolationError::Pipe)?))
+    let mut annotations = list.read().map_err(IsolationError::Pipe)?;
+    // If they only restate records, the explanation of the records is more precise.
+    if annotations
+        .iter()
+        .all(|annotation| annotation.event.replaces_record())
+    {
+        annotations.clear();
+    }
+    Ok((planned, annotations))
 }
 
 fn run_in_isolation(

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use steadfast::collections::{SortedMap, SortedSet};
 
 use super::clients::OperationCounts;
-use crate::isolation::{Separation, is_inner};
+use crate::isolation::Separation;
 use crate::record::RunReport;
 
 /// Totals over all runs of a passing test.
@@ -60,7 +60,7 @@ impl Summary {
     )]
     pub(super) fn print(&self, with_warnings: bool) {
         // A property test would print it once per case.
-        if self.is_whole_test && !is_inner() {
+        if self.is_whole_test {
             println!("{self}");
         }
         for warning in self.coverage_warnings().iter().filter(|_| with_warnings) {
@@ -114,9 +114,6 @@ impl Summary {
 
 /// Prints a warning directly to stderr, which the test harness does not capture.
 pub(super) fn warn(text: &str) {
-    if is_inner() {
-        return;
-    }
     // A failed write does not fail the test.
     drop(writeln!(io::stderr(), "warning: {text}"));
 }

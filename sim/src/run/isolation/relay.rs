@@ -199,12 +199,11 @@ fn varies() -> bool {
     })
 }
 
-/// Returns `true` in an inner process, whose results the outer one prints.
 #[expect(
     clippy::disallowed_methods,
     reason = "an inner process is configured only through its environment"
 )]
-pub(crate) fn is_inner() -> bool {
+fn is_inner() -> bool {
     env::var(INNER_CALL).is_ok()
 }
 
