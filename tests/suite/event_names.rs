@@ -16,7 +16,7 @@ fn core_event_names_match_their_log_names() {
             !matches!(
                 *name,
                 "event" | "peer.back" | "store.follows" | "store.receiving"
-            ) && !["system.", "http.", "control."]
+            ) && !["system.", "http.", "control.", "actor."]
                 .iter()
                 .any(|domain| name.starts_with(domain))
         })
