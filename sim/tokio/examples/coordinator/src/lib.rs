@@ -3,6 +3,11 @@
 //! [`plain`] starts both requests with `tokio::spawn`, and has two bugs. [`supervised`] starts them
 //! under a task supervisor.
 
+#![allow(
+    clippy::disallowed_macros,
+    reason = "the simulator seeds the branch order of `select!`"
+)]
+
 pub mod plain;
 pub mod supervised;
 #[cfg(test)]
