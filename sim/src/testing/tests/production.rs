@@ -106,7 +106,7 @@ impl Actor for Till {
             Request::Refuse => return Ok(Err("the drawer is stuck".to_owned())),
             Request::Panic => panic!("the till is broken"),
             Request::SpawnHelper => {
-                self.helper = Some(context.system()?.spawn(Self::default).await?)
+                self.helper = Some(context.system()?.spawn(Self::default).await?);
             }
         }
         Ok(Ok(self.total))
