@@ -45,6 +45,18 @@ impl Frame<'_> {
         self.function.contains("::") || self.place.contains(".rs:")
     }
 
+    /// Returns the place, with the directory of the package if that is one of the simulator's. A
+    /// backtrace omits the current directory, which is that of the package under test.
+    fn full_place(&self) -> String {
+        if let Some(relative) = self.place.strip_prefix("./")
+            && let Ok(directory) = std::env::current_dir()
+            && directory.starts_with(env!("CARGO_MANIFEST_DIR"))
+        {
+            return directory.join(relative).display().to_string();
+        }
+        self.place.to_owned()
+    }
+
     fn is_in(&self, crates: &Crates) -> bool {
         let mut path = self.function.trim_start_matches(['<', '&']);
         // A blanket implementation, such as `<&mut F as core::future::Future>`, belongs to its trait.
@@ -54,11 +66,12 @@ impl Frame<'_> {
             path = rest;
         }
         let path = path.split('<').next().unwrap_or(path);
+        let place = self.full_place();
         crates
             .iter()
             .any(|(name, source)| match path.split_once("::") {
                 Some((root, _)) if !root.contains(' ') => root == *name,
-                Some(_) | None => self.place.contains(source),
+                Some(_) | None => place.contains(source),
             })
     }
 }

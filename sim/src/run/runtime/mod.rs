@@ -63,6 +63,6 @@ pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_librar
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {
     pub use super::node::asked_to_end;
-    pub use super::ownership::{TaskOwner, TimeoutStart, Tracked, timed_out, track};
+    pub use super::ownership::{TaskOwner, TimeoutStart, Tracked, own_waker, timed_out, track};
     pub use super::task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use pin_project_lite::pin_project;
 use steadfast::runtime::{Clock as _, Timestamp};
+use steadfast_sim::__tokio::own_waker;
 use steadfast_sim::SimRuntime;
 
 use super::Instant;
@@ -137,7 +138,9 @@ impl NodeTimer {
         }
         let running = match &mut self.running {
             Some(running) => {
-                running.waker.clone_from(context.waker());
+                if !running.waker.will_wake(context.waker()) {
+                    running.waker = own_waker(context.waker());
+                }
                 running
             }
             None => {
@@ -153,7 +156,7 @@ impl NodeTimer {
                 let due = Timestamp(tick.saturating_mul(TICK));
                 self.running.insert(Running {
                     sleep: Box::pin(self.node.sleep_until(due)),
-                    waker: context.waker().clone(),
+                    waker: own_waker(context.waker()),
                 })
             }
         };

@@ -27,3 +27,4 @@ pub(super) use tasks::{Link, Tasks};
 pub(super) use tracked::current_task;
 pub(crate) use tracked::track_program;
 pub use tracked::{TaskOwner, TimeoutStart, Tracked, timed_out, track};
+pub use wait::own_waker;

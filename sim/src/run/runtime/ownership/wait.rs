@@ -95,6 +95,17 @@ unsafe fn wake_probe(data: *const ()) {
     probe.forward.wake_by_ref();
 }
 
+/// Clones a waker for the simulator's own use, so that the clone does not count as an operation.
+#[must_use]
+pub fn own_waker(waker: &Waker) -> Waker {
+    if !std::ptr::eq(waker.vtable(), &raw const PROBE) {
+        return waker.clone();
+    }
+    // SAFETY: only the waker of a probe has this table, and its probe outlives it.
+    let probe = unsafe { &*waker.data().cast::<Probe<'_>>() };
+    probe.forward.clone()
+}
+
 /// Polls a task that last ran `idle` nanoseconds ago, and returns what it is waiting for.
 pub(super) fn poll_and_inspect(
     shared: &Shared,
@@ -143,10 +154,7 @@ pub(super) fn poll_and_inspect(
         let (paths, caller) = library_call(&backtrace.to_string());
         place = place.or(caller);
         let (operation, description) = primitive(&paths);
-        // A `Sleep` of `steadfast-tokio` keeps a second clone for its simulated timer.
-        let is_known =
-            *is_simulated || operation != Operation::Timer && paths.contains("time/sleep");
-        if !is_known && !descriptions.iter().any(|known| known == description) {
+        if !*is_simulated && !descriptions.iter().any(|known| known == description) {
             operations.push(operation);
             descriptions.push(description.to_owned());
         }
