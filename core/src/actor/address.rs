@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::definition::{Actor, ClusterActor};
-use super::evidence::check_encoding;
+use super::evidence::{check_encoding, request_failed};
 use crate::cluster::{
     Cluster, ClusterAddress, Interruption, Message, ReceiverError, Rejection, RemoteError, Timer,
 };
@@ -89,6 +89,8 @@ trait Remote<A: Actor>: Send + Sync {
     fn call(&self, limit: Duration, message: A::Message) -> Sending<'_, Response<A>>;
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()>;
+
+    fn attest_failure(&self, error: &ActorError);
 }
 
 type Sending<'a, T> = BoxFuture<'a, Result<T, ActorError>>;
@@ -104,6 +106,10 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
             check_encoding::<A, _>(self.runtime(), message);
         }
         Box::pin(self.send(limit, envelope))
+    }
+
+    fn attest_failure(&self, error: &ActorError) {
+        request_failed::<A>(self.runtime(), &self.key().name, error);
     }
 }
 
@@ -189,15 +195,20 @@ impl<A: Actor> ActorRef<A> {
     /// If the future is dropped, the message may still be handled.
     pub async fn call(&self, message: A::Message) -> Result<A::Reply, ActorError> {
         let response = match &self.route {
-            Route::Cluster(remote) => remote.call(self.limit, message).await?,
+            Route::Cluster(remote) => {
+                let response = remote.call(self.limit, message).await;
+                response.inspect_err(|error| self.attest_failure(error))?
+            }
             Route::Local(address, local) => {
                 let mut timer = LazyTimer::new(local, self.limit);
                 let (reply, mut response) = Reply::channel();
-                timer.send(address, Envelope::Call(message, reply)).await?;
+                let sent = timer.send(address, Envelope::Call(message, reply)).await;
+                sent.inspect_err(|error| self.attest_failure(error))?;
                 let response = timer.run(&mut response).await;
                 let timed_out = RemoteError::Unknown(Interruption::TimedOut(self.limit));
                 response
-                    .ok_or(timed_out)?
+                    .ok_or(timed_out)
+                    .inspect_err(|error| self.attest_failure(error))?
                     .ok_or(RemoteError::Failed(ReceiverError::NoReply))?
             }
         };
@@ -239,12 +250,24 @@ impl<A: Actor> ActorRef<A> {
     }
 
     async fn deliver(&self, envelope: Envelope<A>) -> Result<(), ActorError> {
-        match &self.route {
+        let sent = match &self.route {
             Route::Cluster(remote) => remote.send(self.limit, envelope).await,
             Route::Local(address, local) => {
                 LazyTimer::new(local, self.limit)
                     .send(address, envelope)
                     .await
+            }
+        };
+        sent.inspect_err(|error| self.attest_failure(error))
+    }
+
+    fn attest_failure(&self, error: &ActorError) {
+        match &self.route {
+            Route::Cluster(remote) => remote.attest_failure(error),
+            Route::Local(_, local) => {
+                if let Some(node) = local.node.peek() {
+                    request_failed::<A>(node.runtime(), "", error);
+                }
             }
         }
     }

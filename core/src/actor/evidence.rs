@@ -6,8 +6,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::Level;
 
+use super::address::ActorError;
 use super::context::ActorContext;
 use super::definition::Actor;
+use crate::cluster::{MESSAGE_LEN_MAX, Rejection};
 use crate::process::Context;
 use crate::runtime::audit::{ActorEvidence, EncodedValue, Evidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
@@ -27,6 +29,15 @@ pub(super) fn check_encoding<A, T: Serialize + DeserializeOwned>(runtime: &AnyRu
         return;
     }
     let bytes = postcard::to_stdvec(value);
+    if let Ok(bytes) = &bytes
+        && bytes.len() > MESSAGE_LEN_MAX
+    {
+        let too_large = Rejection::TooLarge {
+            len: bytes.len(),
+            len_max: MESSAGE_LEN_MAX,
+        };
+        return unsendable::<A>(runtime, &too_large);
+    }
     // A skipped variant may be meant only for messages to the actor itself.
     if bytes != Err(postcard::Error::SerdeSerCustom) {
         let value = EncodedValue {
@@ -39,14 +50,40 @@ pub(super) fn check_encoding<A, T: Serialize + DeserializeOwned>(runtime: &AnyRu
     }
 }
 
+fn unsendable<A>(runtime: &AnyRuntime, cause: &Rejection) {
+    runtime.attest(|| {
+        Evidence::Actor(ActorEvidence::Unsendable {
+            actor: type_name::<A>(),
+            error: cause.to_string(),
+        })
+    });
+}
+
+/// Attests the error of a call or a send, which does not name the actor.
+#[cold]
+pub(super) fn request_failed<A>(runtime: &AnyRuntime, key: &str, error: &ActorError) {
+    if let ActorError::NotDelivered(cause @ Rejection::Unencodable(_)) = error {
+        unsendable::<A>(runtime, cause);
+    }
+    let step = Step::on(runtime);
+    if step.is_wanted() {
+        step.value("fails a request:", &error.to_string())
+            .attest_as::<A>(runtime, key);
+    }
+}
+
 /// The description of one step of an actor, for a failure report. It is empty unless a report is
 /// being prepared.
 pub(super) struct Step(Option<Vec<(&'static str, Vec<u8>)>>);
 
 impl Step {
     pub(super) fn new(context: &Context) -> Self {
+        Self::on(context.runtime())
+    }
+
+    fn on(runtime: &AnyRuntime) -> Self {
         let is_wanted =
-            tracing::enabled!(target: STEPS_TARGET, Level::TRACE) && context.runtime().is_audited();
+            tracing::enabled!(target: STEPS_TARGET, Level::TRACE) && runtime.is_audited();
         Self(is_wanted.then(Vec::new))
     }
 
@@ -69,13 +106,17 @@ impl Step {
     }
 
     pub(super) fn attest<A: Actor>(self, context: &ActorContext<A>) {
+        self.attest_as::<A>(context.runtime(), context.key());
+    }
+
+    fn attest_as<A>(self, runtime: &AnyRuntime, key: &str) {
         if let Some(parts) = self.0 {
             let step = ActorEvidence::Step {
                 actor: type_name::<A>(),
-                key: context.key().to_owned().into(),
+                key: key.to_owned().into(),
                 parts,
             };
-            context.runtime().audit(&Evidence::Actor(step));
+            runtime.audit(&Evidence::Actor(step));
         }
     }
 }

@@ -96,6 +96,10 @@ impl<M: Message> ClusterAddress<M> {
         self.name.cluster.0.hub.runtime()
     }
 
+    pub(crate) fn key(&self) -> &Key {
+        &self.name.key
+    }
+
     pub(super) fn new(cluster: Cluster, key: Key, is_on_demand: bool) -> Self {
         let name = Name {
             cluster,

@@ -12,7 +12,7 @@ use crate::process::{EncodedReply, remote_reply};
 use crate::runtime::panic_text;
 
 /// The maximum encoded length of a message or a result.
-pub(super) const LEN_MAX: usize = 1 << 20;
+pub(crate) const LEN_MAX: usize = 1 << 20;
 
 /// A type whose values can be sent to other nodes.
 ///

@@ -74,7 +74,7 @@ pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError}
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub use message::Message;
-pub(crate) use message::{catch_errors, decode, truncated};
+pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, truncated};
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
 pub(crate) use shape::Shape;

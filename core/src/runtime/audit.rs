@@ -59,6 +59,13 @@ pub enum ActorEvidence {
         /// The value.
         value: EncodedValue,
     },
+    /// A message or a reply is too large to cross nodes, or could not be encoded for another node.
+    Unsendable {
+        /// The actor.
+        actor: &'static str,
+        /// The reason.
+        error: String,
+    },
     /// A process has spawned an actor.
     Spawned {
         /// The actor.

@@ -37,7 +37,6 @@ mod script;
 mod watchdog;
 mod world;
 
-pub(crate) use driver::AFTERMATH;
 pub use driver::run_plan;
 pub use history_recorder::{HistoryRecorder, RecordedCall};
 pub use incident::Incident;

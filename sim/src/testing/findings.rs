@@ -136,7 +136,10 @@ pub(super) fn warnings(policy: &Policy) -> Result<Vec<String>, String> {
             | Problem::OrphanedActor
             | Problem::SwallowedError
             | Problem::DroppedReply => "`.check_tasks()` makes this a failure; ",
-            Problem::Undecodable | Problem::FailedOperation | Problem::SystemError => "",
+            Problem::Undecodable
+            | Problem::FailedOperation
+            | Problem::FailedProcess
+            | Problem::SystemError => "",
         };
         format!("seed {seed}: {finding}\n  {deny}{allow}")
     };

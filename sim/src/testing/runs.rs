@@ -16,7 +16,7 @@ use super::summary::Summary;
 use super::test_id::TestId;
 use crate::isolation::{Monitor, Separation};
 use crate::record::Outcome;
-use crate::run::runtime::ownership::Policy;
+use crate::run::runtime::ownership::{Policy, Site};
 use crate::run::{Quiet, Scenario, catch};
 use crate::sweep::{PlannedRun, Reachability, Seeds, Source, Sweep, Watchdog, run_seed};
 
@@ -91,8 +91,11 @@ impl Runs {
             let failure = self.failure(planned, Some(seed), watchdog);
             return Ok(TestResult::Failed(describe(&failure)));
         }
-        if let Some(tally) = &self.tally {
-            summary.counts = tally.totals();
+        for (name, counts) in self.tally.iter().flat_map(|tally| tally.totals()) {
+            if counts.ok == 0 && !self.policy.allows(&Site::named(name.clone())) {
+                summary.never_succeeded.push((name, counts.clone()));
+            }
+            summary.counts.add(counts);
         }
         summary.never_held = reachability
             .iter()

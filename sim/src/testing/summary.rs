@@ -1,5 +1,6 @@
 //! The summary of a passing test, with warnings if it exercised nothing.
 
+use std::cell::Cell;
 use std::fmt;
 use std::io::{self, Write as _};
 
@@ -7,8 +8,11 @@ use serde::{Deserialize, Serialize};
 use steadfast::collections::{SortedMap, SortedSet};
 
 use super::clients::OperationCounts;
-use crate::isolation::Separation;
+use crate::isolation::{Separation, has_case_generator, is_echo};
 use crate::record::RunReport;
+
+/// The number of calls from which an operation that never succeeds gets a warning.
+const INVOCATIONS_MIN: u64 = 10;
 
 /// Totals over all runs of a passing test.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -25,6 +29,8 @@ pub(super) struct Summary {
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     is_whole_test: bool,
     pub(super) counts: OperationCounts,
+    /// The operations that failed every time.
+    pub(super) never_succeeded: Vec<(String, OperationCounts)>,
     /// Warnings about kept failures that may no longer test their bugs.
     pub(super) warnings: Vec<String>,
     /// The reachability assertions that held in no run.
@@ -60,7 +66,7 @@ impl Summary {
     )]
     pub(super) fn print(&self, with_warnings: bool) {
         // A property test would print it once per case.
-        if self.is_whole_test {
+        if self.is_whole_test && !is_echo() {
             println!("{self}");
         }
         for warning in self.coverage_warnings().iter().filter(|_| with_warnings) {
@@ -107,13 +113,42 @@ impl Summary {
                  last error: {error}",
                 self.counts.invoked
             ));
+            return warnings;
+        }
+        for (operation, counts) in &self.never_succeeded {
+            if counts.invoked >= INVOCATIONS_MIN {
+                warnings.push(format!(
+                    "{name} passed, but all {} calls of its operation `{operation}` failed; the last \
+                     error: {}",
+                    counts.invoked,
+                    counts.error.as_deref().unwrap_or("none")
+                ));
+            }
         }
         warnings
     }
 }
 
+/// Warns once if a test's runs share its process, unless it is a property test, whose runs always do.
+pub(super) fn warn_if_not_isolated(name: &str, separation: Separation) {
+    thread_local! {
+        static WAS_CHECKED: Cell<bool> = const { Cell::new(false) };
+    }
+    if separation == Separation::Thread && !WAS_CHECKED.replace(true) && !has_case_generator() {
+        warn(&format!(
+            "{name} runs on threads instead of processes, because a second execution of the test \
+             does not make the same call: statics are not reset, orphans need `.check_tasks()`, and \
+             a failure is not shrunk and has no logs\n  call it from the thread of a `#[test]`, with \
+             the same cases in every execution"
+        ));
+    }
+}
+
 /// Prints a warning directly to stderr, which the test harness does not capture.
 pub(super) fn warn(text: &str) {
+    if is_echo() {
+        return;
+    }
     // A failed write does not fail the test.
     drop(writeln!(io::stderr(), "warning: {text}"));
 }

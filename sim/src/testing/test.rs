@@ -26,6 +26,7 @@ use super::services::{Boot, Services};
 use super::snapshot;
 use super::stored_plan::{self, StoredPlan};
 #[cfg(not(steadfast_minimal))]
+use super::summary::warn_if_not_isolated;
 use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
 use crate::check::Checker;
@@ -702,7 +703,11 @@ impl Test {
                 Err(error) => panic!("the seeds could not be run twice: {error}"),
             }
         }
-        match relay_with_digest(digest, |separation| runs.run(separation)) {
+        let run = |separation| {
+            warn_if_not_isolated(runs.scenario.name(), separation);
+            runs.run(separation)
+        };
+        match relay_with_digest(digest, run) {
             Ok(Ok(TestResult::Passed(summary))) => {
                 // One run need not exercise random faults, but must exercise scheduled ones.
                 summary.print(!is_single_run || !summary.scheduled.is_empty());

@@ -29,7 +29,6 @@ use crate::record::{Outcome, Run, Violation};
 use crate::trace::Capture;
 
 pub(crate) use hang::{IS_PROCESS_RUNNING, busy_tasks};
-pub(crate) use systems::AFTERMATH;
 
 /// madsim's panic message when no task can make progress.
 const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";

@@ -8,15 +8,11 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::ExtendedFault;
 use crate::plan::SimulationModel;
+use crate::run::injector::AFTERMATH;
 use crate::run::runtime::ownership::{Problem, Site, report, source};
 use crate::run::runtime::{
-    ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, begin_stop, nanoseconds,
-    program_failed,
+    ManagedSystem, NodeInstance, Recovered, Shared, SimRuntime, State, begin_stop, program_failed,
 };
-
-/// The time after its end for which a fault may explain an error. It exceeds a failover at the default
-/// session TTL.
-pub(crate) const AFTERMATH: Duration = Duration::from_secs(20);
 
 /// Returns the timeout of a node's stop: that of the plan, or its system's if that is shorter.
 pub(super) fn stop_limit(instance: &NodeInstance) -> Duration {
@@ -48,7 +44,7 @@ pub(super) async fn stop_processes(
     let Some(system) = system.filter(|system| system.end().is_none()) else {
         return processes.stop(limit).await;
     };
-    let since = shared.now().saturating_sub(nanoseconds(AFTERMATH));
+    let since = shared.now().saturating_sub(AFTERMATH);
     let (is_in_time, result) = system.stop(limit).await;
     let mut state = shared.lock();
     // Overlapping stops can take the quorum away.

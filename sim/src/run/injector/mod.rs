@@ -24,6 +24,10 @@ use crate::trace::{EventKind, TraceEvent};
 
 pub(crate) use node_faults::{FaultPoints, NodeFaults};
 
+/// The time after its end, in nanoseconds, for which a fault may explain an error. It exceeds a
+/// failover at the default session TTL.
+pub(crate) const AFTERMATH: u64 = 20_000_000_000;
+
 /// An episode and its state.
 struct EpisodeState {
     episode: Episode,
@@ -341,11 +345,22 @@ impl Injector {
 
     /// Returns the faults that have been active at or after `time`, or that have destroyed data.
     pub(crate) fn faults_since(&self, time: u64) -> impl Iterator<Item = Fault> {
+        self.episodes_since(time).map(|state| state.episode.fault)
+    }
+
+    /// Returns `true` if a fault can explain the error of an operation that started at `time`. A fault
+    /// that has ended without any effect cannot.
+    pub(crate) fn explains_error(&self, time: u64) -> bool {
+        self.episodes_since(time.saturating_sub(AFTERMATH))
+            .any(|state| state.ended.is_none() || state.effective || state.effective_untraced)
+    }
+
+    fn episodes_since(&self, time: u64) -> impl Iterator<Item = &EpisodeState> {
         let fired = self.episodes.iter().filter(|state| state.fired.is_some());
-        fired.filter_map(move |state| {
+        fired.filter(move |state| {
             let fault = state.episode.fault;
             let is_lasting = fault.corrupts() || fault == Fault::Crash { wipe_disk: true };
-            (is_lasting || state.ended.is_none_or(|ended| ended >= time)).then_some(fault)
+            is_lasting || state.ended.is_none_or(|ended| ended >= time)
         })
     }
 

@@ -5,8 +5,8 @@
 //! the same test executable. When the inner process reaches the same call, its main thread
 //! is only waiting, so it can fork the calling thread. The closure runs in that fork, and
 //! its result is sent to the outer process. The inner process then waits, and continues to its next
-//! call when the outer one does. One process thus executes all calls, so a loop over a hash map runs
-//! each of its cases, although the two processes iterate in different orders.
+//! call when the outer one does. Calls are matched by the digest of their input, not by their order,
+//! so a loop over a hash map runs each of its cases, although the two processes iterate differently.
 //!
 //! This is correct only if the test behaves the same on every execution. A test that
 //! generates random cases, as proptest does, reaches a different call in another process.
@@ -24,6 +24,7 @@ use std::{env, thread};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use steadfast::collections::SortedSet;
 
 use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
 use super::isolate::{
@@ -37,12 +38,9 @@ use crate::run::panic::payload_text;
 const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 
 /// The first byte of the message in which an inner process identifies its next call. No
-/// result starts with this byte. The response is the stored result of that call, an
-/// empty message if the inner process is to execute it, or [`FINISH`].
+/// result starts with this byte. The response is the stored result of that call, or an empty
+/// message if the inner process is to execute it.
 const QUERY: u8 = u8::MAX;
-
-/// The response after which an inner process runs the rest of its test by itself.
-const FINISH: [u8; 1] = [u8::MAX];
 
 /// Libraries that generate random test cases, as they appear in backtraces.
 const CASE_GENERATORS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
@@ -63,6 +61,9 @@ thread_local! {
 
     /// Whether this thread's test differs between executions, if known.
     static VARIES: Cell<Option<bool>> = const { Cell::new(None) };
+
+    /// Whether the outer process also receives the result of this thread's last call.
+    static IS_ECHO: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Environment variables with values that differ from those of most machines. Code that
@@ -150,27 +151,23 @@ where
 }
 
 /// Like [`relay`], for `work` whose input has the digest `input_digest`. If the re-executed test
-/// arrives at a different digest, `work` runs on the current thread.
+/// never arrives at that digest, `work` runs on the current thread.
 pub(crate) fn relay_with_digest<T, F>(input_digest: u128, work: F) -> Result<T, RelayError>
 where
     T: Serialize + DeserializeOwned + Send,
     F: FnOnce(Separation) -> T,
 {
+    IS_ECHO.set(false);
     if is_single_threaded() {
         return Ok(work(Separation::Process));
     }
     let frame = if is_inner() {
-        if VARIES.get() == Some(true) {
-            return Ok(work(Separation::Thread));
+        let mut frame = query_outer(input_digest)?;
+        if frame.is_empty() {
+            frame = send_result(run_in_fork(work)?)?;
         }
-        match query_outer(input_digest)? {
-            frame if frame.is_empty() => send_result(run_in_fork(work)?)?,
-            frame if frame == FINISH => {
-                VARIES.set(Some(true));
-                return Ok(work(Separation::Thread));
-            }
-            frame => frame,
-        }
+        IS_ECHO.set(true);
+        frame
     } else if let Some(frame) = execute_inner(input_digest)? {
         frame
     } else {
@@ -186,14 +183,23 @@ where
     }
 }
 
-/// Returns whether this thread's test is known to differ between executions. Case
-/// generators are detected in the backtrace.
+/// Returns `true` if the outer process prints the result of this thread's last call.
+pub(crate) fn is_echo() -> bool {
+    IS_ECHO.get()
+}
+
+/// Returns `true` if a library that generates random cases has called the test.
+pub(crate) fn has_case_generator() -> bool {
+    let callers = Backtrace::force_capture().to_string();
+    CASE_GENERATORS
+        .iter()
+        .any(|generator| callers.contains(generator))
+}
+
+/// Returns whether this thread's test is known to differ between executions.
 fn varies() -> bool {
     VARIES.get().unwrap_or_else(|| {
-        let callers = Backtrace::force_capture().to_string();
-        let varies = CASE_GENERATORS
-            .iter()
-            .any(|generator| callers.contains(generator));
+        let varies = has_case_generator();
         VARIES.set(Some(varies));
         varies
     })
@@ -311,8 +317,10 @@ struct Inner {
     socket: UnixStream,
     printed: PipeReader,
     output: Output,
-    /// The number of calls that it has reached.
-    reached: usize,
+    /// The positions of the outer process's calls that it has reached.
+    reached: SortedSet<usize>,
+    /// The queries and results of the calls that it has executed before the outer process made them.
+    ahead: Vec<(Vec<u8>, Vec<u8>)>,
     /// Whether it has sent a result, and is waiting for the signal to continue.
     is_paused: bool,
 }
@@ -335,40 +343,43 @@ impl Inner {
             socket,
             printed,
             output: Output::new(test),
-            reached: 0,
+            reached: SortedSet::new(),
+            ahead: Vec::new(),
             is_paused: false,
         })
     }
 
     /// Returns the result of the last of `calls`, or `None` if the process does not reach that call.
     fn execute_last(&mut self, calls: &[Call]) -> Result<Option<Vec<u8>>, RelayError> {
-        let has_executed = self.is_paused;
-        while let Some(frame) = self.receive()? {
-            if frame.first() != Some(&QUERY) {
-                self.is_paused = true;
-                if self.reached == calls.len() {
-                    self.output.drain(&mut self.printed, Duration::ZERO)?;
-                    return Ok(Some(frame));
-                }
-            } else if let Some(call) = calls.get(self.reached)
-                && query(call.input_digest) == frame
-            {
-                self.reached += 1;
-                write_frame(
-                    &mut self.socket,
-                    call.response.as_deref().unwrap_or_default(),
-                )?;
-            } else {
-                VARIES.set(Some(true));
-                if !has_executed {
-                    return Ok(None);
-                }
-                // Its earlier calls may have been other cases than ours, which it has yet to run.
-                write_frame(&mut self.socket, &FINISH)?;
+        let last = calls.len() - 1;
+        let wanted = query(calls[last].input_digest);
+        if let Some(index) = self.ahead.iter().position(|(query, _)| *query == wanted) {
+            self.reached.insert(last);
+            return Ok(Some(self.ahead.remove(index).1));
+        }
+        while let Some(received) = self.receive()? {
+            let position = (0..calls.len()).find(|position| {
+                query(calls[*position].input_digest) == received && !self.reached.contains(position)
+            });
+            self.reached.extend(position);
+            let stored = position.and_then(|position| calls[position].response.as_deref());
+            write_frame(&mut self.socket, stored.unwrap_or_default())?;
+            if stored.is_some() {
+                continue;
             }
+            let Some(result) = self.receive()? else {
+                break;
+            };
+            self.is_paused = true;
+            if position == Some(last) {
+                self.output.drain(&mut self.printed, Duration::ZERO)?;
+                return Ok(Some(result));
+            }
+            self.ahead.push((received, result));
         }
         let status = self.process.wait()?;
         if status.success() {
+            VARIES.set(Some(true));
             return Ok(None);
         }
         self.output.drain(&mut self.printed, EXIT_MAX)?;

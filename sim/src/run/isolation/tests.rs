@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::child::ForkError;
 use super::isolate::{Ending, IsolationError, isolate};
-use super::relay::{Separation, relay};
+use super::relay::{Separation, relay, relay_with_digest};
 use crate::isolation::Stopwatch;
 
 const LONG: Duration = Duration::from_secs(60);
@@ -108,12 +108,17 @@ fn each_relayed_call_runs_once() {
     clippy::disallowed_types,
     reason = "the order must differ between processes"
 )]
-fn loop_over_a_hash_set_runs_each_case() {
+fn loop_over_a_hash_set_runs_each_case_in_a_process() {
     let cases = std::collections::HashSet::<u8>::from_iter(0..12);
-    let mut ran: Vec<u8> = cases
-        .into_iter()
-        .map(|case| relay(|_| case).unwrap())
-        .collect();
+    let run = |case: u8| {
+        // Three cases share each digest.
+        let digest = u128::from(case % 4);
+        let work = |separation| (case, separation == Separation::Process);
+        let (ran, is_isolated) = relay_with_digest(digest, work).unwrap();
+        assert!(is_isolated && ran % 4 == case % 4, "{ran} for {case}");
+        ran
+    };
+    let mut ran: Vec<u8> = cases.into_iter().map(run).collect();
     ran.sort_unstable();
     assert_eq!(ran, Vec::from_iter(0..12));
 }

@@ -22,7 +22,7 @@ use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::{Bandwidth, Links};
 use super::node::{NodeInstance, Program, SimRuntime};
-use super::ownership::{Actors, Findings, Tasks, on_exit};
+use super::ownership::{Actors, Findings, Tasks, on_exit, on_spawn};
 use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Key, Plan, SimulationModel};
@@ -235,8 +235,13 @@ impl State {
         }
         // Workload events belong to the world, because its host is not a node.
         let node = node.filter(|node| *node != self.workload_host());
+        if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) =
+            &event
+        {
+            on_spawn(self, *process, path);
+        }
         if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, reason })) = &event {
-            on_exit(self, *process, reason);
+            on_exit(self, now, *process, reason);
             self.must_check_systems |= self
                 .find(process.node)
                 .is_some_and(|node| node.program.system.is_some());

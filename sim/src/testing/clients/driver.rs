@@ -15,12 +15,12 @@ use super::HISTORY;
 use super::builder::{Connect, RunOperation, ValidateCall, argument};
 use super::call::{Client, ClientCall, NotDone, number_of};
 use super::generate::client_of;
-use super::tally::{OperationCounts, Tally};
+use super::tally::{CountsByName, OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
 use crate::run::runtime::nanoseconds;
 use crate::run::runtime::ownership::{Problem, Site, report, source};
-use crate::run::{AFTERMATH, TestError, World};
+use crate::run::{TestError, World};
 
 /// The maximum time that a client waits for its last response after the safety phase.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -53,16 +53,14 @@ pub(super) async fn run<S: Send + Sync + 'static>(
             number: client + 1,
             connected: None,
             seen: BTreeMap::new(),
-            counts: OperationCounts::default(),
+            succeeded: 0,
+            last_error: None,
         };
         state.run()
     });
-    let mut counts = OperationCounts::default();
-    for client_counts in poll_all(clients.collect()).await {
-        counts.add(client_counts);
-    }
+    let counts = poll_all(clients.collect()).await;
     if let Some(tally) = &driver.tally {
-        tally.add(&counts);
+        tally.add(counts);
     }
     Ok(())
 }
@@ -78,11 +76,13 @@ struct ClientState<S> {
     connected: Option<(NodeId, Option<Incarnation>, Arc<S>)>,
     /// The last value observed for each key.
     seen: BTreeMap<Label, Value>,
-    counts: OperationCounts,
+    succeeded: u64,
+    last_error: Option<String>,
 }
 
 impl<S: Send + Sync + 'static> ClientState<S> {
-    async fn run(mut self) -> OperationCounts {
+    async fn run(mut self) -> CountsByName {
+        let mut by_name = CountsByName::new();
         let plan = self.world.plan().clone();
         let driver = self.driver.clone();
         let number = self.number;
@@ -97,25 +97,31 @@ impl<S: Send + Sync + 'static> ClientState<S> {
                 break;
             }
             let started_at = self.world.time();
-            let succeeded = self.counts.ok;
+            let succeeded = self.succeeded;
             self.invoke(operation).await;
-            if self.counts.ok == succeeded {
+            let is_ok = self.succeeded > succeeded;
+            if !is_ok {
                 self.report_if_unexplained(operation, started_at);
             }
+            let name = parse_action(operation).0.to_owned();
+            by_name.entry(name).or_default().add(OperationCounts {
+                invoked: 1,
+                ok: u64::from(is_ok),
+                error: if is_ok { None } else { self.last_error.clone() },
+            });
         }
-        self.counts
+        by_name
     }
 
     /// Reports the last error, unless a fault or the start of the service can explain it.
     fn report_if_unexplained(&self, operation: &Operation, started_at: Duration) {
         let shared = self.world.shared();
         let mut state = shared.lock();
-        let since = nanoseconds(started_at.saturating_sub(AFTERMATH));
-        let is_starting = self.counts.ok == 0 && started_at < STARTUP;
-        if let Some(error) = &self.counts.error
+        let is_starting = self.succeeded == 0 && started_at < STARTUP;
+        if let Some(error) = &self.last_error
             && !is_starting
             && state.find(operation.node).is_some()
-            && state.injector.faults_since(since).next().is_none()
+            && !state.injector.explains_error(nanoseconds(started_at))
         {
             let site = Site::named(parse_action(operation).0.to_owned());
             let source = source(&state, operation.node, None);
@@ -141,7 +147,6 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         let recorded = self
             .history
             .invoke(self.name.clone(), op, key.as_deref(), value.clone());
-        self.counts.invoked += 1;
         let connection = match self.connection(operation.node).await {
             Ok(connection) => connection,
             Err(error) => return self.failed(recorded, &error.to_string()),
@@ -154,7 +159,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         match response {
             Some(Ok(response)) if self.is_connected(operation.node) => {
                 let response = number_of(&response).map_or(response, Value::Int);
-                self.counts.ok += 1;
+                self.succeeded += 1;
                 if let Some(seen) = inferred_value(&value, &response) {
                     self.seen.insert(object, seen);
                 }
@@ -210,12 +215,12 @@ impl<S: Send + Sync + 'static> ClientState<S> {
     }
 
     fn failed(&mut self, call: RecordedCall, error: &str) {
-        self.counts.error = Some(error.to_owned());
+        self.last_error = Some(error.to_owned());
         call.failed_with(error);
     }
 
     fn unknown(&mut self, call: RecordedCall, error: &str) {
-        self.counts.error = Some(error.to_owned());
+        self.last_error = Some(error.to_owned());
         call.unknown_with(error);
         let model = self.world.shared().lock().model;
         if !self.driver.reuses_connections && model >= SimulationModel::V2 {

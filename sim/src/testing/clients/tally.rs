@@ -4,6 +4,7 @@
 //! counts. Each run therefore appends them to a shared list.
 
 use serde::{Deserialize, Serialize};
+use steadfast::collections::SortedMap;
 
 use crate::run::SharedList;
 
@@ -22,15 +23,18 @@ pub(in crate::testing) struct OperationCounts {
 }
 
 impl OperationCounts {
-    pub(super) fn add(&mut self, other: Self) {
+    pub(in crate::testing) fn add(&mut self, other: Self) {
         self.invoked += other.invoked;
         self.ok += other.ok;
         self.error = other.error.or(self.error.take());
     }
 }
 
+/// The counts of each operation, by its name.
+pub(in crate::testing) type CountsByName = SortedMap<String, OperationCounts>;
+
 /// Totals accumulated across processes.
-pub(in crate::testing) struct Tally(SharedList<OperationCounts>);
+pub(in crate::testing) struct Tally(SharedList<Vec<(String, OperationCounts)>>);
 
 impl Tally {
     /// Creates an empty tally, or returns `None` if the file cannot be created.
@@ -38,28 +42,25 @@ impl Tally {
         SharedList::new().ok().map(Self)
     }
 
-    /// Adds the counts of one run.
-    pub(super) fn add(&self, counts: &OperationCounts) {
-        let shorten = |error: &String| {
-            error
-                .replace(char::is_control, " ")
-                .chars()
-                .take(ERROR_MAX)
-                .collect()
-        };
-        let counts = OperationCounts {
-            error: counts.error.as_ref().map(shorten),
-            ..*counts
-        };
+    /// Adds the counts of the clients of one run.
+    pub(super) fn add(&self, clients: Vec<CountsByName>) {
+        let mut counts: Vec<_> = clients.into_iter().flatten().collect();
+        for error in counts
+            .iter_mut()
+            .filter_map(|(_, counts)| counts.error.as_mut())
+        {
+            let line = error.replace(char::is_control, " ");
+            *error = line.chars().take(ERROR_MAX).collect();
+        }
         // A failed write only makes the summary incomplete.
         drop(self.0.push(&counts));
     }
 
     /// Returns the totals so far.
-    pub(in crate::testing) fn totals(&self) -> OperationCounts {
-        let mut totals = OperationCounts::default();
-        for counts in self.0.read().unwrap_or_default() {
-            totals.add(counts);
+    pub(in crate::testing) fn totals(&self) -> CountsByName {
+        let mut totals = CountsByName::new();
+        for (name, counts) in self.0.read().unwrap_or_default().into_iter().flatten() {
+            totals.entry(name).or_default().add(counts);
         }
         totals
     }

@@ -117,6 +117,23 @@ impl ClusterActor for Till {
     const NAME: &str = "till";
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Mailroom;
+
+impl Actor for Mailroom {
+    type Message = Vec<u8>;
+    type Reply = ();
+
+    async fn handle(&mut self, _parcel: Vec<u8>, context: &mut ActorContext<Self>) -> ActorResult {
+        context.sleep(SECOND).await;
+        Ok(())
+    }
+}
+
+impl ClusterActor for Mailroom {
+    const NAME: &str = "mailroom";
+}
+
 fn send<const N: usize>(requests: fn() -> [Request; N]) {
     quick()
         .system(|system| system)
@@ -179,7 +196,7 @@ fn report_about_an_actor_shows_its_calls() {
 fn failed_operations_do_not_fail_a_test() {
     let clients = || {
         Clients::new(Register, async |_client| Ok(()))
-            .operations(20)
+            .operations(40)
             .operation("write", async |_, _| Ok(()))
             .operation("read", |_, _| pending::<Result<(), _>>())
     };
@@ -189,16 +206,82 @@ fn failed_operations_do_not_fail_a_test() {
         .run_clients(clients());
 }
 
-#[test]
-fn operation_that_fails_without_a_fault_gets_a_warning() {
+/// Runs another test, which must pass, and returns its output.
+fn output_of(test: &str) -> String {
     let output = Command::new(std::env::current_exe().unwrap())
-        .arg("failed_operations_do_not_fail_a_test")
+        .args([test, "--nocapture"])
         .output()
         .unwrap();
-    let text = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn operation_that_fails_without_a_fault_or_always_gets_a_warning() {
+    let text = output_of("failed_operations_do_not_fail_a_test");
+    let always = "calls of its operation `read` failed";
+    assert_eq!(text.matches(always).count(), 2, "{text}");
     assert_eq!(
         text.matches("the operation `read` failed").count(),
         1,
         "{text}"
     );
+}
+
+#[test]
+fn restarted_worker_and_large_message_do_not_fail_a_test() {
+    let flaky = async |context: Context| {
+        context.sleep(2 * SECOND).await;
+        Err::<(), _>("the importer is broken")
+    };
+    quick()
+        .system(move |system| system.worker("importer", flaky).actors::<Mailroom>())
+        .run(|world| async move {
+            let system = world.system(NodeId(1)).await;
+            let mailroom = system.actor::<Mailroom>("main")?;
+            mailroom.call(vec![0; 2 << 20]).await?;
+            Ok(())
+        });
+}
+
+#[test]
+fn restarted_worker_and_large_message_get_warnings() {
+    let text = output_of("restarted_worker_and_large_message_do_not_fail_a_test");
+    for part in [
+        "importer` failed",
+        "the importer is broken",
+        "but the limit is",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn report_names_the_actor_that_did_not_reply() {
+    let run = || {
+        quick().system(|system| system).run(|world| async move {
+            let system = world.system(NodeId(1)).await;
+            let mailroom = system.spawn(Mailroom::default).await?;
+            mailroom.within(SECOND / 100).call(Vec::new()).await?;
+            Ok(())
+        });
+    };
+    assert_fails(run, &["actor Mailroom fails a request", "no response"]);
+}
+
+#[test]
+fn test_on_another_thread_passes() {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this thread is outside the simulation"
+    )]
+    std::thread::spawn(|| crate::test("elsewhere").seeds(0..1).run_programs())
+        .join()
+        .unwrap();
+}
+
+#[test]
+fn test_that_is_not_isolated_gets_a_warning() {
+    let text = output_of("test_on_another_thread_passes");
+    assert!(text.contains("elsewhere runs on threads"), "{text}");
 }

@@ -1,5 +1,6 @@
-//! Turns the evidence about the user's actors into findings and annotations.
+//! Turns the evidence about the user's actors and workers into findings and annotations.
 
+use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
@@ -22,6 +23,8 @@ const ENCODED_BYTES_MAX: usize = 64 << 20;
 pub(crate) struct Actors {
     /// The type of each running instance.
     instances: SortedMap<ProcessId, &'static str>,
+    /// The path of each running process, in a test.
+    paths: SortedMap<ProcessId, Label>,
     /// The actors that processes have spawned, by node and number.
     helpers: SortedMap<(NodeId, u64), Helper>,
     /// Those processes, each with whether it has left its helpers behind.
@@ -40,6 +43,7 @@ struct Helper {
 impl Actors {
     pub(crate) fn remove_host(&mut self, host: NodeId) {
         self.instances.retain(|process, _| process.node != host);
+        self.paths.retain(|process, _| process.node != host);
         self.helpers.retain(|(node, _), _| *node != host);
         self.spawners.retain(|process, _| process.node != host);
     }
@@ -69,6 +73,10 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
                 actors.encoded_bytes += value.size();
                 actors.encoded.push((node, actor, value.clone()));
             }
+        }
+        ActorEvidence::Unsendable { actor, error } => {
+            let source = source(state, node, None);
+            report(state, Problem::FailedOperation, &site(actor), source, error);
         }
         ActorEvidence::Spawned { actor, number, by } => {
             let helper = Helper {
@@ -135,7 +143,14 @@ fn describe(phrase: &str, mut value: &[u8]) -> String {
     }
 }
 
-pub(crate) fn on_exit(state: &mut State, process: ProcessId, reason: &ExitReason) {
+pub(crate) fn on_spawn(state: &mut State, process: ProcessId, path: &Label) {
+    if state.findings.policy.is_some() {
+        state.actors.paths.insert(process, path.clone());
+    }
+}
+
+pub(crate) fn on_exit(state: &mut State, now: u64, process: ProcessId, reason: &ExitReason) {
+    let path = state.actors.paths.remove(&process);
     let actor = state.actors.instances.remove(&process);
     if let Some(has_left) = state.actors.spawners.get_mut(&process) {
         // A worker that returns may only have had the job of spawning actors.
@@ -150,6 +165,20 @@ pub(crate) fn on_exit(state: &mut State, process: ProcessId, reason: &ExitReason
             &site(actor),
             source(state, process.node, None),
             text,
+        );
+    } else if matches!(reason, ExitReason::Panic(_) | ExitReason::Error(_))
+        && let Some(site) = actor.map(site).or(path.map(Site::named))
+        && state.node(process.node).program.system.is_some()
+        && !state.is_stopping
+        && !state.injector.explains_error(now)
+    {
+        let source = source(state, process.node, None);
+        report(
+            state,
+            Problem::FailedProcess,
+            &site,
+            source,
+            &reason.to_string(),
         );
     }
 }

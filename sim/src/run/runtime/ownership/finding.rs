@@ -15,8 +15,8 @@ use crate::run::runtime::annotate::annotate_as;
 use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 use crate::trace::render::OneLine;
 
-/// The number of panics in one run from which an actor counts as panicking repeatedly.
-const PANICS_MIN: u64 = 3;
+/// The number of panics or failures in one run from which a process counts as failing repeatedly.
+const REPEATS_MIN: u64 = 3;
 
 /// The maximum length of a finding's description, in characters.
 const DETAIL_MAX: usize = 500;
@@ -29,8 +29,10 @@ pub(crate) enum Problem {
     OrphanedActor,
     SwallowedError,
     DroppedReply,
-    /// An operation of a client has failed with no fault to explain it.
+    /// An operation of a client, or a request to an actor, has failed with no fault to explain it.
     FailedOperation,
+    /// A worker or an actor has failed with no fault to explain it.
+    FailedProcess,
     /// `SystemBuilder::run` would have returned an error, with no fault to explain it.
     SystemError,
 }
@@ -114,6 +116,10 @@ impl fmt::Display for Finding {
                 "the operation `{place}` failed {} with no fault to explain it",
                 counted("time")
             ),
+            Problem::FailedProcess => format!(
+                "`{place}` failed {} with no fault to explain it",
+                counted("time")
+            ),
             Problem::SystemError => {
                 "the system would have exited with an error, with no fault to explain it".to_owned()
             }
@@ -160,7 +166,7 @@ impl Policy {
         self.checks_tasks || self.is_confirming.load(Ordering::Relaxed)
     }
 
-    pub(super) fn allows(&self, site: &Site) -> bool {
+    pub(crate) fn allows(&self, site: &Site) -> bool {
         self.allowed.iter().any(|pattern| site.matches(pattern))
     }
 
@@ -177,7 +183,7 @@ impl Policy {
             Problem::SwallowedError | Problem::DroppedReply => {
                 self.checks_tasks.then_some("no error is swallowed")
             }
-            Problem::FailedOperation | Problem::SystemError => None,
+            Problem::FailedOperation | Problem::FailedProcess | Problem::SystemError => None,
         }
     }
 }
@@ -237,8 +243,9 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
         return;
     };
     for finding in std::mem::take(&mut state.findings.found).into_values() {
-        if finding.problem == Problem::Panic && finding.count < PANICS_MIN && !policy.denies_panics
-        {
+        let must_repeat = finding.problem == Problem::FailedProcess
+            || finding.problem == Problem::Panic && !policy.denies_panics;
+        if must_repeat && finding.count < REPEATS_MIN {
             continue;
         }
         match policy.invariant(finding.problem, state.ids().count()) {

@@ -18,7 +18,7 @@ mod verdict;
 mod wait;
 
 pub(crate) use actors::check_encodings;
-pub(super) use actors::{Actors, on_evidence, on_exit};
+pub(super) use actors::{Actors, on_evidence, on_exit, on_spawn};
 pub(super) use finding::Findings;
 pub(crate) use finding::{Finding, Observation, Policy, Problem, Site, conclude_findings, report};
 pub(crate) use orphans::{LINGER, Suspects, describe_waits, inspect_all};
