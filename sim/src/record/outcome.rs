@@ -93,6 +93,13 @@ pub struct Violation {
     pub time: u64,
 }
 
+impl Violation {
+    /// Returns `true` if the detail is an error of the user's code, or describes that code.
+    pub(crate) fn is_from_user(&self) -> bool {
+        matches!(self.checker.as_str(), "workload" | "program")
+    }
+}
+
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}: {}", self.checker, self.invariant, self.detail)

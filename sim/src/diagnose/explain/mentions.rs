@@ -53,10 +53,11 @@ impl Mentions {
             Outcome::Passed | Outcome::Stalled { .. } => {}
             Outcome::Violated(violation) => match record::Subject::of_detail(&violation.detail) {
                 Some(subjects) => mentions.add(subjects),
+                None if violation.is_from_user() => mentions.read_names(&violation.detail),
                 None => mentions.read(&violation.detail),
             },
             Outcome::Diverged { found, .. } => mentions.read(found),
-            Outcome::Panicked { text, .. } => mentions.read(text),
+            Outcome::Panicked { text, .. } => mentions.read_names(text),
         }
         mentions
     }
@@ -75,6 +76,13 @@ impl Mentions {
                 }
             };
         }
+    }
+
+    /// Reads a user's error, in which a bare number is the user's data and identifies no event.
+    fn read_names(&mut self, text: &str) {
+        self.read(text);
+        self.numbers.clear();
+        self.words.retain(|word| word.parse::<u64>().is_err());
     }
 
     fn read(&mut self, text: &str) {

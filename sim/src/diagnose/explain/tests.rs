@@ -9,7 +9,9 @@ use steadfast::store::{LeaseId, Revision};
 
 use super::explain;
 use crate::record::{Outcome, Subject, Violation};
-use crate::trace::{DiskEvent, MessageId, NetEvent, NodeEvent, Record, TraceEvent, fixture};
+use crate::trace::{
+    DiskEvent, MessageId, NetEvent, NodeEvent, Record, RunEvent, TraceEvent, fixture,
+};
 
 fn message(ordinal: u64) -> TraceEvent {
     TraceEvent::Net(NetEvent::Sent {
@@ -153,4 +155,22 @@ fn named_subjects_take_precedence_over_the_wording() {
     let subjects = Subject::line(&[Subject::Name("named".into())]);
     let outcome = violated(&records, &format!("mentioned is wrong\n{subjects}"));
     assert_eq!(explain(&records, &outcome).records(), [1_000]);
+}
+
+#[test]
+fn numbers_in_an_error_of_the_user_select_no_records() {
+    let note = |text: String| (1, TraceEvent::Run(RunEvent::Note { text: text.into() }));
+    let records = trace(
+        (0..60)
+            .map(|number| note(format!("thread {number}")))
+            .collect(),
+    );
+    let selected = |text: &str| {
+        let outcome = Outcome::Panicked {
+            text: text.to_owned(),
+            place: None,
+        };
+        explain(&records, &outcome).records().to_vec()
+    };
+    assert_eq!(selected("lost: [1, 2, 3]"), selected("lost: []"));
 }

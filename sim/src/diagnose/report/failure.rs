@@ -174,7 +174,7 @@ const fn status_text(episode: &EpisodeReport) -> &'static str {
 pub(crate) fn violation_text(violation: &Violation) -> (Option<(&str, &str)>, &str) {
     let checker = violation.checker.as_str();
     let invariant = violation.invariant.as_str();
-    if matches!(checker, "workload" | "program") && !violation.detail.trim().is_empty() {
+    if violation.is_from_user() && !violation.detail.trim().is_empty() {
         return (None, &violation.detail);
     }
     let names = description(checker, invariant).unwrap_or((checker, invariant));
@@ -316,7 +316,7 @@ fn failure_time(report: &RunReport) -> String {
     }
 }
 
-/// Lists the live tasks: one line per task whose wait is known, then one line per node for
+/// Lists the live tasks: one line per distinct known wait, then one line per node for
 /// the others, omitting those that have live descendants.
 fn tasks(live: &[String]) -> Vec<String> {
     let (waiting, live): (Vec<_>, Vec<_>) = live.iter().partition(|it| it.contains(WAITING_FOR));
@@ -335,7 +335,12 @@ fn tasks(live: &[String]) -> Vec<String> {
         }
     }
     let line = |(node, names): (&str, Vec<&str>)| format!("  {node} {}", names.join(", "));
-    let waiting = waiting.into_iter().map(|task| format!("  {task}"));
+    let waiting = waiting
+        .chunk_by(PartialEq::eq)
+        .map(|equal| match equal.len() {
+            1 => format!("  {}", equal[0]),
+            count => format!("  {count} × {}", equal[0]),
+        });
     waiting.chain(nodes.into_iter().map(line)).collect()
 }
 

@@ -126,13 +126,21 @@ impl<'a> Timeline<'a> {
         Ok(())
     }
 
-    /// Returns the names of the hosts and clients that have logged or printed anything.
+    /// Returns the names of all hosts and clients, unless none has logged or printed anything.
     pub(crate) fn log_names(&self) -> SortedSet<&'a Label> {
-        let logs = self
-            .annotations
-            .iter()
-            .filter(|annotation| is_log(&annotation.event));
-        logs.map(|annotation| &annotation.source.name).collect()
+        let annotations = self.annotations.iter();
+        if !annotations
+            .clone()
+            .any(|annotation| is_log(&annotation.event))
+        {
+            return SortedSet::new();
+        }
+        annotations
+            .filter(|annotation| {
+                is_log(&annotation.event) || annotation.event == ProgramEvent::Started
+            })
+            .map(|annotation| &annotation.source.name)
+            .collect()
     }
 
     /// Writes the log of one host or client, across its restarts.

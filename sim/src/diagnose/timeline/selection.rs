@@ -52,6 +52,8 @@ enum Class {
     Info,
     /// Any other record of the [`Explanation`].
     Record,
+    /// A TCP write of a client.
+    Request,
     Traffic,
     Debug,
 }
@@ -68,6 +70,7 @@ impl Class {
             Self::OtherActor => (520, 8),
             Self::Info => (650, 10),
             Self::Record => (550, 6),
+            Self::Request => (680, 4),
             Self::Traffic => (480, 8),
             Self::Debug => (480, 5),
         };
@@ -353,6 +356,7 @@ impl Focus {
             ProgramEvent::Connection { is_error: true, .. }
             | ProgramEvent::TimedOut { .. }
             | ProgramEvent::Task(TaskChange::Failed(_) | TaskChange::Abandoned) => Class::Warning,
+            ProgramEvent::Wrote { .. } if annotation.source.node.is_none() => Class::Request,
             ProgramEvent::Wrote { .. } => Class::Traffic,
             ProgramEvent::Actor { key, .. } if self.keys.contains(key) => Class::Actor,
             ProgramEvent::Actor { .. } => Class::OtherActor,

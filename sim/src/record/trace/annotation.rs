@@ -14,6 +14,9 @@ use super::render::{Name, OneLine};
 use super::{Record, TraceEvent};
 use crate::fault::describe_node;
 
+/// The number of bytes of a write that a report shows.
+const BRIEF_BYTES_MAX: usize = 80;
+
 /// One event of a program.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Annotation {
@@ -156,7 +159,7 @@ impl Level {
 }
 
 /// Writes one line, with [marks](super::render::Marks) around names. The alternate form adds the
-/// target of a log.
+/// target of a log, and shows more of a text that was sent.
 impl fmt::Display for Annotation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.event {
@@ -169,8 +172,12 @@ impl fmt::Display for Annotation {
             ProgramEvent::Wrote {
                 peer, len, start, ..
             } => {
-                write!(f, "sends to {}: {}", Name(peer), payload(start))?;
-                if *len > start.len() as u64 {
+                let mut shown = start.as_slice();
+                if !f.alternate() || !is_text(shown) {
+                    shown = &shown[..shown.len().min(BRIEF_BYTES_MAX)];
+                }
+                write!(f, "sends to {}: {}", Name(peer), payload(shown))?;
+                if *len > shown.len() as u64 {
                     write!(f, "… ({len} bytes)")?;
                 }
                 Ok(())
@@ -218,12 +225,16 @@ impl fmt::Display for Annotation {
     }
 }
 
-/// Returns bytes as a string if they are mostly text, and otherwise in hexadecimal.
-fn payload(bytes: &[u8]) -> String {
+fn is_text(bytes: &[u8]) -> bool {
     let letters = bytes
         .iter()
         .filter(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
-    if 2 * letters.count() > bytes.len() {
+    2 * letters.count() > bytes.len()
+}
+
+/// Returns bytes as a string if they are mostly text, and otherwise in hexadecimal.
+fn payload(bytes: &[u8]) -> String {
+    if is_text(bytes) {
         return format!("\"{}\"", bytes.escape_ascii());
     }
     let digits: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();

@@ -40,12 +40,15 @@ fn report(test: Test) -> String {
     failure(AssertUnwindSafe(|| test.run_programs()))
 }
 
+/// Returns the path in the line of a report that has this label.
+fn path<'a>(report: &'a str, label: &str) -> &'a Path {
+    let prefix = format!("  {label}: ");
+    let path = report.lines().find_map(|line| line.strip_prefix(&prefix));
+    Path::new(path.unwrap())
+}
+
 fn log(report: &str, name: &str) -> String {
-    let directory = report
-        .lines()
-        .find_map(|line| line.strip_prefix("  logs: "))
-        .unwrap();
-    std::fs::read_to_string(Path::new(directory).join(name)).unwrap()
+    std::fs::read_to_string(path(report, "logs").join(name)).unwrap()
 }
 
 #[test]
@@ -133,6 +136,29 @@ fn stalled_run_names_the_primitive_that_each_task_waits_for() {
         report.contains("buyer is still waiting for a lock or a permit"),
         "{report}"
     );
+}
+
+#[test]
+fn stalled_run_lists_each_distinct_wait_of_a_site_once() {
+    let report = report(quick().client("buyer", async || {
+        let permits = std::sync::Arc::new(tokio::sync::Semaphore::new(4));
+        let mut tasks = tokio::task::JoinSet::new();
+        for _ in 0..10 {
+            let permits = permits.clone();
+            tasks.spawn(async move {
+                let _first = permits.acquire().await;
+                sleep(SECOND).await;
+                drop(permits.acquire().await);
+            });
+        }
+        tasks.join_all().await;
+    }));
+    assert!(report.contains("10 × buyer task from"), "{report}");
+
+    let trace = std::fs::read_to_string(path(&report, "full trace")).unwrap();
+    // Without debug information, the two waits look alike.
+    let are_distinct = trace.contains("(one of 4)") && trace.contains("(one of 6)");
+    assert!(are_distinct || trace.contains("(one of 10)"), "{trace}");
 }
 
 #[test]

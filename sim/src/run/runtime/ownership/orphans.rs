@@ -22,7 +22,10 @@ const IDLE_MIN: Duration = Duration::from_secs(70);
 const INSPECTED_MAX: usize = 1_000;
 
 /// The same in a stalled run.
-const STALLED_MAX: usize = 3;
+const STALLED_MAX: usize = 100;
+
+/// The maximum number of tasks of a host that are checked for being threads.
+const THREADS_CHECKED_MAX: usize = 3;
 
 /// The tasks and actors that may be orphans, and the errors that may never be read. Tasks that are
 /// spawned later are ignored.
@@ -122,7 +125,7 @@ impl Suspects {
                 && let Some(cause) = facts.verdict(&wait.operations, wait.idle >= idle_min, may_end)
             {
                 let detail = format!(
-                    "{}; {} s after the faults and clients, it still waits for {}",
+                    "{}; {} s after the faults and clients ended, it still waits for {}",
                     cause.describe(),
                     waited.as_secs(),
                     wait.description
@@ -197,7 +200,7 @@ fn inspect(shared: &Shared, numbers: Vec<u64>, per_site_max: usize) {
             .node(host)
             .tasks
             .values()
-            .take(STALLED_MAX)
+            .take(THREADS_CHECKED_MAX)
             .any(|task| task.is_thread);
         let Some(task) = state.tracked.all.get_mut(&number) else {
             continue;
@@ -214,20 +217,24 @@ fn inspect(shared: &Shared, numbers: Vec<u64>, per_site_max: usize) {
     wakers.into_iter().for_each(std::task::Waker::wake);
 }
 
-/// Adds an annotation for each inspected task that is not just listening.
+/// Adds an annotation for each distinct wait of the inspected tasks of a site, except for listening.
 pub(crate) fn describe_waits(state: &mut State, now: u64) {
-    let mut waits = Vec::new();
+    let mut waits = SortedMap::<_, Vec<u64>>::new();
     for (number, task) in &state.tracked.all {
         if let Some(wait) = &task.wait
             && !wait.operations.contains(&Operation::Accept)
         {
-            waits.push((
-                source(state, task.host, Some(*number)),
-                wait.description.clone(),
-            ));
+            // Programs have no site, and each has its own name.
+            let site = task.site.clone().ok_or(*number);
+            let key = (task.host, site, wait.description.clone());
+            waits.entry(key).or_default().push(*number);
         }
     }
-    for (source, wait) in waits {
+    for ((host, _, mut wait), numbers) in waits {
+        if numbers.len() > 1 {
+            wait = format!("{wait} (one of {})", numbers.len());
+        }
+        let source = source(state, host, Some(numbers[0]));
         annotate_as(
             state,
             now,

@@ -11,8 +11,8 @@ use crate::run::runtime::annotate::annotate_as;
 use crate::run::runtime::ownership::{Link, current_task, source};
 use crate::trace::annotation::ProgramEvent;
 
-/// The number of bytes of a write that its annotation shows.
-const SHOWN_BYTES_MAX: usize = 80;
+/// The number of bytes of a write that its annotation keeps.
+const SHOWN_BYTES_MAX: usize = 1_024;
 
 /// The state of a connection, as seen from both of its ends.
 #[derive(Debug, Clone, Copy, Default)]

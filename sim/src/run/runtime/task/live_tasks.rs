@@ -112,6 +112,7 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
 pub(crate) fn io_waits(state: &State, waker: WakerId) -> Vec<String> {
     let is_task = |other: &Waker| WakerId::of(other) == waker;
     let mut waits = socket_waits(state, &is_task);
+    waits.dedup();
     let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
     waits.extend(
         disk_waiters

@@ -95,12 +95,14 @@ class EventList {
     const made = element("div", { className: `event ${trace.domain(event)}` });
     made.setAttribute("role", "option");
     made.setAttribute("aria-selected", event === this.chosen);
-    made.classList.toggle("failed", trace.failure?.record === trace.record[event] && trace.eventOf(trace.failure.record) === event);
+    // An event of a program has no number of its own, and shares that of the next record.
+    const isRecord = trace.eventOf(trace.record[event]) === event;
+    made.classList.toggle("failed", isRecord && trace.failure?.record === trace.record[event]);
     made.dataset.record = trace.record[event];
     const place = element("span", { className: "place", textContent: trace.place(event) });
     place.style.color = trace.node[event] ? `var(--node-${(trace.node[event] - 1) % HUES})` : "";
     made.append(
-      element("span", { className: "record", textContent: trace.record[event] }),
+      element("span", { className: "record", textContent: isRecord ? trace.record[event] : "" }),
       element("span", { className: "time", textContent: clock(trace.time[event]) }),
       place,
       element("span", { className: "words" }, ...wordsOf(trace, event)),
