@@ -111,6 +111,7 @@
 //! runtime. It is for projects that use only the simulator.
 
 #![forbid(unsafe_code)]
+#![warn(clippy::unused_result_ok)]
 #![cfg_attr(
     steadfast_minimal,
     allow(unused, reason = "the omitted modules use these items")

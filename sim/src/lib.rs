@@ -80,6 +80,7 @@
 //! | | [`report`] | failure reports as text |
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 
+#![warn(clippy::unused_result_ok)]
 #![cfg_attr(
     steadfast_minimal,
     allow(unused, reason = "the omitted modules use these items")

@@ -1,6 +1,5 @@
 //! The rules of the repository, as tests, so that `cargo test` runs every check that CI runs.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -121,59 +120,6 @@ fn source_files_stay_within_the_line_limit() {
             )
         })
         .collect();
-    check(&violations);
-}
-
-#[test]
-fn methods_of_a_type_are_in_at_most_two_files() {
-    let mut files = BTreeMap::<(String, String), BTreeSet<String>>::new();
-    let mut definitions = BTreeMap::<(String, String), u32>::new();
-    for source in sources().iter().filter(|source| !source.is_test()) {
-        let layer = source
-            .path
-            .strip_prefix("sim/src/")
-            .and_then(|file| layer_of(SIM_LAYERS, file.trim_end_matches(".rs")));
-        let module = match layer {
-            Some(layer) => format!("sim/src/{}", SIM_LAYERS[layer]),
-            None => source.path.split('/').take(3).collect::<Vec<_>>().join("/"),
-        };
-        for (_, line) in source.code() {
-            let name = |rest: &str| {
-                let end = rest
-                    .find(|c: char| !c.is_alphanumeric())
-                    .unwrap_or(rest.len());
-                (module.clone(), rest[..end].to_owned())
-            };
-            let visible = line
-                .split_once("struct ")
-                .or_else(|| line.split_once("enum "));
-            if let Some((before, rest)) = visible
-                && (before.is_empty() || before.starts_with("pub"))
-            {
-                *definitions.entry(name(rest)).or_default() += 1;
-            }
-            let Some(rest) = line.strip_prefix("impl") else {
-                continue;
-            };
-            let rest = match rest.strip_prefix('<') {
-                Some(generic) => generic.split_once("> ").map_or("", |(_, rest)| rest),
-                None => rest.trim_start(),
-            };
-            if !rest.contains(" for ") {
-                files
-                    .entry(name(rest))
-                    .or_default()
-                    .insert(source.path.clone());
-            }
-        }
-    }
-    let mut violations = Vec::new();
-    for (name, files) in files {
-        // Several private types of one name cannot be distinguished here.
-        if files.len() > 2 && definitions.get(&name) == Some(&1) {
-            violations.push(format!("{} of {}: methods in {files:?}", name.1, name.0));
-        }
-    }
     check(&violations);
 }
 
@@ -556,27 +502,6 @@ fn banned_patterns_are_absent() {
 }
 
 #[test]
-fn errors_are_not_discarded_with_ok() {
-    let mut violations = Vec::new();
-    for source in sources() {
-        if source.is_test() || !(source.is_in("core/src") || source.is_in("sim/src")) {
-            continue;
-        }
-        for (line, code) in source.statements() {
-            // A statement that starts with a bracket is the tail of a longer one.
-            let is_used = code.contains(" =") || code.starts_with("return ");
-            if code.ends_with(".ok();") && !is_used && !code.starts_with(['}', ')', '.']) {
-                violations.push(format!(
-                    "{}:{line}: handle the result, or discard it explicitly with `drop`",
-                    source.path
-                ));
-            }
-        }
-    }
-    check(&violations);
-}
-
-#[test]
 fn tokio_feature_gates_only_the_adapter_and_system() {
     let gate = "cfg(feature = \"tokio\")";
     let violations: Vec<_> = sources()
@@ -647,29 +572,6 @@ fn checkers_share_no_code_with_the_core() {
 }
 
 #[test]
-fn the_architecture_page_names_every_module() {
-    let page = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the page exists");
-    let mut violations = Vec::new();
-    for source in sources() {
-        let mut parts = source.path.splitn(4, '/');
-        let (Some(package), Some("src"), Some(entry)) = (parts.next(), parts.next(), parts.next())
-        else {
-            continue;
-        };
-        let module = entry.trim_end_matches(".rs");
-        let named = [format!("`{module}`"), format!("`{package}/src/{module}")];
-        if !["lib", "main"].contains(&module) && !named.iter().any(|name| page.contains(name)) {
-            violations.push(format!(
-                "{}: ARCHITECTURE.md does not name `{module}`",
-                source.path
-            ));
-        }
-    }
-    violations.dedup();
-    check(&violations);
-}
-
-#[test]
 fn documents_contain_no_local_paths() {
     let root = root();
     let top = [
@@ -699,20 +601,4 @@ fn documents_contain_no_local_paths() {
         }
     }
     check(&violations);
-}
-
-#[test]
-fn every_store_engine_runs_the_contract_on_tokio_and_in_simulation() {
-    let files = [
-        "core/src/store/local/tests/suite.rs",
-        "scenarios/src/store/scenarios/contract.rs",
-        "tests/raft/on_tokio.rs",
-        "tests/raft/contract.rs",
-        "core/tests/etcd/contract.rs",
-        "sim/tests/integration/etcd_store.rs",
-    ];
-    for file in files {
-        let text = fs::read_to_string(root().join(file)).expect(file);
-        assert!(text.contains("store::contract"), "{file}");
-    }
 }

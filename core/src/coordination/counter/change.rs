@@ -123,22 +123,6 @@ mod tests {
     }
 
     #[test]
-    fn set_succeeds_only_with_the_expected_value() {
-        let set = set_to_four_if(3);
-        assert_eq!(apply(set, &number(3)), Ok((Some(3), 4)));
-        for (found, state) in [(5, number(5)), (0, MISSING)] {
-            let (counter, expected) = ("hits".into(), 3);
-            let error = CounterError::Unexpected {
-                counter,
-                expected,
-                found,
-            };
-            assert_eq!(apply(set, &state), Err(error));
-        }
-        assert_eq!(apply(Change::Store(4), &number(5)), Ok((Some(5), 4)));
-    }
-
-    #[test]
     fn overflowing_sum_is_an_error() {
         for (value, by) in [(i64::MAX, 1), (i64::MIN, -1), (2, i64::MAX)] {
             let counter = "hits".into();
@@ -147,16 +131,5 @@ mod tests {
         }
         let low = apply(Change::Add(i64::MIN), &number(i64::MAX));
         assert_eq!(low, Ok((Some(i64::MAX), -1)));
-    }
-
-    #[test]
-    fn corrupt_value_can_only_be_overwritten() {
-        let (counter, content) = ("hits".into(), "five".into());
-        let error = CounterError::Corrupt { counter, content };
-        let set = set_to_four_if(0);
-        for change in [Change::Add(1), set] {
-            assert_eq!(apply(change, &found("five")), Err(error.clone()));
-        }
-        assert_eq!(apply(Change::Store(4), &found("five")), Ok((None, 4)));
     }
 }

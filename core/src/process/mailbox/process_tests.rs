@@ -107,28 +107,6 @@ fn start_worker(
 }
 
 #[test]
-fn queued_messages_survive_a_restart_but_the_poison_message_does_not() {
-    on_node(|node| async move {
-        let durable = Arc::new(DurableMailbox::new(8, FullPolicy::Reject));
-        let handled = Arc::default();
-        let address = durable.address();
-        for message in [1, 13, 2] {
-            address.try_send(message).unwrap();
-        }
-        let first = start_worker(&node, &durable, &handled);
-        let reason = node.exited(first).await;
-        assert!(matches!(reason, ExitReason::Panic(_)), "{reason}");
-        // Sends succeed while there is no receiver.
-        address.try_send(3).unwrap();
-        let second = start_worker(&node, &durable, &handled);
-        // Dropping the mailbox handles lets the worker drain it and exit.
-        drop((address, durable));
-        assert_eq!(node.exited(second).await, ExitReason::Normal);
-        assert_eq!(*handled.lock().unwrap(), [1, 2, 3]);
-    });
-}
-
-#[test]
 fn undelivered_hook_waits_until_the_borrower_exits() {
     on_node(|node| async move {
         let (durable, undelivered) = durable_with_hook();

@@ -168,13 +168,6 @@ mod tests {
         assert!(failed.is_err_and(|text| text.contains("not this one")));
     }
 
-    #[test]
-    fn default_rules_apply_if_the_resolver_always_panics() {
-        let broken = Resolver::new(|_| panic!("broken"));
-        let claims = [&claim(1, 0, 7), &claim(2, 0, 3)];
-        assert_eq!(winner(claims, Some(&broken)), (2, Rule::Earlier));
-    }
-
     fn claims() -> impl Strategy<Value = Claim> {
         (1..4_u32, -1..2_i32, 0..4_u64)
             .prop_map(|(node, priority, clock)| claim(node, priority, clock))

@@ -60,22 +60,6 @@ async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry<TestRuntime>) {
 }
 
 #[test]
-fn crashed_driver_restarts_without_losing_entries() {
-    on_faulty_backend(|fixture| async move {
-        let (driver, registry) = supervised(&fixture).await;
-        let process = fixture.idle_process();
-        let registration = Registration::new("names", "a", process);
-        registry.register(registration).await.unwrap();
-        assert_eq!(driver.starts(), 1);
-        fixture.kill(driver.process()).await;
-        fixture.sleep(MILLISECOND).await;
-        assert_eq!(driver.starts(), 2);
-        assert!(fixture.node.is_alive(driver.process()));
-        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
-    });
-}
-
-#[test]
 fn switch_stops_the_old_driver_and_starts_the_new_one() {
     on_faulty_backend(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;

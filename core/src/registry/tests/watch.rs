@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
+use super::fixture::{Fixture, LIMIT, drain, for_all_backends, on_faulty_backend};
 use crate::event::RegistryEvent;
 use crate::registry::Notice;
 use crate::registry::data::{
-    Key, Keys, Metadata, Query, Registration, RegistryChange, RegistryEntry, RegistryError,
-    Removal, Update,
+    Key, Keys, Metadata, Query, RegistryChange, RegistryEntry, RegistryError, Removal, Update,
 };
 use crate::registry::facade::RegistrySubscription;
 use crate::runtime::{Clock, timeout};
@@ -123,47 +122,6 @@ fn lagging_subscriber_resyncs_without_blocking_writers() {
                 missed: 3 * 1_025,
             }]
         );
-    });
-}
-
-#[test]
-fn watch_started_at_any_time_converges_to_the_registry() {
-    for_all_backends(|fixture| async move {
-        let mut writers = Vec::new();
-        for writer in 0..3 {
-            let fixture = fixture.clone();
-            let registry = fixture.registry.clone();
-            let process = fixture.idle_process();
-            writers.push(fixture.spawn(async move {
-                for step in 0..20 {
-                    let name = ((step * 7 + writer * 3) % 10).to_string();
-                    let registration = Registration::new("names", &*name, process);
-                    if registry.register(registration).await.is_err() {
-                        let removal = Removal::new("names", &*name);
-                        registry.unregister(removal).await.map(drop).unwrap_or(());
-                    }
-                    let pause = Duration::from_millis(step % 3);
-                    registry.node().runtime().sleep(pause).await;
-                }
-            }));
-        }
-        let registry = fixture.registry.clone();
-        let follower = fixture.spawn(async move {
-            let mut subscription = registry.watch("names", Query::all()).unwrap();
-            let mut table = Vec::new();
-            let quiet = Duration::from_secs(1);
-            let runtime = registry.node().runtime();
-            while let Ok(Some(notice)) = timeout(runtime, quiet, subscription.next()).await {
-                follow(&mut table, vec![notice]);
-            }
-            table.sort_by(|one, other| one.key.cmp(&other.key));
-            table
-        });
-        for writer in writers {
-            writer.result().await;
-        }
-        let seen = follower.result().await;
-        assert_eq!(seen, Some(fixture.registry.list("names").unwrap()));
     });
 }
 

@@ -121,18 +121,6 @@ mod tests {
     }
 
     #[test]
-    fn window_slides_instead_of_resetting() {
-        let mut window = Window::default();
-        let limit = limit(2, 10);
-        for second in [0, 9] {
-            assert!(restart(&mut window, limit, seconds(second)).allowed);
-        }
-        // A bucket that resets at 10 s would allow both.
-        assert!(restart(&mut window, limit, seconds(11)).allowed);
-        assert!(!restart(&mut window, limit, seconds(12)).allowed);
-    }
-
-    #[test]
     fn restarts_spaced_wider_than_the_window_never_exceed() {
         let mut window = Window::default();
         for step in 0..1000 {

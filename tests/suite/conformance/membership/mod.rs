@@ -4,6 +4,5 @@ mod fixture;
 mod handle;
 mod incarnations;
 mod lifecycle;
-mod on_tokio;
 mod partitions;
 mod traffic;

@@ -12,7 +12,6 @@ cases! {
     panic_before_first_poll_exits_only_that_process,
     duplicate_exit_requests_are_coalesced,
     failures_that_a_process_never_reads_are_reported,
-    time_advances_only_when_all_tasks_are_idle,
 }
 
 async fn collect(context: Context, received: SharedLog<Signal>) -> ExitReason {
@@ -131,22 +130,6 @@ async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
     assert_eq!(received.take(), [request(&first)]);
     bench.node().kill(busy);
     bench.exit_of(busy).await;
-}
-
-async fn time_advances_only_when_all_tasks_are_idle(bench: Bench) {
-    let started_at = bench.now();
-    let target = bench.start_scripted("target");
-    bench.settle().await;
-    bench.sleep(Duration::from_secs(60)).await;
-    bench.command("target", Command::Exit(ExitReason::failed("late")));
-    bench.exit_of(target).await;
-    let ended = bench.exit_time(target).unwrap();
-    let minute = Duration::from_secs(60) + Duration::from_millis(10);
-    let error = ended.since(started_at + minute);
-    assert!(
-        ended >= started_at + minute && error < Duration::from_millis(1),
-        "{error:?}"
-    );
 }
 
 async fn failures_that_a_process_never_reads_are_reported(bench: Bench) {

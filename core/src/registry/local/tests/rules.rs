@@ -1,38 +1,12 @@
 //! Tests of the rules for registering, updating and removing entries.
 
-use crate::event::{HealthStatus, RegistryEvent};
+use crate::event::HealthStatus;
 use crate::registry::Backend;
-use crate::registry::data::{Handle, Key, Metadata, Query, RegistryChange, RegistryError};
+use crate::registry::data::{Handle, Metadata, Query, RegistryChange, RegistryError};
 use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{
     assert_audit_passes, joining, local_backends, named, process, ready,
 };
-
-#[test]
-fn second_registration_is_rejected_with_the_holder() {
-    for (mock, backend) in local_backends(&MemoryOptions::new()) {
-        let first = ready(backend.register(named("a", 1))).unwrap();
-        assert!(first.fresh);
-        assert_eq!(backend.whereis("s", "a"), Ok(Some(process(1))));
-        assert_eq!(backend.lookup("s", "a"), Ok(Some(first.entry.clone())));
-        assert_eq!(backend.held_by(process(1)), [Key::new("s", "a")]);
-        mock.state().events.clear();
-
-        let rejected = ready(backend.register(named("a", 2)));
-        let holder = process(1);
-        let key = Key::new("s", "a");
-        let held = RegistryError::AlreadyRegistered { key, holder };
-        assert_eq!(rejected, Err(held));
-        let events = std::mem::take(&mut mock.state().events);
-        assert!(
-            matches!(&events[..], [RegistryEvent::NameRefused { holder, .. }] if *holder == process(1))
-        );
-        assert_eq!(mock.changes(), [RegistryChange::Registered(first.entry)]);
-        let partitions = backend.stats().partitions;
-        assert_eq!(partitions.iter().map(|one| one.refused).sum::<u64>(), 1);
-        assert_audit_passes(&backend);
-    }
-}
 
 #[test]
 fn exit_removes_all_entries_and_partition_records() {

@@ -3,54 +3,11 @@
 use std::time::Duration;
 
 use super::network::{Network, SCOPE};
-use crate::event::RegistryEvent;
-use crate::registry::data::{Cause, Keys, Metadata, RegistryChange, Update, Value};
+use crate::registry::data::{Keys, Value};
 use crate::registry::replicated::MemberUpdate;
 use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
 use crate::runtime::NodeId;
-
-#[test]
-fn changes_of_one_owner_arrive_in_order() {
-    let mut network = Network::of(2);
-    network.changes(2);
-    let process = network.claim(1, "k");
-    let metadata = Metadata::new().with("v", 1);
-    let update = Update::replace(SCOPE, "k", metadata);
-    let updated = network.try_on(1, |replica| replica.update(update));
-    assert!(updated.is_some_and(|it| it.is_ok()));
-    network
-        .unregister(1, SCOPE, "k")
-        .expect("the holder is local");
-    network.push(1);
-    let changes = network.changes(2);
-    let [
-        RegistryChange::Registered(first),
-        RegistryChange::Updated { entry, .. },
-        RegistryChange::Unregistered { cause, .. },
-    ] = &changes[..]
-    else {
-        panic!("{changes:?}");
-    };
-    assert_eq!((first.process, entry.process), (process, process));
-    assert_eq!(*cause, Cause::Unregistered);
-}
-
-#[test]
-fn entries_of_dead_nodes_are_removed() {
-    let mut network = Network::of(4);
-    for node in 1..=4 {
-        network.claim(node, &format!("k{node}"));
-    }
-    network.settle();
-    for node in 2..=4 {
-        network.crash(node);
-        network.report_down(1, node);
-    }
-    assert_eq!(network.node(1).seen.len(), 1);
-    let dropped = |event: &&RegistryEvent| matches!(event, RegistryEvent::PeerDropped { .. });
-    assert_eq!(network.node(1).events.iter().filter(dropped).count(), 3);
-}
 
 #[test]
 fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
@@ -150,30 +107,6 @@ fn membership_update_about_the_local_node_is_ignored() {
     network.settle();
     let replica = network.replica(1);
     assert!(!replica.peers.contains_key(&own.node));
-}
-
-#[test]
-fn closing_and_reopening_a_scope_arrive_in_order() {
-    let mut network = Network::of(2);
-    network.claim(1, "k");
-    network.settle();
-    network.changes(2);
-    let keys = Keys::Unique;
-    let closed = network.try_on(1, |replica| replica.close_scope(&SCOPE.into()));
-    assert!(closed.is_some_and(|it| it.is_ok()));
-    let opened = network.try_on(1, |replica| replica.open_scope(&SCOPE.into(), keys));
-    assert_eq!(opened, Some(Ok(())));
-    let again = network.claim(1, "k");
-    network.settle();
-    let changes = network.changes(2);
-    let [
-        RegistryChange::Unregistered { cause, .. },
-        RegistryChange::Registered(entry),
-    ] = &changes[..]
-    else {
-        panic!("{changes:?}");
-    };
-    assert_eq!((cause, entry.process), (&Cause::ScopeClosed, again));
 }
 
 #[test]

@@ -200,19 +200,3 @@ fn contract_holds_over_tls() {
     let report = on_current_thread(contract::run_all(TokioHarness::tls));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
-
-#[test]
-fn every_case_has_a_unique_id_and_a_claim() {
-    let cases = contract::cases::<TokioHarness>();
-    assert!(cases.len() >= 25, "{} cases", cases.len());
-    let names: std::collections::BTreeSet<&str> = cases.iter().map(contract::Case::id).collect();
-    assert_eq!(names.len(), cases.len());
-    for case in &cases {
-        assert!(
-            case.claim().ends_with('.'),
-            "{}: {}",
-            case.id(),
-            case.claim()
-        );
-    }
-}

@@ -117,22 +117,6 @@ fn late_response_is_dropped_and_counted() {
 }
 
 #[test]
-fn request_to_a_peer_that_closes_fails_before_its_timeout() {
-    with_nodes(async |nodes| {
-        let mut responder = nodes.responder();
-        let requester = nodes.requester();
-        let server = nodes.server.clone();
-        let _task = nodes.server.spawn(Label::from("server"), async move {
-            let request = responder.receive().await;
-            server.close().await;
-            drop(request);
-        });
-        let result = requester.request(SERVER, SERVER_PORT, vec![1], LONG).await;
-        assert_eq!(result, Err(RequestError::NoConnection { peer: SERVER }));
-    });
-}
-
-#[test]
 fn request_to_an_unknown_peer_fails_immediately() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();

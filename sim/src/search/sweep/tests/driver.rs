@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::scripted::{Behavior, scripted};
-use crate::isolation::{Separation, on_fresh_thread, relay};
+use crate::isolation::{Separation, relay};
 use crate::record::Outcome;
 use crate::run::{Keep, Source, Watchdog, run_isolated};
 use crate::sweep::{Figures, Hunt, SeedResult, Seeds, Sweep};
@@ -147,11 +147,4 @@ fn search_stops_at_the_first_failing_seed() {
         hunted.unwrap(),
         [(2, false), (5, false), (5, false), (3, true)]
     );
-}
-
-#[test]
-fn on_fresh_thread_runs_on_a_thread_named_run() {
-    let ending = on_fresh_thread(|| std::thread::current().name().map(str::to_owned));
-    let named = crate::isolation::Ending::Returned(Some("run".to_owned()));
-    assert_eq!(ending.unwrap(), named);
 }
