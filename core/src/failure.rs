@@ -230,13 +230,15 @@ impl<T> Unread<T> {
     }
 
     pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Unread<U> {
-        let (value, transit) = (change(self.value), self.transit);
+        let value = change(self.value);
+        let transit = self.transit;
         Unread { value, transit }
     }
 
     /// Separates the value from the guard that reports its failure if it is never read.
     pub(crate) fn split(self) -> (T, Unread<()>) {
-        let (value, transit) = (self.value, self.transit);
+        let value = self.value;
+        let transit = self.transit;
         (value, Unread { value: (), transit })
     }
 

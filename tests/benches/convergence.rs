@@ -197,12 +197,14 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
         let seen: Vec<_> = seen.collect();
         return Err(format!("the sides see {seen:?}, not {lefts} and {rights}"));
     }
-    let (start, before) = (world.time(), traffic.read());
+    let start = world.time();
+    let before = traffic.read();
     set_members(&replicas, 1..=nodes);
     if !world.until(LIMIT, || agree(&replicas)).await {
         return Err("no agreement".to_owned());
     }
-    let (agreed, between) = (world.time(), traffic.read());
+    let agreed = world.time();
+    let between = traffic.read();
     // Let in-flight messages drain before measuring idle traffic.
     world.sleep(Duration::from_secs(3)).await;
     let idle = traffic.read();
@@ -242,7 +244,8 @@ impl Scenario for Convergence {
     }
 
     fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let (nodes, traffic) = (self.nodes, self.traffic.clone());
+        let nodes = self.nodes;
+        let traffic = self.traffic.clone();
         let figures = self.figures.clone();
         Box::pin(async move {
             let measured = measure(world, nodes, traffic).await?;

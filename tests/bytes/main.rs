@@ -53,8 +53,8 @@ fn assert_estimate_is_close(label: &str, fill: impl Fn(u32) -> Registration) {
         }
         let allocated = (ALLOCATOR.allocated() - before) as f64;
         let estimated = registry.stats().bytes as f64;
-        let (allocated_each, estimated_each) =
-            (allocated / f64::from(ROWS), estimated / f64::from(ROWS));
+        let allocated_each = allocated / f64::from(ROWS);
+        let estimated_each = estimated / f64::from(ROWS);
         assert!(
             (estimated / allocated - 1.0).abs() <= TOLERANCE,
             "{label}: {allocated_each:.0} bytes per registration, estimated {estimated_each:.0}"

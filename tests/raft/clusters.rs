@@ -110,7 +110,8 @@ async fn stop(nodes: [Started; 3]) {
 #[test]
 fn lock_can_be_acquired_right_after_the_store_starts() {
     async fn acquire(started: &Started) -> Result<(), Failure> {
-        let (node, store) = (&started.node, started.raft.store());
+        let node = &started.node;
+        let store = started.raft.store();
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::start(node, "coordination", store, options).await?;
         let session = coordinator.session(SessionOptions::default()).await?;
@@ -223,7 +224,8 @@ fn released(directory: impl AsRef<Path>) -> Result<TempDir, Failure> {
 fn data_of_the_first_release_is_complete_and_gets_a_stable_id() {
     run(async {
         let directory = released(RELEASED)?;
-        let (mut identities, mut tokens) = (Vec::new(), vec![30_011]);
+        let mut identities = Vec::new();
+        let mut tokens = vec![30_011];
         for start in 1..=2 {
             let network = LocalNetwork::default();
             let started = Started::new((NodeId(1), directory.path()), &[NodeId(1)], &network)?;
@@ -231,7 +233,8 @@ fn data_of_the_first_release_is_complete_and_gets_a_stable_id() {
             let reading = store.read(Read::new(KeyRange::prefix("k/"))).await?;
             assert_eq!(reading.entries.len(), 489, "start {start}");
             for entry in &reading.entries {
-                let (key, value) = (entry.key.to_string(), entry.value.to_string());
+                let key = entry.key.to_string();
+                let value = entry.value.to_string();
                 let number: u64 = key.trim_start_matches("k/").parse()?;
                 assert!(number < 500 && !key.starts_with("k/49"), "{key}");
                 assert_eq!(value, (29_500 + number).to_string(), "{key}");
@@ -272,7 +275,8 @@ fn read_release(commit: &str, counts: &[(&str, usize)]) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("released/{commit}"));
     run(async {
         let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
-        let (member, restored) = (released(root.join("n1"))?, TempDir::new()?);
+        let member = released(root.join("n1"))?;
+        let restored = TempDir::new()?;
         let runtime = TokioRuntime::builder(NodeId(1))
             .storage(restored.path())
             .build()?;
@@ -319,7 +323,8 @@ fn upgraded_members_get_the_same_id_even_if_one_starts_late() {
             let directory = root.path().join(names[index]);
             Started::new((NODES[index], &directory), &NODES, &network)
         };
-        let (one, two) = (start(0)?, start(1)?);
+        let one = start(0)?;
+        let two = start(1)?;
         for number in 0..20 {
             one.raft.store().put("b", number.to_string()).await?;
         }

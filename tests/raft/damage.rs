@@ -40,7 +40,8 @@ where
         .boot(boot)
         .faults(|_| {
             // With these disks, one client keeps the logs busy.
-            let (min, max) = (Duration::from_millis(2), Duration::from_millis(3));
+            let min = Duration::from_millis(2);
+            let max = Duration::from_millis(3);
             let slow = Fault::Delay(Delay::Uniform { min, max });
             let on = |node| Episode::during(slow, Target::disk(node), Duration::ZERO..LIMIT * 12);
             NODES.map(on).into()
@@ -76,7 +77,8 @@ async fn start(replica: &SimReplica) -> Result<(), TestError> {
 }
 
 async fn copy(replica: &SimReplica, prefix: &str) -> Result<Files, TestError> {
-    let (storage, mut files) = (replica.node.runtime(), Files::new());
+    let storage = replica.node.runtime();
+    let mut files = Files::new();
     for file in storage.list(prefix).await? {
         let bytes = storage.read(&file).await?;
         files.push((file, bytes));

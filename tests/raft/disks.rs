@@ -120,7 +120,8 @@ async fn bootstrap_again(world: World) -> Result<(), TestError> {
     put_with_retries(&world, NODES[1], "b").await?;
     let second = cluster(&world).await?;
     let store = leader(&world).await?.raft.store();
-    let (a, b) = (store.get("a").await?, store.get("b").await?);
+    let a = store.get("a").await?;
+    let b = store.get("b").await?;
     if first == second || a.is_some() || b.is_none() {
         return Err(format!("{first} had {a:?}, {second} has {b:?}").into());
     }

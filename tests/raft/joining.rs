@@ -43,7 +43,8 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 }
 
 async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError> {
-    let (runtime, replicas) = (node.runtime(), node.runtime().shared_state::<SimReplicas>());
+    let runtime = node.runtime();
+    let replicas = node.runtime().shared_state::<SimReplicas>();
     let shared = runtime.shared_state::<SharedState>();
     let mut options = RaftOptions::join((1..=seeds).map(NodeId))
         .limits(Limits::default().history_len_max(150))
@@ -195,10 +196,8 @@ fn removal_keeps_a_node_that_joins_at_the_same_time() {
         .nodes(5)
         .boot(boot)
         .faults(|_| {
-            let (crash, cut) = (
-                Fault::Crash { wipe_disk: true },
-                Fault::Cut { in_flight: true },
-            );
+            let crash = Fault::Crash { wipe_disk: true };
+            let cut = Fault::Cut { in_flight: true };
             let late = Episode::during(crash, Target::Node(NodeId(5)), Duration::ZERO..LATE);
             let link = |to| Target::Link {
                 from: FIRST,
@@ -240,7 +239,8 @@ async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
     .await?;
     let replica = replica_of(&world, NodeId(2))?;
     let store = replica.raft.store();
-    let (kept, lost) = (store.get("kept").await?, store.get("lost").await?);
+    let kept = store.get("kept").await?;
+    let lost = store.get("lost").await?;
     ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");
     let resumed = store.watch_from(KeyRange::all(), last).await;
     let is_compacted = matches!(resumed, Err(WatchError::Compacted { .. }));

@@ -228,7 +228,8 @@ fn change_of_a_crashed_leader_is_completed_by_the_next() {
         .nodes(4)
         .boot(boot)
         .faults(|_| {
-            let (crash, time) = (Fault::Crash { wipe_disk: false }, Duration::from_secs(10));
+            let crash = Fault::Crash { wipe_disk: false };
+            let time = Duration::from_secs(10);
             vec![on_note("crash", crash, Target::Leader, time)]
         })
         .run(|world| abandon_change(world, Ending::Inherited));

@@ -253,7 +253,8 @@ fn logs_converge_after_the_last_fault() {
 /// Reads more in one transaction than fits in a message.
 async fn read_large_response(world: World) -> Result<(), TestError> {
     let store = leader(&world).await?.raft.store();
-    let (many, value) = (20, vec![0_u8; store.limits().value_len_max]);
+    let many = 20;
+    let value = vec![0_u8; store.limits().value_len_max];
     let key = |number: usize| format!("l{number:02}");
     for number in 0..many {
         store.put(key(number), value.clone()).await?;
@@ -295,7 +296,8 @@ async fn write_without_quorum(world: World) -> Result<(), TestError> {
         "{waiting} entries are uncommitted"
     );
     world.sleep_until(HEALED + Duration::from_secs(10)).await;
-    let (node, leases) = (leader(&world).await?.node(), store.leases().await?);
+    let node = leader(&world).await?.node();
+    let leases = store.leases().await?;
     put(&world, node, "b").await?;
     ensure!(leases.is_empty(), "{leases:?} did not expire");
     Ok(())

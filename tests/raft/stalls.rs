@@ -26,7 +26,8 @@ type Coordinators = Mutex<BTreeMap<NodeId, Coordinator<SimRuntime>>>;
 async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
     let options = RaftOptions::new((1..=nodes).map(NodeId));
     let replica = Replica::start(node.clone(), options).await?;
-    let (store, options) = (replica.raft.store(), CoordinatorOptions::default());
+    let store = replica.raft.store();
+    let options = CoordinatorOptions::default();
     let coordinator = Coordinator::start(&node, "coordination", store, options).await?;
     let runtime = node.runtime();
     runtime.shared_state::<SimReplicas>().add(replica);
@@ -151,7 +152,8 @@ async fn stay_available(world: World) -> Result<(), TestError> {
     for turn in 0..20 {
         for node in world.plan().topology.ids() {
             let replica = replica_of(&world, node)?;
-            let (store, key) = (replica.raft.store().within(ELECTIONS), format!("{node}"));
+            let store = replica.raft.store().within(ELECTIONS);
+            let key = format!("{node}");
             store.put(key.as_str(), turn.to_string()).await?;
             let found = store.get(key.as_str()).await?;
             let found = found.map(|entry| entry.value.to_string());

@@ -130,7 +130,8 @@ async fn write_during_lost_transfer(world: World) -> Result<(), TestError> {
 
 #[test]
 fn writes_resume_before_a_failed_transfer_times_out() {
-    let (fault, target) = (Fault::Cut { in_flight: true }, Target::Node(NODES[1]));
+    let fault = Fault::Cut { in_flight: true };
+    let target = Target::Node(NODES[1]);
     simulation("raft_lost_transfer", 0..3)
         .faults(move |_| vec![on_note("cut", fault, target.clone(), LIMIT * 2)])
         .run(write_during_lost_transfer);

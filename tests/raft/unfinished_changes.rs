@@ -34,14 +34,16 @@ fn node(id: u32) -> Target {
 }
 
 fn between(left: &[u32], right: &[u32]) -> Target {
-    let (left, right) = (ids(left), ids(right));
+    let left = ids(left);
+    let right = ids(right);
     Target::Between { left, right }
 }
 
 /// Returns a test of five nodes whose messages take 5 ms.
 #[track_caller]
 fn cluster(name: &'static str, seeds: u64, mut faults: Vec<Episode>) -> Test {
-    let (min, max) = (ms(5), ms(5));
+    let min = ms(5);
+    let max = ms(5);
     let delay = Fault::Delay(Delay::Uniform { min, max });
     faults.push(Episode::during(delay, Target::All, ms(0)..ms(30_000)));
     simulation(name, 0..seeds)

@@ -63,7 +63,8 @@ where
     let coordinator = Coordinator::new(&node, "coordination", raft.store(), options);
     let child = coordinator.child_spec();
     let worker = ChildSpec::worker("player", move |context: Context<SimRuntime>| {
-        let (participant, coordinator) = (participant.clone(), coordinator.clone());
+        let participant = participant.clone();
+        let coordinator = coordinator.clone();
         async move {
             context.runtime().sleep(READY).await;
             let number = context.id().node.0;

@@ -105,7 +105,8 @@ fn covers(prefix: &str, operation: &str) -> bool {
 /// Returns whether `source` contains `Type::method(`, or `function(` for a free function.
 fn is_called(source: &str, operation: &str) -> bool {
     let mut names = operation.rsplit("::");
-    let (name, owner) = (names.next().unwrap_or_default(), names.next());
+    let name = names.next().unwrap_or_default();
+    let owner = names.next();
     let call = match owner.filter(|owner| owner.starts_with(char::is_uppercase)) {
         Some(owner) => format!("{owner}::{name}("),
         None => format!("{name}("),

@@ -379,8 +379,8 @@ impl Source {
             ),
             Item::Fn(item) => restrictions(&item.attrs) + &signature(path, &item.sig),
             Item::Type(item) => {
-                let (restrictions, (params, clause)) =
-                    (restrictions(&item.attrs), generics(&item.generics));
+                let restrictions = restrictions(&item.attrs);
+                let (params, clause) = generics(&item.generics);
                 format!(
                     "{restrictions}type {path}{params} = {}{clause}",
                     text(&item.ty)
@@ -388,8 +388,8 @@ impl Source {
             }
             Item::Struct(item) => {
                 fields(path, &item.fields, false, lines);
-                let (restrictions, (params, clause)) =
-                    (restrictions(&item.attrs), generics(&item.generics));
+                let restrictions = restrictions(&item.attrs);
+                let (params, clause) = generics(&item.generics);
                 format!(
                     "{restrictions}struct {path}{params}{clause}{}",
                     derives(&item.attrs)
@@ -401,8 +401,8 @@ impl Source {
                     fields(&path, &variant.fields, true, lines);
                     lines.insert(format!("{}variant {path}", restrictions(&variant.attrs)));
                 }
-                let (restrictions, (params, clause)) =
-                    (restrictions(&item.attrs), generics(&item.generics));
+                let restrictions = restrictions(&item.attrs);
+                let (params, clause) = generics(&item.generics);
                 format!(
                     "{restrictions}enum {path}{params}{clause}{}",
                     derives(&item.attrs)
@@ -413,8 +413,8 @@ impl Source {
                     lines.extend(trait_item(path, part));
                 }
                 let above = text(&item.supertraits);
-                let (restrictions, (params, clause)) =
-                    (restrictions(&item.attrs), generics(&item.generics));
+                let restrictions = restrictions(&item.attrs);
+                let (params, clause) = generics(&item.generics);
                 format!("{restrictions}trait {path}{params}: {above}{clause}")
             }
             _ => return,
@@ -507,7 +507,8 @@ fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
                 lines.insert(restrictions(&item.attrs) + &signature(&path, &item.sig));
             }
             ImplItem::Const(item) if matches!(item.vis, Visibility::Public(_)) => {
-                let (restrictions, ty) = (restrictions(&item.attrs), text(&item.ty));
+                let restrictions = restrictions(&item.attrs);
+                let ty = text(&item.ty);
                 lines.insert(format!("{restrictions}const {path}::{}: {ty}", item.ident));
             }
             _ => {}

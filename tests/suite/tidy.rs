@@ -33,7 +33,8 @@ impl Source {
 
     /// Returns the statements, each joined into one line, with the number of its last line.
     fn statements(&self) -> Vec<(usize, String)> {
-        let (mut statements, mut text) = (Vec::new(), String::new());
+        let mut statements = Vec::new();
+        let mut text = String::new();
         for (number, line) in self.code() {
             if !line.trim_start().starts_with("#[") {
                 text += line.trim();
@@ -261,7 +262,9 @@ fn references(source: &Source, module: &str, markers: &[&str]) -> Vec<Reference>
         .take_while(|(_, line)| *line != "mod tests {")
         .unzip();
     let text = lines.join("\n");
-    let (mut references, mut offset, mut inline_module) = (Vec::new(), 0, None);
+    let mut references = Vec::new();
+    let mut offset = 0;
+    let mut inline_module = None;
     for (&number, line) in numbers.iter().zip(&lines) {
         if !line.is_empty() && !line.starts_with(' ') {
             inline_module = line
@@ -290,7 +293,8 @@ fn references(source: &Source, module: &str, markers: &[&str]) -> Vec<Reference>
                     _ => target.push(segment),
                 }
             }
-            let (target, alias) = (target.join("/"), [&scope[..], &[name]].concat().join("/"));
+            let target = target.join("/");
+            let alias = [&scope[..], &[name]].concat().join("/");
             references.push(Reference {
                 line: number,
                 target,
@@ -320,7 +324,8 @@ fn modules_import_only_lower_layers() {
     let sources = sources();
     let mut violations = Vec::new();
     for (root, layers) in LAYERED_CRATES {
-        let (mut exports, mut imports) = (Vec::new(), Vec::new());
+        let mut exports = Vec::new();
+        let mut imports = Vec::new();
         for source in sources.iter().filter(|it| it.is_in(root) && !it.is_test()) {
             let file = source.path[root.len()..].trim_end_matches(".rs");
             let module = if file == "lib" {

@@ -20,7 +20,8 @@ impl Run {
     /// Asserts the exit code and a part of the output.
     #[track_caller]
     pub(crate) fn expect(&self, code: i32, part: &str) {
-        let (found, text) = (self.code, &self.text);
+        let found = self.code;
+        let text = &self.text;
         assert!(found == code && text.contains(part), "code {found}: {text}");
     }
 

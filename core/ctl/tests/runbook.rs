@@ -160,7 +160,8 @@ impl Drop for Service {
 /// Loses the node that assigns the jobs, and replaces it.
 fn replace_a_node(service: &mut Service) {
     let (lost, _) = service.scheduler(1);
-    let (own, other) = (lost % 3 + 1, (lost + 1) % 3 + 1);
+    let own = lost % 3 + 1;
+    let other = (lost + 1) % 3 + 1;
     service.destroy(lost);
     until("another node assigns the jobs", || {
         service.scheduler(own).0 != lost

@@ -88,7 +88,8 @@ async fn work(context: Context, journal: PathBuf) -> Result<(), Failure> {
     let name = format!("worker-{}", system.config().id.0);
     context.register("workers", name.clone()).await?;
 
-    let (store, jobs) = (system.store()?, KeyRange::prefix(format!("jobs/{name}/")));
+    let store = system.store()?;
+    let jobs = KeyRange::prefix(format!("jobs/{name}/"));
     let mut changes = store.watch(jobs.clone()).await?;
     loop {
         for job in store.read(Read::new(jobs.clone())).await?.entries {
@@ -143,7 +144,8 @@ async fn main() -> Result<(), Failure> {
         .control(data.join(format!("{number}.sock")));
     if let Some(directory) = certificates {
         let file = |name: &str| directory.join(name);
-        let (certificate, key) = (format!("n{number}.pem"), format!("n{number}.key"));
+        let certificate = format!("n{number}.pem");
+        let key = format!("n{number}.key");
         let files = TlsFiles::new(file("authority.pem"), file(&certificate), file(&key));
         system = system.tls(files);
     }

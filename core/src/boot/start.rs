@@ -124,9 +124,11 @@ fn build_tree(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), Boot
         services = services.child(service.child.depends_on(service.dependencies));
         if let Some(check) = service.check {
             checked = true;
-            let (shared, tasks) = (shared.clone(), tasks.clone());
+            let shared = shared.clone();
+            let tasks = tasks.clone();
             health = health.child(ChildSpec::worker(name.clone(), move |context| {
-                let (shared, tasks) = (shared.clone(), tasks.clone());
+                let shared = shared.clone();
+                let tasks = tasks.clone();
                 checker::run(context, shared, tasks, name.clone(), check.clone())
             }));
         }

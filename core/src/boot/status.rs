@@ -120,8 +120,11 @@ impl fmt::Display for BootStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "boot {}, {}", self.state, health_name(self.overall()))?;
         for service in &self.services {
-            let (phase, name, state) = (&service.phase, &service.name, service.state);
-            let (health, detail) = (health_name(service.health), &service.detail);
+            let phase = &service.phase;
+            let name = &service.name;
+            let state = service.state;
+            let health = health_name(service.health);
+            let detail = &service.detail;
             write!(f, "\n{phase}/{name} {state}, {health}: {detail}")?;
         }
         Ok(())

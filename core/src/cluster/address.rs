@@ -197,15 +197,19 @@ impl<M: Message> ClusterAddress<M> {
     where
         M: Clone,
     {
-        let (registry, key) = (self.name.cluster.0.registry.as_ref(), &self.name.key);
+        let registry = self.name.cluster.0.registry.as_ref();
+        let key = &self.name.key;
         let members = registry.ok_or(None).and_then(|registry| {
             let members = registry.members(&key.scope, &key.name);
             members.map_err(Some)
         });
         let members = members.map_err(|error| RemoteError::NotDelivered(invalid_name(error)))?;
-        let (mut jobs, mut results) = (Jobs::new(), Vec::new());
+        let mut jobs = Jobs::new();
+        let mut results = Vec::new();
         for (id, member) in (0..).zip(members) {
-            let (address, process, message) = (self.clone(), member.process, message.clone());
+            let address = self.clone();
+            let process = member.process;
+            let message = message.clone();
             let send = async move {
                 let deadline = address.deadline(limit);
                 let sent = address.deliver(&deadline, Some(process), Mode::Send, Some(message));

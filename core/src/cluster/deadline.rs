@@ -55,7 +55,8 @@ impl<'a> Deadline<'a> {
 
     /// Returns the output of `work`, or `None` if the deadline passes first.
     pub(super) async fn run<F: Future>(&self, work: F) -> Option<F::Output> {
-        let (mut work, mut timer) = (pin!(work), Timer::default());
+        let mut work = pin!(work);
+        let mut timer = Timer::default();
         poll_fn(|task| match work.as_mut().poll(task) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
             Poll::Pending => timer.poll(self.runtime, self.at, task).map(|()| None),

@@ -165,7 +165,8 @@ impl Cluster {
         };
         // The endpoint must exist before the name is visible. It stays until the process
         // exits, because a registration that fails with a timeout may still take effect.
-        let (endpoints, lane) = (&self.0.hub.endpoints, Lane::of_process(process));
+        let endpoints = &self.0.hub.endpoints;
+        let lane = Lane::of_process(process);
         endpoints.insert(lane, Arc::new(endpoint));
         registry.register(registration).await.map(drop)
     }

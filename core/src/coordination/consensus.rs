@@ -127,7 +127,8 @@ impl<R: Runtime> Consensus<R> {
 
 impl<R: Runtime> Clone for Consensus<R> {
     fn clone(&self) -> Self {
-        let (instance, runtime) = (self.instance.clone(), PhantomData);
+        let instance = self.instance.clone();
+        let runtime = PhantomData;
         Self { instance, runtime }
     }
 }

@@ -80,7 +80,8 @@ pub struct Coordinator<R: Runtime = AnyRuntime> {
 
 impl<R: Runtime> Clone for Coordinator<R> {
     fn clone(&self) -> Self {
-        let (shared, node) = (self.shared.clone(), self.node.clone());
+        let shared = self.shared.clone();
+        let node = self.node.clone();
         Self { shared, node }
     }
 }
@@ -140,7 +141,8 @@ impl<R: Runtime> Coordinator<R> {
     /// Returns the same coordinator with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> Coordinator {
-        let (shared, node) = (self.shared.clone(), self.node.erased());
+        let shared = self.shared.clone();
+        let node = self.node.erased();
         Coordinator { shared, node }
     }
 
@@ -239,7 +241,8 @@ impl Shared {
 
     fn start(self: &Arc<Self>) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async {
-            let (node, name) = (&self.state.client.node, self.state.client.name.clone());
+            let node = &self.state.client.node;
+            let name = self.state.client.name.clone();
             Supervisor::start(node, name, self.spec()).await?;
             Ok(())
         })
@@ -283,9 +286,11 @@ impl Shared {
             let sessions = supervisor.child_dynamic_supervisor(SESSIONS).await;
             let sessions = sessions.map_err(|_| SessionError::NotRunning)?;
             let outcome = OpenResult::default();
-            let (state, slot) = (self.state.clone(), outcome.clone());
+            let state = self.state.clone();
+            let slot = outcome.clone();
             let body = move |context| {
-                let (state, slot) = (state.clone(), slot.clone());
+                let state = state.clone();
+                let slot = slot.clone();
                 run_session(context, state, options, owner.clone(), slot)
             };
             // Allows for a grant, a put and their retries.

@@ -189,7 +189,8 @@ mod tests {
                 let session = coordinator.session(SessionOptions::default());
                 session.await.unwrap()
             };
-            let (first, second) = (session().await, session().await);
+            let first = session().await;
+            let second = session().await;
             let held = Mutex::new(&first, "a/1:b").lock(LIMIT).await.unwrap();
             let read = ReadWriteLock::new(&first, "rw").read(LIMIT).await.unwrap();
             let leadership = Election::new(&first, "shop").campaign("tea", LIMIT).await;

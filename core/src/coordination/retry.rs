@@ -202,7 +202,8 @@ impl<'a> RetryBudget<'a> {
     /// Returns a store handle for one attempt. Its timeout is half of the remaining time,
     /// which leaves the rest to resolve an attempt with an unknown outcome.
     pub(crate) fn store(&self) -> Store {
-        let (store, remaining) = (&self.client.store, self.remaining());
+        let store = &self.client.store;
+        let remaining = self.remaining();
         let limit = (remaining / 2)
             .max(Self::MIN_ATTEMPT_TIMEOUT)
             .min(remaining);

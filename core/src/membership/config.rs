@@ -262,7 +262,8 @@ impl MembershipConfig {
             }
         }
         if self.probe_timeout * 2 > self.probe_period {
-            let (timeout, period) = (self.probe_timeout, self.probe_period);
+            let timeout = self.probe_timeout;
+            let period = self.probe_period;
             return Err(MembershipConfigError::ProbeTimeoutTooLong { timeout, period });
         }
         self.validate_counts()
@@ -336,7 +337,8 @@ mod tests {
             lan().seeds((0..seeds as u32).map(NodeId)).validate(),
             Err(MembershipConfigError::TooManySeeds { seeds })
         );
-        let (period, timeout) = (Duration::from_secs(1), Duration::from_millis(501));
+        let period = Duration::from_secs(1);
+        let timeout = Duration::from_millis(501);
         assert_eq!(
             lan().probe(period, timeout).validate(),
             Err(MembershipConfigError::ProbeTimeoutTooLong { timeout, period })

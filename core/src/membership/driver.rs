@@ -79,7 +79,8 @@ async fn run(context: Context, hub: Arc<Hub>) -> Result<ExitReason, ExitReason> 
         let error = MembershipError::NetworkTooNarrow { len_max };
         return Err(context.node().failure(error).escalate());
     }
-    let (port, capacity) = (hub.config.port, hub.config.inbox_capacity);
+    let port = hub.config.port;
+    let capacity = hub.config.inbox_capacity;
     let inbox = context.track_failure(context.runtime().bind(port, capacity))?;
     let mut driver = Driver::new(context, hub, inbox);
     driver.start()?;
@@ -261,7 +262,8 @@ impl Driver {
             return Ok(());
         };
         self.unanswered = None;
-        let (now, quiet_period) = (self.context.runtime().now(), self.hub.config.suspicion);
+        let now = self.context.runtime().now();
+        let quiet_period = self.hub.config.suspicion;
         let is_reachable = self
             .hub
             .with_reports(|reports| reports.record_message(from, now, quiet_period));
@@ -302,7 +304,8 @@ impl Driver {
         is_running: bool,
         from: NodeId,
     ) -> Result<(), ExitReason> {
-        let (own, newer) = (self.hub.own(), other.member());
+        let own = self.hub.own();
+        let newer = other.member();
         if is_running && newer > own {
             if self.hub.raise(Problem::Superseded) {
                 self.report(MembershipError::Superseded { own, newer }, Severity::Error);
@@ -311,7 +314,8 @@ impl Driver {
         }
         self.hub.resolve(Problem::Superseded);
         if newer > own {
-            let (member, before) = (own, newer);
+            let member = own;
+            let before = newer;
             let error = MembershipError::SteppedBack { member, before };
             self.report(error, Severity::Warning);
         }
@@ -471,7 +475,8 @@ impl Driver {
         if leaving.next_deadline().is_some() {
             return None;
         }
-        let (departing, acknowledged) = (leaving.identity(), leaving.is_acknowledged());
+        let departing = leaving.identity();
+        let acknowledged = leaving.is_acknowledged();
         let end = end.take();
         self.role = Role::Departed(departing);
         self.hub.depart(&self.context, acknowledged);

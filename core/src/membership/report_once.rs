@@ -85,7 +85,8 @@ mod tests {
     #[test]
     fn problem_is_reported_once_until_the_peer_sends_a_valid_message() {
         let mut reports = ReportOnce::default();
-        let (two, three) = (NodeId(2), NodeId(3));
+        let two = NodeId(2);
+        let three = NodeId(3);
         assert!(reports.raise(Problem::Foreign(two)));
         assert!(!reports.raise(Problem::Foreign(two)));
         assert!(reports.raise(Problem::Foreign(three)));
@@ -97,7 +98,8 @@ mod tests {
     #[test]
     fn peer_stays_unreachable_while_sends_to_it_fail() {
         let mut reports = ReportOnce::default();
-        let (peer, quiet_period) = (NodeId(2), Duration::from_nanos(10));
+        let peer = NodeId(2);
+        let quiet_period = Duration::from_nanos(10);
         assert!(reports.record_send_failure(peer, Timestamp(1)));
         for now in (2..50).map(Timestamp) {
             assert!(!reports.record_message(peer, now, quiet_period));

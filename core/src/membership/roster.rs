@@ -340,7 +340,8 @@ mod tests {
     #[test]
     fn earlier_incarnation_with_a_higher_rank_replaces_the_later_one() {
         let mut roster = Roster::new(OWN);
-        let (early, late) = (identity(2, 3, 0), identity(2, 9, 4));
+        let early = identity(2, 3, 0);
+        let late = identity(2, 9, 4);
         roster.update(&[&row(late, State::Alive)]);
         roster.update(&[&row(late, State::Down)]);
         assert!(roster.superseding(early).is_some());

@@ -324,7 +324,8 @@ impl<R: Runtime> Node<R> {
     {
         let has_callers = spec.callers.is_some();
         let (context, system) = self.erased().admit(parent, spec, start)?;
-        let (process, path) = (context.id(), context.path().clone());
+        let process = context.id();
+        let path = context.path().clone();
         // The process already exists, so a panic must terminate it and not the caller.
         // Catch the panic and resume it inside the process.
         let control = context.control().clone();
@@ -487,7 +488,8 @@ impl<R: Runtime> Node<R> {
         let effects = self.with_table(|table, wakers| {
             // Emit before any notification and under the lock, so that events are ordered
             // like the table's updates.
-            let (runtime, reporter) = (&self.0.runtime, &self.0.reporter);
+            let runtime = &self.0.runtime;
+            let reporter = &self.0.reporter;
             reporter.log_exit(runtime, process, || table.path(process), reason, location);
             if runtime.is_observed() {
                 runtime.observe(&Event::Process(ProcessEvent::Exited {
@@ -501,7 +503,8 @@ impl<R: Runtime> Node<R> {
         if let (Some(path), ExitReason::Error(_) | ExitReason::Panic(_), true) =
             (&effects.path, reason, effects.is_parent_terminating)
         {
-            let (path, reason) = (path.clone(), reason.clone());
+            let path = path.clone();
+            let reason = reason.clone();
             let unhandled = UnhandledExit {
                 process,
                 path,

@@ -188,7 +188,8 @@ impl Table {
     /// Returns the position of `process` under `ancestor`, if it is a descendant.
     pub(super) fn locate(&self, process: ProcessId, ancestor: ProcessId) -> Option<Descendant> {
         let traps_exits = self.entries.get(&process)?.control.traps_exits();
-        let (mut child, mut is_starting) = (process, true);
+        let mut child = process;
+        let mut is_starting = true;
         loop {
             let entry = self.entries.get(&child)?;
             is_starting = is_starting && entry.control.is_start_awaited();

@@ -52,7 +52,8 @@ impl ProcessTask {
         let Some(body) = self.body.as_mut() else {
             return Poll::Ready(ExitReason::Normal);
         };
-        let (process, table) = (self.process, self.node.table_address());
+        let process = self.process;
+        let table = self.node.table_address();
         let poll = || {
             let _guard = PollGuard::begin(process, table);
             body.as_mut().poll(context)

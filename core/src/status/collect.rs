@@ -39,14 +39,17 @@ pub(super) async fn status(sources: &Sources, filter: &str) -> Status {
 
 /// Returns the status without supervision trees and names, which can be large.
 pub(super) async fn summary(sources: &Sources, filter: &str) -> Status {
-    let (node, runtime) = (&sources.node, sources.node.runtime());
+    let node = &sources.node;
+    let runtime = sources.node.runtime();
     let mut missing = Vec::new();
     let store = StoreHealth::check(sources).await;
-    let (ready, alive) = (ready_with(sources, &store), alive(sources).await);
+    let ready = ready_with(sources, &store);
+    let alive = alive(sources).await;
     let queues = queues(sources, &mut missing).await;
     let store = store.status;
     let cluster = sources.cluster.get();
-    let (now, time) = (runtime.now(), whole_millis(runtime.unix_time()));
+    let now = runtime.now();
+    let time = whole_millis(runtime.unix_time());
     Status {
         node: runtime.node(),
         incarnation: runtime.incarnation(),
@@ -78,7 +81,8 @@ fn whole_millis(duration: Duration) -> Duration {
 
 async fn trees(sources: &Sources, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
     let runtime = sources.node.runtime();
-    let (mut trees, mut budget) = (Vec::new(), Status::PROCESSES_MAX);
+    let mut trees = Vec::new();
+    let mut budget = Status::PROCESSES_MAX;
     for supervisor in sources
         .application
         .get()

@@ -37,7 +37,8 @@ impl Queues {
                 token: entry.token,
             }
         };
-        let (mut locks, mut elections) = (Vec::new(), Vec::new());
+        let mut locks = Vec::new();
+        let mut elections = Vec::new();
         for queue in queues {
             let QueueView {
                 recipe,

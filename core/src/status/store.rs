@@ -58,7 +58,8 @@ impl StoreHealth {
             if status.is_none() && raft.as_ref().is_some_and(|raft| raft.leader.is_none()) {
                 unavailable = Some("the store is waiting for a majority of its nodes".into());
             }
-            let (own, has_read) = (sources.node.runtime().node(), unavailable.is_none());
+            let own = sources.node.runtime().node();
+            let has_read = unavailable.is_none();
             status = Some(raft.map_or_else(|| empty("raft"), |it| replicated(it, own, has_read)));
         }
         Self::of(status, unavailable)

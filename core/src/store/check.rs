@@ -88,7 +88,8 @@ fn operation(limits: &Limits, operation: &Operation) -> Result<usize, Invalid> {
             key: put, value, ..
         } => {
             key(limits, put)?;
-            let (len, len_max) = (value.len(), limits.value_len_max);
+            let len = value.len();
+            let len_max = limits.value_len_max;
             if len > len_max {
                 let key = put.clone();
                 return Err(Invalid::ValueTooLong { key, len, len_max });

@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn starting_store_is_awaited_until_the_timeout() {
         run(0, async |node| {
-            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let clock = node.runtime();
+            let readiness = Readiness::default();
             let restarts = Restartable::of(&readiness);
             let started_at = clock.now();
             let timed_out = readiness.opened(clock, LIMIT).await;
@@ -192,7 +193,8 @@ mod tests {
     #[test]
     fn stopped_store_without_a_supervisor_fails_immediately() {
         run(0, async |node| {
-            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let clock = node.runtime();
+            let readiness = Readiness::default();
             let fails_immediately = async |readiness: &Readiness| {
                 let started_at = clock.now();
                 let result = readiness.opened(clock, LIMIT).await;
@@ -215,7 +217,8 @@ mod tests {
     #[test]
     fn store_stopped_by_its_supervisor_is_awaited_for_the_restart_limit() {
         run(0, async |node| {
-            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let clock = node.runtime();
+            let readiness = Readiness::default();
             let restarts = Restartable::of(&readiness);
             restarts.begin();
             readiness.open();

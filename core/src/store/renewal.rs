@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn failed_renewals_are_retried_until_the_lease_lapses() {
         let mut renewal = Renewal::new(TTL, at(0));
-        let (mut now, mut attempts) = (at(3), 0);
+        let mut now = at(3);
+        let mut attempts = 0;
         loop {
             match renewal.step(now) {
                 Step::Renew(limit) => {

@@ -98,7 +98,8 @@ mod tests {
 
     /// Returns the number of kills and the severities of the incidents.
     fn outcome(node: &Node<TestRuntime>) -> (usize, Vec<Severity>) {
-        let (mut kills, mut incidents) = (0, Vec::new());
+        let mut kills = 0;
+        let mut incidents = Vec::new();
         for event in node.runtime().events() {
             if let Event::Failure(FailureEvent::Incident { severity, .. }) = event {
                 incidents.push(severity);

@@ -74,7 +74,8 @@ impl<Q: Send> Client<Q> {
     /// Requests a shutdown, kills the supervisor after `limit`, and waits until it and all
     /// its descendants have exited.
     pub(super) fn stop(&self, limit: Duration) -> BoxFuture<'_, Result<ExitReason, StopError>> {
-        let (node, process) = (&self.node, self.process);
+        let node = &self.node;
+        let process = self.process;
         Box::pin(async move {
             let exited = node.watch_exit(process);
             node.exit(process, &ExitReason::SHUTDOWN);

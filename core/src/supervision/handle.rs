@@ -91,7 +91,8 @@ impl<R: Runtime> SupervisorRef<R> {
     /// See [`StartChildError`].
     pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
         spec.validate_nested()?;
-        let (policy, factory) = (Box::new(spec.policy), spec.factory);
+        let policy = Box::new(spec.policy);
+        let factory = spec.factory;
         let started = self
             .client
             .call(|reply| StaticCall::Start(policy, factory, reply));
@@ -359,7 +360,8 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     /// See [`StartChildError`].
     pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
         spec.validate_nested()?;
-        let (policy, factory) = (Box::new(spec.policy), spec.factory);
+        let policy = Box::new(spec.policy);
+        let factory = spec.factory;
         let started = self
             .client
             .request(|reply| DynamicCall::Start(policy, factory, reply));

@@ -107,7 +107,8 @@ pub(super) async fn run_static(
         }
         return reason;
     }
-    let (flags, supervisor) = (spec.flags, context.id());
+    let flags = spec.flags;
+    let supervisor = context.id();
     context.emit(&Event::Supervision(SupervisionEvent::SupervisorStarted {
         supervisor,
         strategy: flags.strategy,

@@ -105,7 +105,8 @@ mod tests {
 
     #[test]
     fn waiters_are_woken_in_order_unless_dropped() {
-        let (latch, woken) = (Latch::default(), Arc::new(Mutex::default()));
+        let latch = Latch::default();
+        let woken = Arc::new(Mutex::default());
         let wait = |number| {
             let mut waiting = Box::pin(latch.wait());
             let waker = Waker::from(Arc::new(Waiter(number, woken.clone())));

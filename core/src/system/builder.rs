@@ -429,8 +429,8 @@ impl SystemBuilder {
             store_checks::warn(node, &self.config, store, cluster.len(), has_actors);
         }
         let cluster = self.messaging.as_ref().map(|spec| {
-            let (registry, coordinator) =
-                (components.registry.clone(), components.coordinator.clone());
+            let registry = components.registry.clone();
+            let coordinator = components.coordinator.clone();
             Cluster::new(node, spec, registry, coordinator)
         });
         let system = System::new(node.clone(), self.config, components, cluster);

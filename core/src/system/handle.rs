@@ -494,8 +494,10 @@ impl<R: Runtime> Context<R> {
         name: impl Into<Label>,
         address: &Address<M>,
     ) -> Result<(), SystemError> {
-        let (system, key) = (self.system()?, Key::new(scope, name));
-        let (cluster, registry) = (system.cluster()?, system.registry()?);
+        let system = self.system()?;
+        let key = Key::new(scope, name);
+        let cluster = system.cluster()?;
+        let registry = system.registry()?;
         Ok(cluster.serve(registry, key, self.id(), address).await?)
     }
 }

@@ -38,7 +38,8 @@ impl System {
 
     /// Logs the started components, the address and the data directory.
     pub(super) fn log_start(&self, took: Duration) {
-        let (config, components) = (self.config(), &self.0.components);
+        let config = self.config();
+        let components = &self.0.components;
         let has = [
             (components.coordinator.is_some(), "store"),
             (components.registry.is_some(), "registry"),
@@ -117,7 +118,8 @@ fn links(node: &Node) -> BTreeMap<NodeId, Link> {
     let peers = runtime.and_then(TokioRuntime::peers);
     let peers = peers.map_or_else(BTreeMap::new, |peers| peers.list());
     let link = |(node, peer): (NodeId, PeerState)| {
-        let (address, connected) = (peer.address.into(), peer.connected);
+        let address = peer.address.into();
+        let connected = peer.connected;
         (node, Link { address, connected })
     };
     peers.into_iter().map(link).collect()

@@ -277,10 +277,8 @@ mod tests {
     #[test]
     fn outage_of_a_member_is_logged_by_membership_events() {
         let peers = Peers::default();
-        let (up, down) = (
-            MembershipEvent::MemberUp { member: MEMBER },
-            MembershipEvent::MemberDown { member: MEMBER },
-        );
+        let up = MembershipEvent::MemberUp { member: MEMBER };
+        let down = MembershipEvent::MemberDown { member: MEMBER };
         assert_eq!(peers.membership(&up, at(0)), None);
         assert_eq!(peers.unreachable(PEER, at(10)), None);
         assert_eq!(peers.membership(&down, at(15)), None);

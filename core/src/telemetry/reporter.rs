@@ -131,7 +131,8 @@ impl Reporter {
             duration,
             suppressed,
         } = ended;
-        let (source, away_ms) = (Source::of(runtime), milliseconds(duration));
+        let source = Source::of(runtime);
+        let away_ms = milliseconds(duration);
         if logged || duration >= INFO_OUTAGE_MIN {
             emit!(source info "peer.back" %peer, away_ms, suppressed);
         } else {

@@ -25,7 +25,8 @@ pub(crate) fn read_damaged(valid: &[Vec<u8>], mut read: impl FnMut(&[u8])) {
 fn damage(entropy: &mut EntropyStream, bytes: &mut Vec<u8>, valid: &[Vec<u8>]) {
     let len = bytes.len() as u64;
     let mut position = || usize::try_from(entropy.below(len + 1)).unwrap_or_default();
-    let (from, to) = (position(), position());
+    let from = position();
+    let to = position();
     let (from, to) = (from.min(to), from.max(to));
     match entropy.below(6) {
         0 => bytes.truncate(from),

@@ -19,7 +19,8 @@ struct EtcdHarness {
 
 impl EtcdHarness {
     async fn start(prefix: &str) -> Self {
-        let (server, node) = (Server::start(), node());
+        let server = Server::start();
+        let node = node();
         let members = EtcdCluster::new([server.address()]);
         let options = EtcdOptions::default().prefix(prefix);
         let store = EtcdStore::connect(node.runtime().clone(), members, options);

@@ -37,7 +37,8 @@ fn lock_has_one_holder_and_increasing_tokens() {
         let nodes = [node(), node()];
         let one = session(&server, &nodes[0]).await;
         let two = session(&server, &nodes[1]).await;
-        let (first, second) = (Mutex::new(&one, "a"), Mutex::new(&two, "a"));
+        let first = Mutex::new(&one, "a");
+        let second = Mutex::new(&two, "a");
         let held = first.lock(TIMEOUT).await.unwrap();
         let rejected = second.try_lock().await;
         assert!(rejected.is_err(), "{rejected:?}");
@@ -78,7 +79,8 @@ fn lock_survives_a_server_restart() {
 #[test]
 fn election_and_counter_work() {
     with_etcd(async {
-        let (server, node) = (Server::start(), node());
+        let server = Server::start();
+        let node = node();
         let coordinator = coordinator(&server, &node).await;
         let options = SessionOptions::ttl(Duration::from_secs(2));
         let session = coordinator.session(options).await.unwrap();

@@ -76,7 +76,8 @@ async fn free_space(servers: &[Server], store: &Store) {
 #[test]
 fn full_store_reports_an_unknown_outcome_and_the_remedy() {
     with_etcd(async {
-        let (server, node) = (small(), node());
+        let server = small();
+        let node = node();
         let store = connect(&node, [&server]);
         wait_until_serving(&node, &store).await;
         let rejected = fill(&store).await;
@@ -183,7 +184,8 @@ async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRun
 #[test]
 fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
     with_etcd(async {
-        let (server, nodes) = (small(), [node(), node()]);
+        let server = small();
+        let nodes = [node(), node()];
         let store = connect(&nodes[0], [&server]);
         wait_until_serving(&nodes[0], &store).await;
         let one = session(&server, &nodes[0]).await;
@@ -209,7 +211,8 @@ fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
 #[test]
 fn learner_endpoint_is_skipped() {
     with_etcd(async {
-        let (server, node) = (Server::start(), node());
+        let server = Server::start();
+        let node = node();
         wait_until_serving(&node, &connect(&node, [&server])).await;
         let learner = Server::learner_of(&server).await;
         // Until the learner is running, it is skipped for a different reason.
@@ -235,7 +238,8 @@ fn learner_endpoint_is_skipped() {
 #[test]
 fn maximal_timeouts_do_not_break_connections() {
     with_etcd(async {
-        let (server, node) = (Server::start(), node());
+        let server = Server::start();
+        let node = node();
         wait_until_serving(&node, &connect(&node, [&server])).await;
         let cluster = EtcdCluster::new([server.address()])
             .connect_limit(Duration::MAX)

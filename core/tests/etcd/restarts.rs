@@ -151,7 +151,8 @@ fn store_fails_over_to_another_member() {
 #[test]
 fn store_without_a_server_reports_the_cause() {
     with_etcd(async {
-        let (mut server, node) = (Server::start(), node());
+        let mut server = Server::start();
+        let node = node();
         let store = connect(&node, [&server]);
         wait_until_serving(&node, &store).await;
         server.kill();
@@ -169,7 +170,9 @@ fn store_without_a_server_reports_the_cause() {
 #[test]
 fn lease_is_renewed_while_the_first_executor_is_blocked() {
     with_etcd(async {
-        let (server, node, ttl) = (Server::start(), node(), Duration::from_secs(60));
+        let server = Server::start();
+        let node = node();
+        let ttl = Duration::from_secs(60);
         let store = connect(&node, [&server]);
         // The store is first used on an executor that then stops being driven.
         let using = || {

@@ -54,7 +54,8 @@ fn is_forbidden(error: &TransactError) -> bool {
 #[test]
 fn password_authenticates_also_after_a_restart() {
     with_etcd(async {
-        let (mut server, node) = (Server::start(), node());
+        let mut server = Server::start();
+        let node = node();
         let anonymous = connect(&node, [&server]);
         wait_until_serving(&node, &anonymous).await;
         enable_users(&server).await;
@@ -107,7 +108,8 @@ fn tokens_invalidated_by_a_user_change_are_refreshed() {
             file("public"),
             file("key")
         );
-        let (server, node) = (Server::with(["--auth-token", &token]), node());
+        let server = Server::with(["--auth-token", &token]);
+        let node = node();
         wait_until_serving(&node, &connect(&node, [&server])).await;
         enable_users(&server).await;
         let store = as_user(&server, PASSWORD);
@@ -132,7 +134,8 @@ fn tokens_invalidated_by_a_user_change_are_refreshed() {
 #[test]
 fn password_is_used_only_while_authentication_is_enabled() {
     with_etcd(async {
-        let (server, node) = (Server::start(), node());
+        let server = Server::start();
+        let node = node();
         let store = as_user(&server, PASSWORD);
         wait_until_serving(&node, &store).await;
         store.put("a", "before there are users").await.unwrap();
@@ -151,7 +154,8 @@ fn password_is_used_only_while_authentication_is_enabled() {
 #[test]
 fn user_of_a_prefix_needs_no_other_permission() {
     with_etcd(async {
-        let (server, node) = (Server::start(), node());
+        let server = Server::start();
+        let node = node();
         wait_until_serving(&node, &connect(&node, [&server])).await;
         let mut client = server.client().await;
         client.role_add("mine").await.unwrap();
@@ -161,7 +165,8 @@ fn user_of_a_prefix_needs_no_other_permission() {
         client.user_grant_role("me", "mine").await.unwrap();
         enable_users(&server).await;
 
-        let (store, mine) = (as_named(&server, "me", PASSWORD), KeyRange::prefix("mine/"));
+        let store = as_named(&server, "me", PASSWORD);
+        let mine = KeyRange::prefix("mine/");
         let denied = store.put("other", "").await.unwrap_err();
         assert!(is_forbidden(&denied), "{denied:?}");
         let mut watch = store.watch(mine.clone()).await.unwrap();
@@ -186,7 +191,8 @@ fn user_of_a_prefix_needs_no_other_permission() {
             compacted,
         };
         assert_eq!(store.compact(requested).await, Err(expected));
-        let (requested, current) = (Revision(99), second);
+        let requested = Revision(99);
+        let current = second;
         let later = store.read(Read::new(mine).at(requested)).await;
         assert_eq!(later, Err(ReadError::Future { requested, current }));
         let later = store.compact(requested).await;
@@ -236,7 +242,8 @@ fn tls_rejects_a_server_of_another_ca() {
         return;
     }
     with_etcd(async {
-        let (ours, theirs) = (certificates(), certificates());
+        let ours = certificates();
+        let theirs = certificates();
         let read = |directory: &tempfile::TempDir, name: &str| {
             std::fs::read(directory.path().join(name)).unwrap()
         };
@@ -264,7 +271,8 @@ fn tls_rejects_a_server_of_another_ca() {
 #[test]
 fn campaign_continues_when_a_restart_invalidates_the_token() {
     with_etcd(async {
-        let (mut server, nodes) = (Server::start(), [node(), node()]);
+        let mut server = Server::start();
+        let nodes = [node(), node()];
         let anonymous = connect(&nodes[0], [&server]);
         wait_until_serving(&nodes[0], &anonymous).await;
         enable_users(&server).await;

@@ -210,10 +210,8 @@ impl Server {
 
     /// Starts the server on its existing data directory.
     pub(crate) fn run(&mut self) {
-        let (client, peer) = (
-            self.address(),
-            format!("http://127.0.0.1:{}", self.peer_port),
-        );
+        let client = self.address();
+        let peer = format!("http://127.0.0.1:{}", self.peer_port);
         let data = self.directory.path().join("data").display().to_string();
         let arguments = [
             ("--name", &*self.name),

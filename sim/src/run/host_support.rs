@@ -65,7 +65,8 @@ pub fn mark_as_thread(runtime: &SimRuntime) {
 /// Unlike a read by the program, this does not make a clock fault effective.
 #[must_use]
 pub fn clocks(runtime: &SimRuntime) -> (u64, Duration) {
-    let (shared, node) = (&runtime.0.shared, runtime.0.node);
+    let shared = &runtime.0.shared;
+    let node = runtime.0.node;
     let now = shared.now();
     let state = shared.lock();
     let clock = &state.node(node).clock;

@@ -111,7 +111,8 @@ impl World {
     ///
     /// Dropping the future drops the call.
     pub async fn within<T>(&self, limit: Duration, call: impl Future<Output = T>) -> Option<T> {
-        let (mut call, mut timeout) = (pin!(call), pin!(self.sleep(limit)));
+        let mut call = pin!(call);
+        let mut timeout = pin!(self.sleep(limit));
         std::future::poll_fn(|context| match call.as_mut().poll(context) {
             Poll::Ready(result) => Poll::Ready(Some(result)),
             Poll::Pending => timeout.as_mut().poll(context).map(|()| None),

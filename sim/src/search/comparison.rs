@@ -58,7 +58,8 @@ pub(crate) fn run_source(
 /// both traces are available, or else the first differing block of records.
 #[must_use]
 pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
-    let (left, right) = (&expected.run.report, &found.run.report);
+    let left = &expected.run.report;
+    let right = &found.run.report;
     if left.known_digest() == right.known_digest() && left.outcome.key() == right.outcome.key() {
         return None;
     }

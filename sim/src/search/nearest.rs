@@ -73,7 +73,8 @@ pub fn nearest_passing(
         if found.run.report.outcome != Outcome::Passed {
             continue;
         }
-        let (left, right) = (&failed.run.prefix_digests, &found.run.prefix_digests);
+        let left = &failed.run.prefix_digests;
+        let right = &found.run.prefix_digests;
         let same = left.iter().zip(right).take_while(|(l, r)| l == r).count();
         if best.as_ref().is_none_or(|(most, _)| same > *most) {
             best = Some((same, candidate));

@@ -144,7 +144,8 @@ async fn start(
 ) -> Result<(), TestError> {
     let options = RaftOptions::new(members.iter().copied());
     let (behind, raft) = RaftStore::child_spec(node.runtime(), "store", options);
-    let (runtime, store) = (node.runtime(), raft.store());
+    let runtime = node.runtime();
+    let store = raft.store();
     let member = Member::restricted(runtime, "etcd", store, MEMBER_PORT, restrictions);
     let spec = supervisor().child(behind).child(member);
     Supervisor::start(&node, "stores", spec).await?;
@@ -300,7 +301,8 @@ async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestErro
         .into());
     }
     let counter = counter.map_or(0, |entry| entry.value.to_string().parse().unwrap_or(0));
-    let (done, unknown) = (observed.increments, observed.increments_unknown);
+    let done = observed.increments;
+    let unknown = observed.increments_unknown;
     if counter < done || counter > done + unknown {
         return Err(format!("{done} increments, {unknown} unknown, and {counter}").into());
     }
@@ -450,7 +452,8 @@ fn writes_rejected_by_a_full_cluster_are_absent() {
         };
         let observed = run_workload_during(&world, change).await?;
         if observed.put.len() < 60 || observed.unknown.is_empty() {
-            let (put, unknown) = (observed.put.len(), observed.unknown.len());
+            let put = observed.put.len();
+            let unknown = observed.unknown.len();
             return Err(
                 format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
             );
@@ -476,7 +479,8 @@ fn client_survives_auth_changes_and_demoted_members() {
         };
         let observed = run_workload_during(&world, change).await?;
         if observed.put.len() < 60 || !observed.unknown.is_empty() {
-            let (put, unknown) = (observed.put.len(), observed.unknown.len());
+            let put = observed.put.len();
+            let unknown = observed.unknown.len();
             return Err(
                 format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
             );
@@ -493,7 +497,8 @@ fn prefix_permission_is_sufficient_for_all_operations() {
         .run(|world| async move {
             let restrictions = Restrictions::default();
             let member = OneMember::restricted(&world, restrictions.clone()).await?;
-            let (store, mine) = (&member.store, KeyRange::prefix("mine/"));
+            let store = &member.store;
+            let mine = KeyRange::prefix("mine/");
             restrictions.permit_only(mine.clone());
             let denied = store.put("other", "").await;
             let denied = matches!(
@@ -546,10 +551,8 @@ fn lock_rejected_by_a_full_store_is_free_afterwards() {
         .run(|world| async move {
             let restrictions = Restrictions::default();
             let member = OneMember::restricted(&world, restrictions.clone()).await?;
-            let (one, two) = (
-                session(&world, NodeId(3)).await?,
-                session(&world, NodeId(4)).await?,
-            );
+            let one = session(&world, NodeId(3)).await?;
+            let two = session(&world, NodeId(4)).await?;
             let limit = Duration::from_secs(3);
             let held = Lock::new(&one, "held").lock(limit).await?;
             restrictions.run_out_of_room();

@@ -66,7 +66,8 @@ pub(crate) async fn child(
 /// another instance.
 fn audit(data: &Path) -> (usize, usize) {
     let log = std::fs::read_to_string(data.join("log")).unwrap();
-    let (mut running, mut duplicates) = (BTreeMap::new(), 0);
+    let mut running = BTreeMap::new();
+    let mut duplicates = 0;
     for line in log.lines() {
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["start", node, name] => {
@@ -93,15 +94,18 @@ struct Calls {
 async fn call_all(cluster: Cluster, count: usize, is_done: Arc<AtomicBool>) -> Calls {
     let mut callers = JoinSet::new();
     for caller in 0..CALLERS {
-        let (cluster, is_done) = (cluster.clone(), is_done.clone());
+        let cluster = cluster.clone();
+        let is_done = is_done.clone();
         callers.spawn(async move {
-            let (mut calls, mut last) = (Calls::default(), BTreeMap::new());
+            let mut calls = Calls::default();
+            let mut last = BTreeMap::new();
             let names = || (caller..count).step_by(CALLERS);
             let more = names()
                 .cycle()
                 .take_while(|_| !is_done.load(Ordering::Relaxed));
             for name in names().chain(more) {
-                let (child, start) = (cluster.address(TYPE, name.to_string()), Instant::now());
+                let child = cluster.address(TYPE, name.to_string());
+                let start = Instant::now();
                 match child.call(LIMIT, Request::Get).await {
                     Ok(state) => calls.reset += u64::from(last.insert(name, state) >= Some(state)),
                     Err(_) => calls.failed += 1,
@@ -178,7 +182,8 @@ pub(crate) async fn run(data: &Path, count: usize) {
     for id in 1..=3 {
         await_node(cluster, id).await;
     }
-    let (start, once) = (Instant::now(), || Arc::new(AtomicBool::new(true)));
+    let start = Instant::now();
+    let once = || Arc::new(AtomicBool::new(true));
     start_all(cluster, count).await;
     call_all(cluster.clone(), count, once()).await;
     let took = start.elapsed();

@@ -167,9 +167,12 @@ async fn flood(data: &Path, length: Duration) {
     let [stopped, counter] = ["stopped-2", "counter-2"].map(|it| cluster.address("names", it));
     counter.call(LIMIT, Request::Get).await.unwrap();
     let term = async || system.status().await.store.unwrap().term;
-    let (first_term, mut queued, mut rejected) = (term().await, 0, 0);
+    let first_term = term().await;
+    let mut queued = 0;
+    let mut rejected = 0;
     for _ in 0..4 {
-        let (start, mut slowest) = (Instant::now(), Duration::ZERO);
+        let start = Instant::now();
+        let mut slowest = Duration::ZERO;
         while start.elapsed() < length / 4 {
             for _ in 0..1_000 {
                 let message = Request::Padding(" ".repeat(1_000));

@@ -59,7 +59,8 @@ where
 {
     let mut rates = Vec::new();
     for _ in 0..ROUNDS {
-        let (before, start) = (call().await, Instant::now());
+        let before = call().await;
+        let start = Instant::now();
         for number in 0..MESSAGES {
             cast(number).await;
         }

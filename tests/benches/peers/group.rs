@@ -39,7 +39,8 @@ struct Group {
 
 /// Issues sequential requests at the given rate and records them.
 async fn client(context: Context<SimRuntime>, store: Store, operations: u32) {
-    let (runtime, node) = (context.runtime(), context.id().node);
+    let runtime = context.runtime();
+    let node = context.id().node;
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let mut rng = runtime.stream("client");
     let interval = Duration::from_secs(1) * NODES / operations;
@@ -153,7 +154,8 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
         };
         let mut messages = 0.0;
         let rounds = (0..rounds).map(|round| {
-            let (mut simulated, mut sent) = (0.0, 0);
+            let mut simulated = 0.0;
+            let mut sent = 0;
             let time = cpu_time(|| {
                 for seed in round * seeds..(round + 1) * seeds {
                     let run = move || run_plan(&group, &group.plan(seed), Capture::Nothing).report;

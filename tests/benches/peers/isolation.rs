@@ -25,7 +25,8 @@ const WATCHDOG: Duration = Duration::from_secs(60);
 /// overhead.
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn compare(rounds: u64, seeds: u64) {
-    let (mut processor, mut wall) = (Vec::new(), Vec::new());
+    let mut processor = Vec::new();
+    let mut wall = Vec::new();
     for round in 0..rounds {
         let seeds = round * seeds..(round + 1) * seeds;
         let seeds = Seeds::new(seeds).expect("the range is not empty");

@@ -70,8 +70,8 @@ macro_rules! program {
             }
 
             async fn respond(mut stream: $stream, load: Load) -> io::Result<()> {
-                let (mut request, response) =
-                    (vec![0; load.request_len], vec![7; load.response_len]);
+                let mut request = vec![0; load.request_len];
+                let response = vec![7; load.response_len];
                 loop {
                     stream.read_exact(&mut request).await?;
                     stream.write_all(&response).await?;
@@ -81,8 +81,8 @@ macro_rules! program {
 
             pub(super) async fn run_client(server: SocketAddr, load: Load) -> io::Result<u64> {
                 let mut stream = <$stream>::connect(server).await?;
-                let (request, mut response) =
-                    (vec![7; load.request_len], vec![0; load.response_len]);
+                let request = vec![7; load.request_len];
+                let mut response = vec![0; load.response_len];
                 for _ in 0..load.requests {
                     stream.write_all(&request).await?;
                     stream.flush().await?;

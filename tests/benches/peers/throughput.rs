@@ -69,7 +69,8 @@ pub(crate) fn compare(rounds: u64, timing: SendTiming) {
             .position(|contender| contender.name == name);
         found.map_or(f64::NAN, |index| spreads[index].median)
     };
-    let (madsim, turmoil) = (median(MADSIM), median(TURMOIL));
+    let madsim = median(MADSIM);
+    let turmoil = median(TURMOIL);
     println!(
         "Throughput, pairs sending {}: {} messages in 10 simulated seconds, a fresh \
          thread per seed, {rounds} rounds; messages per second of processor time",

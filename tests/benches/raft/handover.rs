@@ -97,7 +97,8 @@ pub(crate) async fn on_steadfast(times: usize) -> Result<Vec<Duration>, String> 
     let mut clients = Vec::new();
     for other in [1, 2] {
         let member = (leader + other) % 3;
-        let (node, store) = (cluster.node(member), cluster.store(member));
+        let node = cluster.node(member);
+        let store = cluster.store(member);
         let coordinator = Coordinator::new(node, "locks", store, CoordinatorOptions::default());
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(coordinator.child_spec());
         Supervisor::start(node, "top", spec).await.map_err(text)?;

@@ -140,7 +140,8 @@ async fn compare(etcd: Option<PathBuf>, scale: Scale) -> Result<(), String> {
         theirs,
         ours,
     );
-    let (mut theirs, mut ours) = (Vec::new(), Vec::new());
+    let mut theirs = Vec::new();
+    let mut ours = Vec::new();
     for _ in 0..scale.failovers {
         if let Some(etcd) = &etcd {
             theirs.push(failover::on_etcd(etcd).await?);

@@ -169,7 +169,8 @@ fn measure(what: &str, count: u32, contenders: &[Contender<'_>], rounds: usize, 
             "\n{what}, {count} names, {threads} threads: ns of processor time, speed by the fastest bare map"
         );
         for (contender, cost) in contenders.iter().zip(&costs) {
-            let (name, group) = (contender.name, contender.group);
+            let name = contender.name;
+            let group = contender.group;
             match fastest {
                 Some(fastest) => {
                     let speed = fastest / cost;

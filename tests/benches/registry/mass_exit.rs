@@ -28,7 +28,8 @@ pub(crate) fn compare(thorough: bool) {
                     (0..rounds).map(|_| executor.block_on(exit_cost(backend, *count, named)));
                 median(rounds.collect())
             };
-            let (with, without) = (costs(true), costs(false));
+            let with = costs(true);
+            let without = costs(false);
             println!("  {count:>8}   {with:>6.0} with a name each, {without:>6.0} without");
         }
     }

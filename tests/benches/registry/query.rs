@@ -60,7 +60,8 @@ fn waits(
     changes: u32,
     is_querying: bool,
 ) -> Vec<f64> {
-    let (scope, name) = (Label::from(SCOPE), Name::of(u32::MAX));
+    let scope = Label::from(SCOPE);
+    let name = Name::of(u32::MAX);
     let holder = executor.block_on(async { fixture.start_idle() });
     let ended = &AtomicBool::new(false);
     std::thread::scope(|threads| {

@@ -108,7 +108,8 @@ impl Hash for dyn Pair + '_ {
 
 impl PartialEq for dyn Pair + '_ {
     fn eq(&self, other: &Self) -> bool {
-        let (one, other) = (self.pair(), other.pair());
+        let one = self.pair();
+        let other = other.pair();
         one.name == other.name && one.scope == other.scope
     }
 }

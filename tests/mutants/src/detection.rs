@@ -123,7 +123,8 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F>
 
     /// Executes the next runs with seeds below `seeds`, up to the first that fails.
     pub(crate) fn step(&mut self, seeds: u64) -> Result<(), ToolError> {
-        let (mut ahead, mut runs) = (self.pending.clone(), Vec::new());
+        let mut ahead = self.pending.clone();
+        let mut runs = Vec::new();
         while runs.len() < BATCH
             && let Some(run) = ahead.pop_first()
         {
@@ -222,7 +223,8 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F>
 
     /// Returns the results in run order; with `fail_fast`, up to the first failure.
     fn run_all(&self, runs: &[Run<'_>], fail_fast: bool) -> Result<Vec<RunResult>, ToolError> {
-        let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(runs.len()));
+        let next = AtomicUsize::new(0);
+        let end = AtomicUsize::new(runs.len());
         let work = || {
             let mut results = Vec::new();
             loop {
@@ -257,10 +259,8 @@ mod tests {
 
     /// Twenty seeds of two scenarios, with mutants 1 to 8, of which 8 is never reached.
     fn detect(jobs: usize, fails: impl Fn(&Run<'_>) -> bool + Sync) -> (Findings, usize) {
-        let (scenarios, runs) = (
-            [("a".to_owned(), 1), ("b".to_owned(), 3)],
-            AtomicUsize::new(0),
-        );
+        let scenarios = [("a".to_owned(), 1), ("b".to_owned(), 3)];
+        let runs = AtomicUsize::new(0);
         let mut detector = Detector::new(&scenarios, &Vec::from_iter(1..=8), jobs, |run| {
             runs.fetch_add(1, Ordering::Relaxed);
             Ok(RunResult {

@@ -138,7 +138,8 @@ fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Fin
     let start = std::time::Instant::now();
     let mut printed = 0;
     while let Some(seeds) = detector.seeds().filter(|seeds| *seeds < arguments.seeds) {
-        let (caught, seconds) = (detector.findings.caught.len(), start.elapsed().as_secs());
+        let caught = detector.findings.caught.len();
+        let seconds = start.elapsed().as_secs();
         if limit > 0 && seconds >= limit {
             println!("--seconds expired after {seeds} seeds of the slowest scenario");
             break;

@@ -23,7 +23,9 @@ pub(crate) struct Mutant {
 
 impl fmt::Display for Mutant {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (file, line, kind) = (self.file.display(), self.line, self.kind);
+        let file = self.file.display();
+        let line = self.line;
+        let kind = self.kind;
         write!(out, "{file}:{line} {kind:?}: {:.100}", self.original)
     }
 }

@@ -234,11 +234,11 @@ impl<'a> Visit<'a> for Finder {
     }
 
     fn visit_expr_binary(&mut self, item: &'a ExprBinary) {
-        let (left, operator, right) = (&item.left, item.op.span().byte_range(), &item.right);
-        let (from, to) = (
-            left.span().byte_range().start,
-            right.span().byte_range().end,
-        );
+        let left = &item.left;
+        let operator = item.op.span().byte_range();
+        let right = &item.right;
+        let from = left.span().byte_range().start;
+        let to = right.span().byte_range().end;
         let comparison = match item.op {
             BinOp::Lt(_) => Some("less"),
             BinOp::Le(_) => Some("less_or_same"),

@@ -153,7 +153,8 @@ fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
         let other = cluster.address("names", "waits-2").send(LIMIT, ()).await;
         assert_eq!(rejection(other), Rejection::UnknownType("()".into()));
         let newer = cluster.address("names", "waits-2");
-        let (sent, accepted) = (2, 1);
+        let sent = 2;
+        let accepted = 1;
         let newer = rejection(newer.send(LIMIT, Foreign::<2>(4)).await);
         assert_eq!(newer, Rejection::Version { sent, accepted });
         let foreign = cluster.address("names", "waits-2");

@@ -674,10 +674,8 @@ fn leader_whose_removal_would_end_the_quorum_stays_the_leader() {
             let all = systems(&world).await;
             let leader = |system: &System| system.raft().unwrap().status().unwrap().leader.unwrap();
             let before = leader(&all[0]);
-            let (follower, other) = (
-                &all[before.0 as usize % 3],
-                &all[(before.0 as usize + 1) % 3],
-            );
+            let follower = &all[before.0 as usize % 3];
+            let other = &all[(before.0 as usize + 1) % 3];
             other.stop().await;
             let error = follower
                 .remove_node(before.0)

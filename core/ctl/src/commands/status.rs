@@ -136,7 +136,8 @@ fn summary(report: &NodeReport) -> Vec<String> {
             ));
         }
         if let Some((bytes, quota)) = store.bytes.zip(store.bytes_max) {
-            let (bytes, quota) = (BinaryBytes(bytes), BinaryBytes(quota));
+            let bytes = BinaryBytes(bytes);
+            let quota = BinaryBytes(quota);
             lines.push(format!("Size:      {bytes} of {quota}"));
         }
     }

@@ -83,7 +83,8 @@ impl ServiceControl {
     }
 
     pub(super) fn child(&self, name: &str) -> ChildSpec<Rt> {
-        let (control, own) = (self.clone(), name.to_owned());
+        let control = self.clone();
+        let own = name.to_owned();
         let body = move |context: Context<Rt>| service_body(context, control.clone(), own.clone());
         let child = ChildSpec::worker(name, body).acknowledged(seconds(5));
         child.shutdown(ShutdownPolicy::Timeout(seconds(2)))
@@ -92,7 +93,8 @@ impl ServiceControl {
     /// Returns a health check that runs every second and is controlled under the key
     /// `name?`.
     pub(super) fn check(&self, name: &str) -> HealthCheck<Rt> {
-        let (control, own) = (self.clone(), format!("{name}?"));
+        let control = self.clone();
+        let own = format!("{name}?");
         let check = HealthCheck::new(seconds(1), move |context, _process| {
             let action = control.action(&own);
             run_check(context, action)

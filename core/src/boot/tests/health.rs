@@ -155,7 +155,8 @@ fn status_reports_the_uptime_of_the_current_process() {
         let boot = checked(&node, &control).await;
         let running_for = |name| boot.service(name).unwrap().running_for;
         node.runtime().sleep(seconds(5)).await;
-        let (web, mail) = (running_for("web").unwrap(), running_for("mail").unwrap());
+        let web = running_for("web").unwrap();
+        let mail = running_for("mail").unwrap();
         assert!(web > mail && mail >= seconds(5), "{web:?} {mail:?}");
         control.crash("web");
         node.runtime().sleep(millis(100)).await;

@@ -39,7 +39,8 @@ fn panicking_or_hanging_start_fails_the_boot() {
         ),
     ] {
         for_all_seeds(|node| {
-            let (control, action) = (ServiceControl::default(), action.clone());
+            let control = ServiceControl::default();
+            let action = action.clone();
             async move {
                 control.set("disk", action);
                 let failed = Boot::start(&node, "shop", shop(&control)).await;

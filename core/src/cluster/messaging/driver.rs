@@ -262,7 +262,8 @@ impl Driver {
         mut incoming: Option<&mut Incoming>,
         stream: &[u8],
     ) -> Result<usize, CloseReason> {
-        let (mut rest, mut messages) = (stream, 0);
+        let mut rest = stream;
+        let mut messages = 0;
         while let Some((frame, body)) =
             Frame::read(&mut rest).map_err(|_| CloseReason::Malformed)?
         {
@@ -354,7 +355,9 @@ impl Driver {
 
     /// Sends the packets that are due, and returns the time at which more are.
     fn transmit(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
-        let (mut packets, mut ended, mut deadline) = (Vec::new(), Vec::new(), Timestamp::MAX);
+        let mut packets = Vec::new();
+        let mut ended = Vec::new();
+        let mut deadline = Timestamp::MAX;
         let mut state = self.hub.lock();
         state.driver.get_or_insert_with(|| task.clone());
         for (node, peer) in &mut state.peers {

@@ -302,7 +302,8 @@ mod tests {
     fn stream_survives_loss_duplication_and_reordering_within_its_window() {
         let mut random = EntropyStream::from_seed([1; 32]);
         let sent: Vec<u8> = (0..500_000).map(|_| random.next_u64() as u8).collect();
-        let (mut links, mut streams) = (pair(), [Vec::new(), Vec::new()]);
+        let mut links = pair();
+        let mut streams = [Vec::new(), Vec::new()];
         links[0].queue().extend_from_slice(&sent);
         let mut network: Vec<(usize, Vec<u8>)> = Vec::new();
         for step in 0..5_000 {
@@ -324,8 +325,10 @@ mod tests {
 
     #[test]
     fn replayed_packets_neither_feed_a_new_link_nor_prolong_an_old_one() {
-        let ([mut a, mut b], now) = (pair(), Timestamp::ZERO);
-        let (mut recorded, mut stream) = (Vec::new(), Vec::new());
+        let [mut a, mut b] = pair();
+        let now = Timestamp::ZERO;
+        let mut recorded = Vec::new();
+        let mut stream = Vec::new();
         a.queue().push(7);
         for _ in 0..3 {
             a.transmit(now, |packet| {
@@ -336,7 +339,8 @@ mod tests {
                 a.receive(now, &Packet::parse(&packet).unwrap(), &mut Vec::new());
             });
         }
-        let (later, mut new) = (now + HEARTBEAT, Link::new(Epoch(Incarnation(1), 3), now));
+        let later = now + HEARTBEAT;
+        let mut new = Link::new(Epoch(Incarnation(1), 3), now);
         b.transmit(later, drop);
         for packet in &recorded {
             b.receive(

@@ -208,7 +208,8 @@ impl Directory {
             .store()
             .read(Read::new(all.clone()).limit(page_len))
             .await?;
-        let (revision, mut entries) = (page.revision, Vec::new());
+        let revision = page.revision;
+        let mut entries = Vec::new();
         loop {
             entries.append(&mut page.entries);
             let (true, Some(last), Some(end)) = (page.more, entries.last(), all.end()) else {
@@ -292,7 +293,8 @@ pub(crate) async fn run_directory(
 }
 
 async fn follow(context: &Context, directory: &Directory) -> Infallible {
-    let (mut next, mut reported) = (None, None);
+    let mut next = None;
+    let mut reported = None;
     loop {
         let Err(error) = directory.watch(&mut next).await;
         if let DirectoryError::Watch(WatchError::Unavailable(Unavailable::Failed { .. })) = error {

@@ -146,7 +146,8 @@ impl Writes {
         record: Option<&Record>,
         settles: bool,
     ) {
-        let (stored, batch) = (record::child_key(key), &mut self.batch);
+        let stored = record::child_key(key);
+        let batch = &mut self.batch;
         self.replaced.insert(key.clone(), (revision, false));
         self.writing += 1;
         batch.keys.push(Write {
@@ -183,7 +184,8 @@ impl Writes {
         if self.batch.operations.is_empty() {
             return;
         }
-        let (store, mut batch) = (self.store.clone(), std::mem::take(&mut self.batch));
+        let store = self.store.clone();
+        let mut batch = std::mem::take(&mut self.batch);
         let host = Compare::exists(record::host_key(self.lease));
         batch.compares.push(host);
         batch.operations.extend(batch.loss.take());

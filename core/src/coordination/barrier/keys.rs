@@ -84,7 +84,8 @@ impl BarrierKeys {
 
     pub(super) fn participant(&self, generation: Revision, id: ParticipantId) -> Key {
         let ParticipantId { session, attempt } = id;
-        let (generation, session) = (generation.0, session.0);
+        let generation = generation.0;
+        let session = session.0;
         self.0
             .key(&format!("{generation:016x}/{session:016x}-{attempt:08x}"))
     }
@@ -105,7 +106,8 @@ impl BarrierKeys {
 
     /// Returns a transaction that begins a generation if there is none.
     pub(super) fn begin(&self, expected: u64) -> Transaction {
-        let (key, phase) = (self.generation(), Phase::Gathering);
+        let key = self.generation();
+        let phase = Phase::Gathering;
         let generation = Generation { expected, phase };
         Transaction::when([Compare::missing(&key)])
             .then([Operation::put(&key, generation.encode())])

@@ -100,7 +100,8 @@ impl BarrierClient {
         let Some(generation) = reading.into_first().map(|it| it.create_revision) else {
             return Ok(None);
         };
-        let (mut retry, end) = (IdempotentRetry::default(), self.keys.end(generation));
+        let mut retry = IdempotentRetry::default();
+        let end = self.keys.end(generation);
         let done = retry.transact(&mut backoff, end, operation).await;
         let done = done.map_err(|error| self.error(QueueError::Transact(error)))?;
         Ok((done.succeeded || retry.in_doubt).then_some(generation))
@@ -229,7 +230,8 @@ impl EnterRequest {
         let Entered::Yes(ParticipantEntry { generation, key }, token) = &self.entered else {
             return Err(self.barrier.error(QueueError::Removed));
         };
-        let (generation, token) = (*generation, *token);
+        let generation = *generation;
+        let token = *token;
         let entry = EntryKeys {
             queue: self.barrier.keys.participants(generation),
             key: key.clone(),
@@ -253,7 +255,8 @@ impl EnterRequest {
     /// Enters and waits until all participants have arrived.
     async fn wait(&mut self, session: &SessionState) -> Result<(), BarrierError> {
         let (ParticipantEntry { generation, key }, state) = self.enter(session).await?;
-        let (mut known, mut backoff) = (Some(state), session.backoff());
+        let mut known = Some(state);
+        let mut backoff = session.backoff();
         loop {
             let state = match known.take() {
                 Some(state) => state,
@@ -265,7 +268,8 @@ impl EnterRequest {
             }
             let keys = &self.barrier.keys;
             let range = KeyRange::key(keys.generation());
-            let (operation, after) = ("watching a barrier", state.revision);
+            let operation = "watching a barrier";
+            let after = state.revision;
             let may_end = |change: &_| keys.may_end_gathering(change);
             backoff
                 .wait_for_change(operation, range, after, may_end)
@@ -293,14 +297,16 @@ impl EnterRequest {
         &mut self,
         session: &SessionState,
     ) -> Result<(ParticipantEntry, BarrierState), BarrierError> {
-        let (mut known, mut backoff) = (None, session.backoff());
+        let mut known = None;
+        let mut backoff = session.backoff();
         loop {
             let state = match known.take() {
                 Some(state) => state,
                 None => self.barrier.read_state(&mut backoff).await?,
             };
             let admission = self.apply_state(&state);
-            let (barrier, expected) = (self.barrier.barrier.clone(), self.expected);
+            let barrier = self.barrier.barrier.clone();
+            let expected = self.expected;
             let step = match admission {
                 Admission::Begin => self.barrier.keys.begin(expected),
                 Admission::End(generation) => self.barrier.keys.end(generation),
@@ -470,9 +476,12 @@ impl EnterRequest {
         let Entered::Yes(ParticipantEntry { generation, key }, token) = &self.entered else {
             return Ok(true);
         };
-        let (generation, key, token) = (*generation, key.clone(), *token);
+        let generation = *generation;
+        let key = key.clone();
+        let token = *token;
         let remove = self.withdraw_transaction(generation, &key, token);
-        let (mut retry, mut backoff) = (IdempotentRetry::default(), session.backoff());
+        let mut retry = IdempotentRetry::default();
+        let mut backoff = session.backoff();
         let removing = retry.transact(&mut backoff, remove, "withdrawing from a barrier");
         let done = removing.await;
         let done = done.map_err(|error| self.barrier.error(QueueError::Transact(error)))?;
@@ -509,7 +518,8 @@ impl EnterRequest {
             phase: Phase::Gathering,
         };
         let keys = &self.barrier.keys;
-        let (key, read) = (keys.generation(), Read::new(keys.range()));
+        let key = keys.generation();
+        let read = Read::new(keys.range());
         let compares = [
             Compare::create_revision(entry, token.0),
             Compare::create_revision(&key, generation),
@@ -598,7 +608,8 @@ impl Participant {
             }
             Err(error) => return Err(self.barrier.error(QueueError::Transact(error))),
         }
-        let (keys, mut backoff) = (&self.barrier.keys, session.backoff());
+        let keys = &self.barrier.keys;
+        let mut backoff = session.backoff();
         loop {
             let state = self.barrier.read_state(&mut backoff).await?;
             let inside = match state.exit(self.generation) {
@@ -606,7 +617,8 @@ impl Participant {
                 Exit::Blocked(inside) => inside,
                 Exit::Reset => return Err(self.barrier.reset_error()),
             };
-            let (operation, after) = ("watching a barrier", state.revision);
+            let operation = "watching a barrier";
+            let after = state.revision;
             let may_end = |change: &_| keys.may_end_leaving(change, &inside);
             backoff
                 .wait_for_change(operation, keys.range(), after, may_end)

@@ -54,7 +54,8 @@ pub struct Barrier<R: Runtime = AnyRuntime> {
 impl<R: Runtime> Barrier<R> {
     /// Creates a handle to the named barrier for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
-        let (session, name) = (session.clone(), name.into());
+        let session = session.clone();
+        let name = name.into();
         Self { session, name }
     }
 
@@ -196,7 +197,8 @@ fn wait<'a>(
 ) -> BoxFuture<'a, Result<(), BarrierError>> {
     Box::pin(async move {
         let outcome = wait_until_open(session, barrier, within).await;
-        let (id, barrier) = (session.id(), barrier.clone());
+        let id = session.id();
+        let barrier = barrier.clone();
         let event = match &outcome {
             Ok(generation) => BarrierEvent::Passed {
                 barrier,
@@ -232,7 +234,8 @@ async fn wait_until_open(
 async fn wait_for_release(session: &SessionState, barrier: &Label) -> Result<Revision, QueueError> {
     let range = keyspace(session, barrier).range();
     let held_entries = &session.coordinator().held_entries;
-    let (mut waiter, mut backoff) = (Waiter::default(), session.backoff());
+    let mut waiter = Waiter::default();
+    let mut backoff = session.backoff();
     loop {
         let read = Read::new(range.clone());
         let reading = backoff.read("reading a barrier", read).await;
@@ -241,7 +244,8 @@ async fn wait_for_release(session: &SessionState, barrier: &Label) -> Result<Rev
         if waiter.observe(&reading) {
             return Ok(waiter.generation());
         }
-        let (operation, after) = ("watching a barrier", reading.revision);
+        let operation = "watching a barrier";
+        let after = reading.revision;
         let is_release = |change: &_| waiter.is_release(change);
         let released = backoff.wait_for_change(operation, range.clone(), after, is_release);
         if released.await {

@@ -91,7 +91,8 @@ impl BarrierState {
     /// Builds the state from a read of all the barrier's keys. Returns `None` if the read
     /// is truncated or the data is malformed.
     pub(super) fn from_reading(keys: &BarrierKeys, reading: &Reading) -> Option<Self> {
-        let (mut current, mut members) = (None, Vec::new());
+        let mut current = None;
+        let mut members = Vec::new();
         let generation_key = keys.generation();
         for entry in &reading.entries {
             if entry.key == generation_key {

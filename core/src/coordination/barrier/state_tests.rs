@@ -190,7 +190,8 @@ fn others_excludes_only_the_own_entry() {
 
 #[test]
 fn unrelated_arrival_or_departure_ends_no_wait() {
-    let (keys, inside) = (keys(), entry_key(CURRENT, 2));
+    let keys = keys();
+    let inside = entry_key(CURRENT, 2);
     let ends = |change| keys.may_end_gathering(&change);
     assert!(!ends(put(generation_entry(3, Phase::Gathering))));
     assert!(!ends(put(participant_entry(CURRENT, 2, false))));

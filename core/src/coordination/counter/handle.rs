@@ -132,7 +132,8 @@ impl<R: Runtime> Counter<R> {
 
 impl<R: Runtime> Clone for Counter<R> {
     fn clone(&self) -> Self {
-        let (shared, runtime) = (self.shared.clone(), PhantomData);
+        let shared = self.shared.clone();
+        let runtime = PhantomData;
         Self { shared, runtime }
     }
 }
@@ -191,12 +192,14 @@ impl SharedCounter {
     ) -> BoxFuture<'_, Result<Applied, CounterError>> {
         Box::pin(async move {
             let budget = RetryBudget::new(&self.client, within);
-            let (name, key) = (&self.name, &self.key);
+            let name = &self.name;
+            let key = &self.key;
             let applied = Update::new(&self.client, name, key, change, budget)
                 .run()
                 .await;
             let applied = applied.inspect_err(|error| self.emit_error(error))?;
-            let (counter, revision) = (name.clone(), applied.revision);
+            let counter = name.clone();
+            let revision = applied.revision;
             self.emit(match change {
                 Change::Add(by) => CounterEvent::Added {
                     counter,

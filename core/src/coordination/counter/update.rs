@@ -55,7 +55,8 @@ impl<'a> Update<'a> {
         let number = client.counter_updates.fetch_add(1, Ordering::Relaxed);
         let label = format!("{} change {number}", client.name);
         let mut random = client.runtime().stream(&label);
-        let (high, low) = (random.next_u64(), random.next_u64());
+        let high = random.next_u64();
+        let low = random.next_u64();
         Self {
             client,
             counter,
@@ -185,7 +186,8 @@ impl<'a> Update<'a> {
     /// Returns the first change after a revision, or `None` if it is compacted or the watch
     /// fails or times out.
     async fn first_change(&self, after: Revision) -> Option<Changes> {
-        let (store, range) = (self.budget.store(), KeyRange::key(self.key));
+        let store = self.budget.store();
+        let range = KeyRange::key(self.key);
         let watching = async { store.watch_from(range, after.next()).await?.next().await };
         let changes = timeout(self.client.runtime(), self.budget.remaining(), watching).await;
         // After any error, the outcome remains unknown.

@@ -222,7 +222,8 @@ mod tests {
             before in changes(0..4), left in changes(0..2), right in changes(2..4),
         ) {
             let whole = counter(&before);
-            let (mut a, mut b) = (whole.clone(), whole.clone());
+            let mut a = whole.clone();
+            let mut b = whole.clone();
             for (participant, by) in &left {
                 a.add(*participant, *by).unwrap();
             }

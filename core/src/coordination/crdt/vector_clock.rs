@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn receipt_of_a_message_is_after_its_sending() {
-        let (mut a, mut b) = (Clock::new(), Clock::new());
+        let mut a = Clock::new();
+        let mut b = Clock::new();
         a.increment(1).unwrap();
         b.increment(2).unwrap();
         assert_eq!(a.compare(&b), Causality::Concurrent);

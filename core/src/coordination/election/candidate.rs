@@ -62,7 +62,8 @@ pub struct Election<R: Runtime = AnyRuntime> {
 impl<R: Runtime> Election<R> {
     /// Creates a handle to the named election for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
-        let (session, name) = (session.clone(), name.into());
+        let session = session.clone();
+        let name = name.into();
         Self { session, name }
     }
 
@@ -186,7 +187,8 @@ impl<'a> Candidate<'a> {
                 return Ok(state);
             }
             let claim = self.claim()?;
-            let (keyspace, payload) = (self.keyspace(), value.to_vec());
+            let keyspace = self.keyspace();
+            let payload = value.to_vec();
             let resource = Resource::Election(self.election.clone());
             let request =
                 Request::exclusive(self.session, resource, Some(claim), keyspace, payload);

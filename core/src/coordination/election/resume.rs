@@ -34,7 +34,8 @@ impl Resume<'_> {
     pub(super) async fn run(self, claim: Claim) -> Result<Option<Grant>, QueueError> {
         let session = self.session;
         let slot = reserve(session)?;
-        let (term, key) = (self.record.term, self.record.key.clone());
+        let term = self.record.term;
+        let key = self.record.key.clone();
         let resource = Arc::new(Resource::Election(self.election.clone()));
         let withdrawal = Withdrawal {
             session: session.clone(),
@@ -56,7 +57,8 @@ impl Resume<'_> {
             term,
         };
         let resumed = CoordinationEvent::Election(resumed);
-        let (attempt, now) = (session.next_attempt(), session.runtime().now());
+        let attempt = session.next_attempt();
+        let now = session.runtime().now();
         let hold = Hold::new(attempt, resource, Some(claim), term, now);
         let hold = session.hold(hold, vec![resumed]);
         let hold = hold.map_err(QueueError::Session)?;
@@ -75,7 +77,8 @@ impl Resume<'_> {
     async fn take_over(&self) -> Result<Option<Revision>, QueueError> {
         let session = self.session;
         let mut backoff = session.backoff();
-        let (term, key) = (self.record.term, &self.record.key);
+        let term = self.record.term;
+        let key = &self.record.key;
         let value = encode(PermitRequest::ALL_OF_ONE, &self.value);
         // A pending removal from an earlier call would also delete the entry that this call
         // takes over.
@@ -113,7 +116,8 @@ impl Resume<'_> {
     /// `None` means that the session is gone.
     fn current_revision(&self, done: &Transacted) -> Option<Option<Revision>> {
         let mut reads = done.readings().cloned().map(Reading::into_first);
-        let (fence, entry) = (reads.next().flatten()?, reads.next().flatten());
+        let fence = reads.next().flatten()?;
+        let entry = reads.next().flatten();
         self.session.observe_fence(fence.mod_revision);
         let entry = entry.filter(|entry| entry.create_revision == self.record.term.0);
         Some(entry.map(|entry| entry.mod_revision))

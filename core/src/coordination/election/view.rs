@@ -98,7 +98,8 @@ mod tests {
 
     /// Applies one change, and returns the term that the view reports.
     fn apply(view: &mut View, revision: u64, change: Change) -> Option<Option<u64>> {
-        let (revision, changes) = (Revision(revision), vec![change]);
+        let revision = Revision(revision);
+        let changes = vec![change];
         term(view.change(&Changes { revision, changes }))
     }
 

@@ -51,7 +51,8 @@ fn request(
     kind: LockKind,
     lock: &Label,
 ) -> Result<Request, LockError> {
-    let (count, count_max) = (names.len(), LOCKS_MAX);
+    let count = names.len();
+    let count_max = LOCKS_MAX;
     if count == 0 || count > count_max {
         return Err(LockError::Count { count, count_max });
     }

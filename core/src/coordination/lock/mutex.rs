@@ -54,7 +54,8 @@ pub struct Mutex<R: Runtime = AnyRuntime> {
 impl<R: Runtime> Mutex<R> {
     /// Creates a handle to the named mutex for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
-        let (session, name) = (session.clone(), name.into());
+        let session = session.clone();
+        let name = name.into();
         Self { session, name }
     }
 

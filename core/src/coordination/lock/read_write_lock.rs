@@ -32,7 +32,8 @@ pub struct ReadWriteLock<R: Runtime = AnyRuntime> {
 impl<R: Runtime> ReadWriteLock<R> {
     /// Creates a handle to the named lock for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
-        let (session, name) = (session.clone(), name.into());
+        let session = session.clone();
+        let name = name.into();
         Self { session, name }
     }
 

@@ -95,7 +95,8 @@ impl<R: Runtime> Semaphore<R> {
     }
 
     async fn request(&self, permits: u64, wait: Wait) -> Result<LockGuard<R>, LockError> {
-        let (names, capacity) = (vec![self.name.clone()], self.capacity);
+        let names = vec![self.name.clone()];
+        let capacity = self.capacity;
         let kind = LockKind::Semaphore { permits, capacity };
         LockGuard::acquire(&self.session, RECIPE, names, kind, wait).await
     }

@@ -148,7 +148,8 @@ impl Queue {
         let Some(own) = self.entries.iter().position(|entry| entry.key == *key) else {
             return Position::Missing;
         };
-        let (ahead, own) = (&self.entries[..own], &self.entries[own]);
+        let ahead = &self.entries[..own];
+        let own = &self.entries[own];
         let PermitRequest {
             units: own_units,
             capacity,

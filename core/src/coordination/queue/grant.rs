@@ -83,7 +83,8 @@ impl Grant {
 
     /// Returns comparisons that succeed only while the request is held.
     pub(crate) fn still_held(&self) -> Vec<Compare> {
-        let (session, token) = (self.session.id(), self.token());
+        let session = self.session.id();
+        let token = self.token();
         let compares = self.entries.iter().flat_map(|entry| {
             let lease = Operand::Lease(Some(session));
             let own = Compare::new(KeyRange::key(&entry.key), Relation::Equal, lease);
@@ -134,7 +135,8 @@ impl Grant {
             any(requests.collect()).await;
             // If the hold has ended meanwhile, there is nothing to release.
             if self.ended().is_none() {
-                let (session, resource) = (&self.session, self.hold.resource());
+                let session = &self.session;
+                let resource = self.hold.resource();
                 session.emit_all(resource.revocation_requested(session.id(), self.token()));
             }
         })
@@ -226,7 +228,8 @@ impl Grant {
                 return Err(end.into());
             }
             // Emit the event before the store update, which admits other readers.
-            let (session, resource) = (&self.session, self.hold.resource());
+            let session = &self.session;
+            let resource = self.hold.resource();
             session.emit_all(resource.downgraded(session.id(), self.token()));
             match self.put(LockKind::Read.share(), &[], "downgrading").await {
                 Ok(UpdateOutcome::Done) => Ok(()),
@@ -246,7 +249,8 @@ impl Grant {
         payload: &[u8],
         operation: &'static str,
     ) -> Result<UpdateOutcome, TransactError> {
-        let (value, session) = (encode(permits, payload), self.session.id());
+        let value = encode(permits, payload);
+        let session = self.session.id();
         let keys = || self.entries.iter().map(|entry| &entry.key);
         let started_at = self.session.runtime().now();
         loop {
@@ -307,7 +311,8 @@ impl Grant {
     ) -> Result<Result<(Transacted, bool), SessionEnd>, TransactError> {
         let session = &self.session;
         let limit = session.store().limit();
-        let (mut retry, mut backoff) = (IdempotentRetry::default(), session.backoff());
+        let mut retry = IdempotentRetry::default();
+        let mut backoff = session.backoff();
         let changing = retry.transact(&mut backoff, change, operation);
         let rest = limit.saturating_sub(session.runtime().now().since(started_at));
         let changing = timeout(session.runtime(), rest, changing);

@@ -104,7 +104,8 @@ impl Request {
         options: RequestOptions,
     ) -> Result<Self, QueueError> {
         let slot = reserve(session)?;
-        let (id, attempt) = (session.id(), session.next_attempt());
+        let id = session.id();
+        let attempt = session.next_attempt();
         let entries = queues.iter().map(|queue| EntryKeys {
             queue: queue.entries.range(),
             key: queue.entries.entry_key(id, attempt),
@@ -178,7 +179,8 @@ impl Request {
         outcome: Result<(FencingToken, u64), QueueError>,
     ) -> Result<Grant, QueueError> {
         let session = self.session.clone();
-        let (id, now) = (session.id(), session.runtime().now());
+        let id = session.id();
+        let now = session.runtime().now();
         let hold = outcome.and_then(|(token, queue)| {
             let resource = self.resource.clone();
             let granted = resource.granted(id, token, now.since(self.started_at), queue);
@@ -188,7 +190,8 @@ impl Request {
         match hold {
             Ok(hold) => {
                 self.entered = Entered::No;
-                let (since, entries) = (hold.token().0, std::mem::take(&mut self.entries));
+                let since = hold.token().0;
+                let entries = std::mem::take(&mut self.entries);
                 Ok(Grant::new(since, session, hold, entries, self.slot.take()))
             }
             Err(error) => {
@@ -288,7 +291,8 @@ impl Request {
                 Position::Waiting(blocker) => blocker,
             };
             let range = blocker.range(entry.queue.clone());
-            let (operation, after) = ("watching a queue", reading.revision);
+            let operation = "watching a queue";
+            let after = reading.revision;
             backoff
                 .wait_for_change(operation, range, after, |_| true)
                 .await;
@@ -418,7 +422,8 @@ impl Request {
         let singles = 2 + usize::from(self.options.capacity.is_some());
         let queues = readings.split_off(singles.min(readings.len()));
         let mut found = readings.into_iter().map(Reading::into_first);
-        let (fence, own) = (found.next().flatten(), found.next().flatten());
+        let fence = found.next().flatten();
+        let own = found.next().flatten();
         if let Some(own) = own {
             // Created by an earlier attempt with an unknown outcome.
             let token = FencingToken(own.create_revision);

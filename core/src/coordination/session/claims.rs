@@ -26,7 +26,8 @@ impl Claims {
         let mut claims = self.0.lock();
         let names: Vec<_> = names.iter().map(|name| (recipe, name.clone())).collect();
         if let Some(((_, name), kind)) = names.iter().find_map(|name| claims.get_key_value(name)) {
-            let (name, kind) = (name.clone(), *kind);
+            let name = name.clone();
+            let kind = *kind;
             return Err(AlreadyClaimed { name, kind });
         }
         claims.extend(names.iter().map(|name| (name.clone(), kind)));
@@ -81,7 +82,8 @@ mod tests {
         let claims = Arc::new(Claims::default());
         let own = mutexes(&claims, &["a"]);
         let again = mutexes(&claims, &["a"]);
-        let (name, kind) = ("a".into(), LockKind::Mutex);
+        let name = "a".into();
+        let kind = LockKind::Mutex;
         assert_eq!(again.err(), Some(AlreadyClaimed { name, kind }));
         assert!(claims.claim("rw", &["a".into()], LockKind::Read).is_ok());
         drop(own);

@@ -198,7 +198,8 @@ async fn revoke(
     session: &SessionState,
     ended: &Termination,
 ) -> Result<(), LeaseError> {
-    let (runtime, started_at) = (session.runtime(), session.runtime().now());
+    let runtime = session.runtime();
+    let started_at = session.runtime().now();
     let mut backoff = session.backoff();
     let mut last = None;
     let revoking = async {

@@ -221,7 +221,8 @@ impl SessionState {
     }
 
     fn emit_end(&self, held: &SortedMap<u64, Arc<Hold>>, end: SessionEnd) {
-        let (session, now) = (self.id(), self.runtime().now());
+        let session = self.id();
+        let now = self.runtime().now();
         let cause = LossCause::Session(end);
         for hold in held.values() {
             let resource = hold.resource();
@@ -261,7 +262,8 @@ impl SessionState {
             let session = self.ended.get().unwrap_or(SessionEnd::Lapsed);
             return Err(ended.unwrap_or(HoldEnd::Lost(LossCause::Session(session))));
         }
-        let (session, token) = (self.id(), hold.token());
+        let session = self.id();
+        let token = hold.token();
         let held = hold.held(self.runtime().now());
         let resource = hold.resource();
         self.emit_all(match end {

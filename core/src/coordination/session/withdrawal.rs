@@ -176,7 +176,8 @@ async fn remove(withdrawal: &Withdrawal) {
         delete(session, withdrawal).await
     };
     if let Ok(true) = session.unless_ended(removing).await {
-        let (id, token) = (session.id(), withdrawal.token);
+        let id = session.id();
+        let token = withdrawal.token;
         session.emit_all(withdrawal.resource.removed(id, token));
     }
 }

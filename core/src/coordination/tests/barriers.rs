@@ -12,7 +12,8 @@ use crate::runtime::{Clock as _, timeout};
 #[test]
 fn wait_fails_on_timeout_or_session_end() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let held = Barrier::new(&a, "x").hold().await.unwrap();
         let within = Duration::from_secs(2);
         let waited = Barrier::new(&b, "x").wait(within).await;
@@ -21,7 +22,8 @@ fn wait_fails_on_timeout_or_session_end() {
         let closing = b.clone();
         fixture.spawn(async move { closing.close().await.unwrap() });
         let waited = Barrier::new(&b, "x").wait(LONG).await;
-        let (barrier, end) = ("x".into(), SessionEnd::Closed);
+        let barrier = "x".into();
+        let end = SessionEnd::Closed;
         assert_eq!(waited, Err(BarrierError::SessionEnded { barrier, end }));
         held.release().await.unwrap();
         fixture.finish().await;
@@ -37,7 +39,8 @@ fn holds_are_exclusive_and_cancellable_over_a_lossy_network() {
             let holding = Arc::new(AtomicUsize::new(0));
             for number in 0..4 {
                 let barrier = Barrier::new(&fixture.session().await, "x");
-                let (clock, holding) = (clock.clone(), holding.clone());
+                let clock = clock.clone();
+                let holding = holding.clone();
                 fixture.spawn(async move {
                     for round in 0..10 {
                         let moment = Duration::from_millis((number * 5 + round * 3) % 11);

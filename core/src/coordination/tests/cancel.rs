@@ -33,7 +33,8 @@ pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
 #[test]
 fn request_dropped_at_any_poll_leaves_no_key() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let c = fixture.session().await;
         for polls in 0..6 {
             for held in [false, true] {
@@ -64,7 +65,8 @@ fn request_dropped_at_any_poll_leaves_no_key() {
 #[test]
 fn release_dropped_at_any_poll_frees_the_lock() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         for polls in 0..4 {
             let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
             poll_and_drop(held.release(), polls).await;

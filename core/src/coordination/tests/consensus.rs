@@ -55,7 +55,8 @@ fn random_faults_never_violate_agreement() {
         let learned = Arc::new(Mutex::new(Vec::new()));
         for proposer in 0..5 {
             let faulty = FaultyStore::random(&fixture, &format!("faults of {proposer}"));
-            let (instance, learned) = (over(&faulty), learned.clone());
+            let instance = over(&faulty);
+            let learned = learned.clone();
             stores.push(faulty);
             fixture.spawn(async move {
                 for attempt in 0..3 {

@@ -92,7 +92,8 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Holde
     let runtime = fixture.node.runtime().clone();
     let mut contenders = Vec::new();
     for number in 0..CONTENDERS {
-        let (coordinator, runtime) = (fixture.coordinator.clone(), runtime.clone());
+        let coordinator = fixture.coordinator.clone();
+        let runtime = runtime.clone();
         contenders.push(fixture.spawn(async move {
             let mut random = runtime.stream(&format!("contender {number}"));
             let mut session = None;
@@ -133,7 +134,8 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Holde
 }
 
 fn run_contenders(seeds: std::ops::Range<u64>, ttl: Duration) -> (usize, usize) {
-    let (mut granted, mut withdrawn) = (0, 0);
+    let mut granted = 0;
+    let mut withdrawn = 0;
     for seed in seeds {
         let holders = run(seed, async |node: Node<TestRuntime>| {
             let mut faults = None;

@@ -56,7 +56,8 @@ fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
         let results = Arc::new(Mutex::new((0, 0)));
         for client in 0..4 {
             let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
-            let (counter, results) = (over(&faulty), results.clone());
+            let counter = over(&faulty);
+            let results = results.clone();
             stores.push(faulty);
             fixture.spawn(async move {
                 for _ in 0..8 {
@@ -93,7 +94,8 @@ fn addition_with_a_lost_response_is_applied_once() {
     for competitors in [0, 2] {
         for_all_seeds(async |fixture| {
             let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-            let (slow, competitor) = (over(&faulty), counter(&fixture));
+            let slow = over(&faulty);
+            let competitor = counter(&fixture);
             competitor.add(10, LONG).await.unwrap();
             fixture.spawn_after(SECOND, async move {
                 for _ in 0..competitors {
@@ -114,7 +116,8 @@ fn addition_with_a_lost_response_is_applied_once() {
 fn lost_addition_is_retried_after_a_concurrent_one() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let (slow, competitor) = (over(&faulty), counter(&fixture));
+        let slow = over(&faulty);
+        let competitor = counter(&fixture);
         fixture.spawn_after(SECOND, async move {
             competitor.add(100, LONG).await.unwrap();
         });
@@ -159,7 +162,8 @@ fn lost_requests_return_unknown_at_the_timeout() {
 fn compacted_history_makes_the_outcome_unknown() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let (slow, competitor) = (over(&faulty), counter(&fixture));
+        let slow = over(&faulty);
+        let competitor = counter(&fixture);
         let store = fixture.store.clone();
         fixture.spawn_after(SECOND, async move {
             competitor.add(100, LONG).await.unwrap();
@@ -215,7 +219,8 @@ fn starved_client_times_out_without_effect() {
     for_all_seeds(async |fixture| {
         let slow = Fault::Slow(Duration::from_millis(50));
         let faulty = FaultyStore::always(&fixture, slow);
-        let (slow, quick) = (over(&faulty), counter(&fixture));
+        let slow = over(&faulty);
+        let quick = counter(&fixture);
         let clock = fixture.node.runtime().clone();
         fixture.spawn(async move {
             for _ in 0..1_000 {
@@ -225,7 +230,8 @@ fn starved_client_times_out_without_effect() {
         });
         let started_at = fixture.node.runtime().now();
         let result = slow.add(1_000_000, WITHIN).await;
-        let (name, within) = ("hits".into(), WITHIN);
+        let name = "hits".into();
+        let within = WITHIN;
         let error = CounterError::TimedOut {
             counter: name,
             within,

@@ -145,7 +145,8 @@ fn arrival_at_the_deadline_admits_both_participants_or_neither() {
             second.enter(Duration::from_secs(1)).await
         });
         fixture.sleep(TTL).await;
-        let (first, second) = (first.take().unwrap(), second.take().unwrap());
+        let first = first.take().unwrap();
+        let second = second.take().unwrap();
         assert_eq!(first.is_ok(), second.is_ok(), "{first:?} {second:?}");
         fixture.finish().await;
     });
@@ -154,7 +155,8 @@ fn arrival_at_the_deadline_admits_both_participants_or_neither() {
 #[test]
 fn participant_dropped_at_any_poll_leaves_no_key() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         for polls in 0..8 {
             let dropped = DoubleBarrier::new(&a, "x", 2);
             let alone = DoubleBarrier::new(&a, "y", 1);
@@ -259,7 +261,8 @@ fn participant_dropped_at_any_time_is_not_counted() {
 fn timeout_admits_both_participants_or_neither() {
     for lost in [0, 15] {
         for_all_seeds_remote(lost, async |fixture| {
-            let (a, b) = (fixture.session().await, fixture.session().await);
+            let a = fixture.session().await;
+            let b = fixture.session().await;
             for micros in (0..20_000).step_by(500) {
                 let within = Duration::from_micros(micros);
                 let short = DoubleBarrier::new(&a, "x", 2);

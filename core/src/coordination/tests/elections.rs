@@ -8,7 +8,8 @@ use crate::store::{KeyRange, Operation};
 #[test]
 fn leader_is_notified_when_another_session_resumes_its_term() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let record = first.record().unwrap();
         let resumed = Election::new(&b, "x").resume(&record, "b").await.unwrap();
@@ -22,7 +23,8 @@ fn leader_is_notified_when_another_session_resumes_its_term() {
 #[test]
 fn session_cannot_campaign_twice() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let waiting = b.clone();
         fixture.spawn(async move {
@@ -40,7 +42,8 @@ fn session_cannot_campaign_twice() {
 #[test]
 fn deposed_leader_cannot_transact() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let put = |value: &str| [Operation::put("led", value)];
         first.transact(put("1")).await.unwrap();

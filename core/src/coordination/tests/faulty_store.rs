@@ -229,7 +229,8 @@ impl FaultyStore {
             Fault::Late => self.late.lock().unwrap().push(transaction),
             Fault::Reordered => self.reordered.lock().unwrap().push(transaction),
             Fault::Delayed(time) => {
-                let (engine, clock) = (self.engine.clone(), self.node.runtime().clone());
+                let engine = self.engine.clone();
+                let clock = self.node.runtime().clone();
                 let apply = move |_| async move {
                     clock.sleep(time).await;
                     drop(engine.transact(transaction, limit).await);
@@ -237,7 +238,8 @@ impl FaultyStore {
                 self.node.start(ProcessSpec::new("late"), apply).unwrap();
             }
             Fault::Rejected => {
-                let (node, leader) = (NodeId(2), None);
+                let node = NodeId(2);
+                let leader = None;
                 return Err(Unavailable::NotLeader { node, leader }.into());
             }
             Fault::NotSent => return Err(Unavailable::TimedOut { limit }.into()),

@@ -163,7 +163,8 @@ pub(super) async fn run_participants(
     let all = Arc::new(Mutex::new(SortedMap::new()));
     let mut clients = Vec::new();
     for number in 0..5 {
-        let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
+        let session = fixture.session().await;
+        let clock = fixture.node.runtime().clone();
         let work = participate(session, clock, number, timeout_scale, all.clone());
         clients.push(JoinHandle::spawn(&fixture, work));
     }

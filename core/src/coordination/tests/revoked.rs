@@ -11,7 +11,8 @@ use crate::store::KeyRange;
 #[test]
 fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let mutex = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let writes = ReadWriteLock::new(&a, "x").write(LONG).await.unwrap();
         let two_of_three = Semaphore::new(&a, "x", 3).acquire(2, LONG).await.unwrap();
@@ -33,7 +34,8 @@ fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
 #[test]
 fn revoked_leadership_is_lost_before_a_local_successor_leads() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
         let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
@@ -50,9 +52,11 @@ fn revoked_leadership_is_lost_before_a_local_successor_leads() {
 #[test]
 fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let held = Barrier::new(&a, "x").hold().await.unwrap();
-        let (id, store) = (a.id(), fixture.store.clone());
+        let id = a.id();
+        let store = fixture.store.clone();
         fixture.spawn_after(SECOND, async move {
             store.revoke(id).await.unwrap();
         });
@@ -74,7 +78,8 @@ fn remote_holder_detects_revocation_before_its_next_renewal() {
     for_all_seeds(async |fixture| {
         // A separate coordinator, as on another node, that shares no sessions with the
         // first.
-        let (store, options) = (fixture.store.clone(), CoordinatorOptions::default());
+        let store = fixture.store.clone();
+        let options = CoordinatorOptions::default();
         let other = Coordinator::start(&fixture.node, "other", store, options);
         let other = other.await.unwrap();
         let a = fixture.session().await;

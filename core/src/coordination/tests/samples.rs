@@ -29,6 +29,7 @@ pub(crate) fn put(entry: Entry) -> Change {
 }
 
 pub(crate) fn deleted(key: impl Into<Key>) -> Change {
-    let (key, previous) = (key.into(), None);
+    let key = key.into();
+    let previous = None;
     Change::Deleted { key, previous }
 }

@@ -15,7 +15,8 @@ use crate::testing::{TestRuntime, run};
 #[test]
 fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
     for_all_seeds(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let supervisor = fixture.supervisor.clone();
         fixture.spawn_after(SECOND, async move {

@@ -138,7 +138,8 @@ fn release_is_unconfirmed_if_the_session_ends_first() {
 #[test]
 fn permanent_read_error_fails_instead_of_waiting() {
     for_all_seeds(async |fixture, faults| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
+        let a = fixture.session().await;
+        let b = fixture.session().await;
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         faults.forbidden.store(true, Ordering::Release);
         let runtime = fixture.node.runtime();

@@ -287,7 +287,8 @@ fn seeking_stays_within_its_fanout() {
         let alive = (2..=50).map(|node| member(node, State::Alive));
         let dead = (51..51 + missing).map(|node| member(node, State::Down));
         let config = MembershipConfig::fast("test");
-        let (fanout, period) = (usize::from(config.seek_fanout), config.seek_period);
+        let fanout = usize::from(config.seek_fanout);
+        let period = config.seek_period;
         let mut fixture = Fixture::new(config, alive.chain(dead).collect());
         // Run many periods of probing for missing members, without the rest of the
         // protocol.

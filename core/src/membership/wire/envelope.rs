@@ -121,7 +121,8 @@ mod tests {
 
     #[test]
     fn error_identifies_the_mismatch() {
-        let (ours, theirs) = (Envelope::new(1, "ours"), Envelope::new(1, "theirs"));
+        let ours = Envelope::new(1, "ours");
+        let theirs = Envelope::new(1, "theirs");
         let mut message = theirs.seal(b"packet");
         assert_eq!(ours.open(&message), Err(OpenError::OtherGroup));
         message[ENVELOPE_LEN] ^= 1;

@@ -93,7 +93,8 @@ fn start_worker(
     mailbox: &Arc<DurableMailbox<u32>>,
     handled: &Arc<Mutex<Vec<u32>>>,
 ) -> ProcessId {
-    let (mailbox, handled) = (mailbox.clone(), handled.clone());
+    let mailbox = mailbox.clone();
+    let handled = handled.clone();
     let body = async move |context| {
         let mut lent = mailbox.lend(&context)?;
         drop(mailbox);

@@ -71,7 +71,8 @@ impl Backend for Consistent {
     }
 
     fn open_scope(&self, scope: &Label, keys: Keys) -> Response<()> {
-        let (registry, scope) = (self.shared.host.registry().clone(), scope.clone());
+        let registry = self.shared.host.registry().clone();
+        let scope = scope.clone();
         Answer::Now(self.shared.step(|view| {
             if let Some(existing) = view.table.scope(&scope).map(|scope| scope.keys) {
                 let opened = match existing == keys {
@@ -95,7 +96,8 @@ impl Backend for Consistent {
     }
 
     fn close_scope(&self, scope: &Label) -> Response<usize> {
-        let (registry, scope) = (self.shared.host.registry().clone(), scope.clone());
+        let registry = self.shared.host.registry().clone();
+        let scope = scope.clone();
         Answer::Now(self.shared.step(|view| {
             let Some((count, mut effects)) = view.close_scope(&scope) else {
                 return (Err(unknown_scope(&scope)), Effects::default());
@@ -220,7 +222,8 @@ impl Backend for Consistent {
         match view.check_available() {
             Err(why) => BackendHealth::new(HealthStatus::Unhealthy, why.to_string(), entries),
             Ok(()) => {
-                let (waiting, removing) = (view.queue.len(), view.deletions.len());
+                let waiting = view.queue.len();
+                let removing = view.deletions.len();
                 let detail = format!(
                     "{entries} registrations, {waiting} queued changes, {removing} pending deletions"
                 );

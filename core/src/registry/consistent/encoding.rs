@@ -162,11 +162,13 @@ mod tests {
 
     #[test]
     fn names_with_a_common_prefix_have_distinct_keys() {
-        let (short, long) = (KeyLayout::new(&"r".into()), KeyLayout::new(&"rn".into()));
+        let short = KeyLayout::new(&"r".into());
+        let long = KeyLayout::new(&"rn".into());
         let key = Key::new("s", "k");
         assert!(!short.all().contains(&long.name(&key)));
         assert_eq!(short.decode(&long.name(&key)), None);
-        let (one, other) = (Key::new("ab", "c"), Key::new("a", "bc"));
+        let one = Key::new("ab", "c");
+        let other = Key::new("a", "bc");
         assert_ne!(short.name(&one), short.name(&other));
     }
 

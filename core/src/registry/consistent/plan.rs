@@ -102,7 +102,9 @@ impl View {
         rows: &[Registration],
         admits: Admits<'_>,
     ) -> Option<(usize, RegistryError)> {
-        let (mut held, mut batch, mut added) = (None, Batch::default(), 0);
+        let mut held = None;
+        let mut batch = Batch::default();
+        let mut added = 0;
         for (index, request) in rows.iter().enumerate() {
             let key = &request.key;
             let keys = keys(&self.table, &key.scope).and_then(|keys| {

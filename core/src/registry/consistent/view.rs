@@ -207,7 +207,8 @@ impl View {
         let Some(revision) = stored.revision.take() else {
             return;
         };
-        let (key, process) = (&stored.key, stored.row.process);
+        let key = &stored.key;
+        let process = stored.row.process;
         if let Some(entry) = self.table.remove(key, process, revision) {
             self.counts.removed += 1;
             out.changes
@@ -221,7 +222,8 @@ impl View {
             return;
         };
         stored.handle = None;
-        let (process, create) = (stored.row.process, stored.create);
+        let process = stored.row.process;
+        let create = stored.create;
         self.deletions.insert(store_key.clone(), create);
         self.release(process, store_key);
     }
@@ -287,7 +289,8 @@ impl View {
         let Some(stored) = self.rows.get(store_key) else {
             return;
         };
-        let (key, process) = (stored.key.clone(), stored.row.process);
+        let key = stored.key.clone();
+        let process = stored.row.process;
         self.hide(store_key, Cause::NodeGone, out);
         if self.config.on_loss == OnLoss::Exit {
             let detail = format!("{key} was lost with the session of this node");
@@ -334,7 +337,8 @@ impl View {
         let lives = |process| !self.is_own(process) || lives(process);
         let mut problems = self.table.audit(&lives);
         let visible = self.rows.values().filter(|stored| stored.is_visible());
-        let (visible, seen) = (visible.count(), self.visible_count());
+        let visible = visible.count();
+        let seen = self.visible_count();
         if visible != seen {
             problems.push(format!("{visible} registrations, and readers see {seen}").into());
         }
@@ -426,7 +430,8 @@ impl View {
         admits: Admits<'_>,
         out: &mut Effects,
     ) {
-        let (store_key, create) = (&entry.key, entry.create_revision);
+        let store_key = &entry.key;
+        let create = entry.create_revision;
         let process = row.process;
         let stored = self.rows.get(store_key);
         if stored.is_some_and(|stored| stored.create == create && stored.row.process == process) {

@@ -35,7 +35,9 @@ impl RegistryChange {
     pub fn fact(&self, registry: &Label) -> RegistryEvent {
         let registry = registry.clone();
         let entry = self.entry();
-        let (key, process, revision) = (entry.key.clone(), entry.process, entry.revision);
+        let key = entry.key.clone();
+        let process = entry.process;
+        let revision = entry.revision;
         let metadata = entry.metadata.clone();
         match self {
             Self::Registered(_) => RegistryEvent::NameRegistered {

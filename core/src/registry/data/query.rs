@@ -108,7 +108,8 @@ impl Query {
             return invalid("the limit must not be zero".to_owned());
         }
         if self.conditions.len() > Self::CONDITIONS_MAX {
-            let (most, count) = (Self::CONDITIONS_MAX, self.conditions.len());
+            let most = Self::CONDITIONS_MAX;
+            let count = self.conditions.len();
             return invalid(format!("{count} conditions exceed the limit of {most}"));
         }
         for (field, condition) in &self.conditions {

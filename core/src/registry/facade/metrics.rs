@@ -171,7 +171,8 @@ impl Metrics {
                 let counters = self.counters(operation);
                 let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
                 // Read the errors first, so that they never exceed the total count.
-                let (refused, failed) = (read(&counters.refused), read(&counters.failed));
+                let refused = read(&counters.refused);
+                let failed = read(&counters.failed);
                 OperationStats {
                     operation,
                     count: read(&counters.count),

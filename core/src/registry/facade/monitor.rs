@@ -79,7 +79,8 @@ async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailO
     }
     let backend = registry.config().backend_spec_for(&fail_over.to);
     if let Err(error) = registry.switch_to(backend, options).await {
-        let (name, why) = (registry.name(), ErrorCause::new(&error));
+        let name = registry.name();
+        let why = ErrorCause::new(&error);
         context.emit(&Event::Failure(FailureEvent::Incident {
             severity: Severity::Error,
             failure: None,
@@ -134,7 +135,8 @@ impl Window {
 /// degraded if any failed, or if the check or an operation's mean latency exceeded
 /// `latency_max`.
 fn observe(health: &BackendHealth, window: Window, latency_max: Duration) -> Observation {
-    let (count, failed) = (window.count, window.failed);
+    let count = window.count;
+    let failed = window.failed;
     let slow = window.slowest.filter(|(_, mean)| *mean > latency_max);
     let (status, detail) = if failed * 2 > count {
         let detail = format!("{failed} of {count} changes failed");

@@ -117,7 +117,8 @@ impl<R: Runtime> Registry<R> {
         backend: BackendSpec<R>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let (node, backend) = (node.erased(), backend.cast());
+        let node = node.erased();
+        let backend = backend.cast();
         let registry = start::new_on(node, name.into(), backend, config).await?;
         Ok(registry.cast())
     }
@@ -349,7 +350,8 @@ impl<R: Runtime> Registry<R> {
         field: impl Into<Label>,
         value: impl Into<Value>,
     ) -> Result<Option<Value>, RegistryError> {
-        let (field, value) = (field.into(), value.into());
+        let field = field.into();
+        let value = value.into();
         let put = self.shared.put_meta(field, value, self.limit);
         put.finished().await
     }

@@ -56,12 +56,14 @@ impl RegistrySubscription {
                 FILTERS_MAX,
             )),
             SlotSearch::Free(slot) => {
-                let (hub, queue) = (&self.registry.hub, &self.queue);
+                let hub = &self.registry.hub;
+                let queue = &self.queue;
                 let mut connect = || {
                     hub.connect(&filter, queue);
                     queue.begin_snapshot(slot, &filter);
                 };
-                let (scope, query) = (&filter.scope, &filter.query);
+                let scope = &filter.scope;
+                let query = &filter.query;
                 let entries = self.registry.frozen(scope, query, &mut connect)?;
                 queue.fill_snapshot(slot, entries);
                 Ok(())
@@ -136,7 +138,8 @@ impl RegistrySubscription {
     fn resync(&self, slot: Slot, filter: &Filter) {
         let mut missed = 0;
         let mut begin = || missed += self.queue.begin_snapshot(slot, filter).unwrap_or(0);
-        let (scope, query) = (&filter.scope, &filter.query);
+        let scope = &filter.scope;
+        let query = &filter.query;
         let take_snapshot = |begin: &mut dyn FnMut()| self.registry.frozen(scope, query, begin);
         let found = take_snapshot(&mut begin).or_else(|_| {
             // The scope is closed but may reopen at any time. Reactivate the filter, then

@@ -198,7 +198,8 @@ struct Switch {
 
 impl Switch {
     async fn run(&self, backend: BackendSpec) -> Result<Switched, SwitchError> {
-        let (node, shared) = (&self.registry.node, &self.registry.shared);
+        let node = &self.registry.node;
+        let shared = &self.registry.shared;
         let limit = self.options.limit;
         let busy = SwitchError::Busy { limit };
         // A full queue is reported like a timeout.
@@ -316,7 +317,8 @@ impl Switch {
         let Some(claimant) = new.claimant() else {
             return Ok(Vec::new());
         };
-        let (shared, options) = (&self.registry.shared, self.options);
+        let shared = &self.registry.shared;
+        let options = self.options;
         let exported = |old: &dyn Backend| catch_panic(|| export(old, new, options));
         let (snapshot, _) = shared.exclusive(exported)?;
         let claimed = timeout(shared.clock(), self.remaining(), claimant.claim(snapshot)).await;
@@ -412,7 +414,9 @@ impl Switch {
         let registry = || shared.name().clone();
         let mut exits = Exits::new();
         for (entry, NameConflict { key, holder, exit }) in migration.taken {
-            let (winner, loser, rule) = (holder, entry.process, Rule::Store);
+            let winner = holder;
+            let loser = entry.process;
+            let rule = Rule::Store;
             let cause = Cause::Conflict { winner, rule };
             let change = RegistryChange::Unregistered { entry, cause };
             shared.host.changed(&[change]);

@@ -172,7 +172,8 @@ impl Backend for Local {
     fn health(&self) -> BackendHealth {
         let states = self.lock_all();
         let counts = states.iter().map(|state| state.table.by_holder.len());
-        let (entries, most) = (counts.sum::<usize>(), self.options.entries_max);
+        let entries = counts.sum::<usize>();
+        let most = self.options.entries_max;
         let disagreement = states
             .iter()
             .find_map(|state| state.table.check_counts().err())
@@ -224,7 +225,8 @@ impl Backend for Local {
         for (index, state) in states.iter().enumerate() {
             problems.extend(state.table.audit(&lives));
             let stats = state.stats();
-            let (added, removed) = (stats.registered, stats.removed);
+            let added = stats.registered;
+            let removed = stats.removed;
             if added - removed != stats.entries as u64 {
                 let what = format!(
                     "partition {index}: {added} added and {removed} removed, but the entry count \
@@ -291,7 +293,8 @@ impl Backend for Local {
         let mut states = self.lock_all();
         self.check_available()?;
         if snapshot.remote_entries > 0 {
-            let (kind, count) = (self.kind, snapshot.remote_entries);
+            let kind = self.kind;
+            let count = snapshot.remote_entries;
             return unavailable(format!(
                 "{kind} is node-local and cannot import {count} registrations of other nodes"
             ));

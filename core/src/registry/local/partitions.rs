@@ -279,7 +279,8 @@ impl Local {
         let mut sorted = indexes.clone();
         sorted.sort_unstable();
         sorted.dedup();
-        let (mut before, mut changes) = (Vec::with_capacity(requests.len()), Vec::new());
+        let mut before = Vec::with_capacity(requests.len());
+        let mut changes = Vec::new();
         let lock = |index: usize| (index, self.partitions[index].lock());
         let mut states: BTreeMap<usize, _> = sorted.into_iter().map(lock).collect();
         self.check_available().map_err(|error| (0, error))?;
@@ -470,7 +471,8 @@ impl Local {
         let before = self.rules.check_update(keys, &update, named)?;
         let metadata = apply_update(&update.key, update.revision, &before.metadata)?;
         if metadata == before.metadata {
-            let (entry, before) = (before, metadata);
+            let entry = before;
+            let before = metadata;
             return Ok(Updated { entry, before });
         }
         let entry = RegistryEntry::from(EntryParts {

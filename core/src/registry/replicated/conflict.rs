@@ -101,7 +101,8 @@ impl Rank {
 /// Compares two claims to a name; the lesser one wins. Also returns the deciding rule.
 pub(super) fn decide(one: (&Claim, Rank), other: (&Claim, Rank)) -> (Ordering, Rule) {
     let by_rank = Reverse(one.1).cmp(&Reverse(other.1));
-    let (one, other) = (one.0, other.0);
+    let one = one.0;
+    let other = other.0;
     let steps = [
         (by_rank, Rule::Resolver),
         (
@@ -162,7 +163,8 @@ mod tests {
             assert!(claim.process.node.0 != 1, "not this one");
             0
         });
-        let (bad, good) = (claim(1, 9, 1), claim(2, 0, 9));
+        let bad = claim(1, 9, 1);
+        let good = claim(2, 0, 9);
         assert_eq!(winner([&bad, &good], Some(&panicking)), (2, Rule::Resolver));
         let (_, failed) = Rank::of(&bad, Some(&panicking));
         assert!(failed.is_err_and(|text| text.contains("not this one")));

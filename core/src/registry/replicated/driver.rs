@@ -83,7 +83,8 @@ pub(super) async fn run(
         let error = ReplicationError::NetworkTooNarrow { len_max, needed };
         return Err(context.node().failure(error).escalate());
     }
-    let (port, capacity) = (shared.config.port, shared.config.inbox_capacity);
+    let port = shared.config.port;
+    let capacity = shared.config.inbox_capacity;
     let inbox = context.track_failure(context.runtime().bind(port, capacity))?;
     let now = context.runtime().now();
     let stream = format!("registry {} replication", shared.host.registry());

@@ -113,7 +113,8 @@ pub(super) fn import(
     }
     for row in snapshot.entries {
         let TransferEntry { entry, claimed } = row;
-        let (fresh, number) = (replica.stamp(), replica.own.sequence + 1);
+        let fresh = replica.stamp();
+        let number = replica.own.sequence + 1;
         let stamp = claimed.unwrap_or(fresh);
         replica.clock = replica.clock.max(stamp.clock);
         let claim = Claim::new(entry.key.clone(), entry.process, entry.priority, stamp);
@@ -169,7 +170,8 @@ pub(super) fn audit(replica: &Replica, lives: &dyn Fn(&Row) -> bool) -> Vec<Labe
             let expected = kind.is_some() && replica.view.keys(&row.claim.key.scope) == kind;
             let known = contender(replica, owner, row);
             if known.is_some() != expected {
-                let (key, number) = (&row.claim.key, row.number);
+                let key = &row.claim.key;
+                let number = row.number;
                 problems.push(format!("{key}, row {number} of {owner}: not in view").into());
             }
             if known.is_some_and(|known| known.row.metadata != row.metadata) {
@@ -227,13 +229,15 @@ fn audit_names(replica: &Replica, problems: &mut Vec<Label>) {
 
 fn audit_own(replica: &Replica, lives: &dyn Fn(&Row) -> bool, problems: &mut Vec<Label>) {
     for row in replica.own.rows.values().filter(|row| !lives(row)) {
-        let (key, process) = (&row.claim.key, row.claim.process);
+        let key = &row.claim.key;
+        let process = row.claim.process;
         problems.push(format!("{process} has ended and holds {key}").into());
     }
     let held: usize = replica.held.values().map(BTreeSet::len).sum();
     let rows = replica.own.rows.len();
     if held != rows || replica.own.sequence != replica.log.last() {
-        let (sequence, last) = (replica.own.sequence, replica.log.last());
+        let sequence = replica.own.sequence;
+        let last = replica.log.last();
         let what = format!("{rows} own rows, {held} by process; step {sequence}, log {last}");
         problems.push(what.into());
     }

@@ -145,7 +145,8 @@ mod tests {
             other.rotate_left(order.index(writes.len().max(1)).min(writes.len()));
             other.reverse();
             other.extend(writes.clone());
-            let (one, other) = (merged(writes), merged(other));
+            let one = merged(writes);
+            let other = merged(other);
             prop_assert_eq!(&one.fields, &other.fields);
             prop_assert_eq!(one.hash(), other.hash());
         }

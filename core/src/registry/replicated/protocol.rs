@@ -55,7 +55,9 @@ impl Replica {
             Body::Ended => self.origin_ended(from),
             Body::Pull { of, from: after } => {
                 if self.deferred_pulls.len() < Self::DEFERRED_PULLS_MAX {
-                    let (requester, of, after) = (from.member(), *of, *after);
+                    let requester = from.member();
+                    let of = *of;
+                    let after = *after;
                     let pull = DeferredPull {
                         requester,
                         of,
@@ -510,7 +512,8 @@ impl Replica {
 
     /// Pushes local changes to all members.
     pub(super) fn flush(&mut self) {
-        let (last, up) = (self.log.last(), self.up_nodes());
+        let last = self.log.last();
+        let up = self.up_nodes();
         if self.pushed < last {
             // If the log has evicted unsent steps, an empty delta makes the members detect
             // the gap and pull.
@@ -593,7 +596,8 @@ impl Replica {
             };
             Some(Head { origin, sequence })
         });
-        let (origin, sequence) = (self.me, self.own.sequence);
+        let origin = self.me;
+        let sequence = self.own.sequence;
         let mut heads: Vec<_> = others.chain([Head { origin, sequence }]).collect();
         heads.sort_unstable();
         heads
@@ -619,7 +623,8 @@ impl Replica {
     }
 
     fn send_digest(&mut self, to: NodeId, respond: bool) {
-        let (heads, meta) = (self.heads(), self.meta.hash());
+        let heads = self.heads();
+        let meta = self.meta.hash();
         let chunks = heads.chunks((self.payload_max / Self::HEAD_LEN).max(1));
         let last = chunks.len() - 1;
         let bodies = chunks.enumerate().map(|(index, heads)| Body::Digest {
@@ -754,7 +759,8 @@ impl Replica {
         if let (Some(origin), Some(reassembly)) = (peer.origin(), &mut peer.reassembly)
             && reassembly.retry()
         {
-            let (sender, sequence) = (reassembly.sender, reassembly.sequence);
+            let sender = reassembly.sender;
+            let sequence = reassembly.sequence;
             let parts = reassembly.request_missing(Self::WINDOW);
 
             let body = Body::PullParts {
@@ -834,7 +840,8 @@ impl Replica {
             },
             None | Some(_) => return,
         };
-        let (current, log) = (holdings.sequence, &self.log);
+        let current = holdings.sequence;
+        let log = &self.log;
         let is_own = origin == self.me;
         let is_usable = |sequence: u64, created_at: Timestamp| {
             let fresh = now.since(created_at) < Self::SNAPSHOT_REUSE;
@@ -878,8 +885,9 @@ impl Replica {
             self.splitters.push_front(splitter);
             return processed;
         }
-        let (origin, sequence, created_at) =
-            (splitter.origin, splitter.sequence, splitter.created_at);
+        let origin = splitter.origin;
+        let sequence = splitter.sequence;
+        let created_at = splitter.created_at;
         let requesters = std::mem::take(&mut splitter.requesters);
         self.snapshot_cache.insert(splitter);
         for to in requesters {
@@ -945,7 +953,8 @@ fn chunked<T: serde::Serialize>(
     let mut items = items.map(|item| (wire::len(&item), item)).peekable();
     std::iter::from_fn(move || {
         let (len, first) = items.next()?;
-        let (mut used, mut chunk) = (len, vec![first]);
+        let mut used = len;
+        let mut chunk = vec![first];
         while let Some((len, item)) = items.next_if(|(len, _)| used + len <= payload_max) {
             used += len;
             chunk.push(item);

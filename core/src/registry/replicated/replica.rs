@@ -374,7 +374,8 @@ impl Replica {
         self.check_available()?;
         let known = self.view.keys(scope);
         if let Some(known) = known.filter(|known| *known != keys) {
-            let (scope, keys) = (scope.clone(), known);
+            let scope = scope.clone();
+            let keys = known;
             return Err(RegistryError::ScopeExists { scope, keys });
         }
         if !self.own.scopes.contains_key(scope) {
@@ -436,7 +437,8 @@ impl Replica {
         requests: Vec<Registration>,
         admits: Admits<'_>,
     ) -> Result<Vec<Registered>, (usize, RegistryError)> {
-        let (mut batch, mut added) = (Batch::default(), 0);
+        let mut batch = Batch::default();
+        let mut added = 0;
         for (index, row) in requests.iter().enumerate() {
             self.evict_departed_holder(&row.key);
             let claim = |keys, holder| batch.claim(row, keys, || holder);
@@ -508,7 +510,8 @@ impl Replica {
         if !self.own.scopes.contains_key(&key.scope) {
             // So far only peers have opened the scope, but a row needs a scope of its
             // owner.
-            let (scope, stamp) = (key.scope.clone(), self.stamp());
+            let scope = key.scope.clone();
+            let stamp = self.stamp();
             let claim = ScopeClaim { keys, stamp };
             self.commit(Step::ScopeOpened { scope, claim });
         }
@@ -518,7 +521,8 @@ impl Replica {
             self.replace_handle(number, request.handle.clone());
             let same = self.own.rows.get(&number).map(|row| &row.metadata);
             if same != Some(&request.metadata) {
-                let (row, metadata) = (number, request.metadata);
+                let row = number;
+                let metadata = request.metadata;
                 self.commit(Step::Updated { row, metadata });
             }
             let entry = self.own_entry(&key, number);
@@ -598,7 +602,8 @@ impl Replica {
         });
         entries.truncate(query.most().unwrap_or(usize::MAX));
         for (row, _) in &entries {
-            let (row, cause) = (*row, Cause::Unregistered);
+            let row = *row;
+            let cause = Cause::Unregistered;
             self.commit(Step::Removed { row, cause });
         }
         Ok(entries.into_iter().map(|(_, entry)| entry).collect())
@@ -609,7 +614,8 @@ impl Replica {
         let keys = self.keys(&update.key.scope)?;
         let named = || self.view.contenders(&update.key).first();
         let held = self.rules.check_update(keys, &update, named)?;
-        let (number, before) = (held.row.number, held.row.metadata.clone());
+        let number = held.row.number;
+        let before = held.row.metadata.clone();
         let key = update.key;
         let metadata = apply_update(&key, update.revision, &before)?;
         if metadata != before {
@@ -638,7 +644,8 @@ impl Replica {
         self.drained = true;
         let rows: Vec<_> = self.own.rows.keys().copied().collect();
         for row in &rows {
-            let (row, cause) = (*row, Cause::NodeGone);
+            let row = *row;
+            let cause = Cause::NodeGone;
             self.commit(Step::Removed { row, cause });
         }
         Ok(rows.len())
@@ -799,7 +806,8 @@ impl Replica {
     }
 
     fn apply_row(&mut self, arrival: &mut Arrival, row: Arc<Row>) {
-        let (node, number) = (arrival.node, row.number);
+        let node = arrival.node;
+        let number = row.number;
         self.clock = self.clock.max(row.claim.stamp.clock);
         let before = self
             .peers

@@ -404,7 +404,8 @@ impl Shared {
                 table.remove(&entry.key, entry.process, entry.revision);
             }
             Effect::Arriving(node, since) => {
-                let (node, since) = (*node, *since);
+                let node = *node;
+                let since = *since;
                 self.readers.hide(table, Hidden { node, since });
             }
             Effect::Arrived

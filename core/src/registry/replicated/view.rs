@@ -184,7 +184,8 @@ impl View {
         out: &mut Vec<Effect>,
     ) {
         let number = row.number;
-        let (key, revision) = (row.claim.key.clone(), self.revision + 1);
+        let key = row.claim.key.clone();
+        let revision = self.revision + 1;
         let Some(contender) = self.find(&key, owner, number) else {
             return;
         };
@@ -258,7 +259,8 @@ impl View {
             let (rank, ranked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
             contender.rank = Some(rank);
             out.extend(ranked.err().map(|what| {
-                let (registry, key) = (self.registry.clone(), key.clone());
+                let registry = self.registry.clone();
+                let key = key.clone();
                 Effect::Emit(RegistryEvent::ResolverFailed {
                     registry,
                     key,

@@ -45,7 +45,9 @@ impl Table {
                 forward.insert(id(entry));
             }
             if names.len() != scope.names {
-                let (label, actual, counted) = (&scope.label, names.len(), scope.names);
+                let label = &scope.label;
+                let actual = names.len();
+                let counted = scope.names;
                 problems.push(format!("scope {label:?} has {actual} names, not {counted}").into());
             }
         }
@@ -102,7 +104,8 @@ impl Table {
             problems.push(what.into());
         }
         if index.len() != scope.index.postings() {
-            let (actual, counted) = (index.len(), scope.index.postings());
+            let actual = index.len();
+            let counted = scope.index.postings();
             problems.push(format!("index of {label:?} has {actual} pairs, not {counted}").into());
         }
     }

@@ -49,7 +49,8 @@ impl Candidates {
         scope: &str,
         query: &Query,
     ) -> impl Iterator<Item = &'a RegistryEntry> {
-        let (exact, hidden) = (query.exact_name(), self.hidden);
+        let exact = query.exact_name();
+        let hidden = self.hidden;
         let start = exact.or_else(|| query.name_prefix());
         let rows = rows.from(start.map_or("", |start| start));
         let in_range = rows.take_while(move |entry| match (exact, query.name_prefix()) {

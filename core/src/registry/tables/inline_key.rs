@@ -14,7 +14,8 @@ impl InlineKey {
 
     /// Stores a key inline, or returns the placeholder if it does not fit.
     pub(crate) fn of(scope: &str, name: &str) -> Self {
-        let (scope, name) = (scope.as_bytes(), name.as_bytes());
+        let scope = scope.as_bytes();
+        let name = name.as_bytes();
         let mut bytes = [0; Self::BYTES];
         let (lengths, text) = bytes.split_at_mut(2);
         let Some((left, rest)) = text.split_at_mut_checked(scope.len()) else {

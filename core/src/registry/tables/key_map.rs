@@ -230,7 +230,8 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
                 if let Some(Ok(Some(_))) = kept {
                     self.tombstones.remove();
                 }
-                let (scope, name) = (&key.scope, &key.name);
+                let scope = &key.scope;
+                let name = &key.name;
                 map.remove(&Probe { hash, scope, name })
             }
         });

@@ -41,7 +41,8 @@ impl Ord for SortedEntry {
     /// Compares by name, scope, process and revision.
     fn cmp(&self, other: &Self) -> Ordering {
         self.prefix.cmp(&other.prefix).then_with(|| {
-            let (one, other) = (&*self.entry, &*other.entry);
+            let one = &*self.entry;
+            let other = &*other.entry;
             let names = one.key.name.cmp(&other.key.name);
             let scopes = || one.key.scope.cmp(&other.key.scope);
             let joins = || (one.process, one.revision).cmp(&(other.process, other.revision));

@@ -138,7 +138,8 @@ impl Table {
             Keys::Unique => (true, self.names.put_one(probe.hash, entry)),
             Keys::Duplicate => {
                 let before = self.names.members(probe);
-                let (first, all) = (before.is_empty(), before.with(entry));
+                let first = before.is_empty();
+                let all = before.with(entry);
                 (first, self.names.put_group(probe.hash, key, all))
             }
         };

@@ -140,7 +140,8 @@ fn replicated_registry_follows_its_config() {
         let config: RegistryConfig = toml::from_str(SHARED).unwrap();
         let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "replicated");
-        let (process, other) = (fixture.idle_process(), fixture.idle_process());
+        let process = fixture.idle_process();
+        let other = fixture.idle_process();
         for name in ["a", "b", "a"] {
             let registration = Registration::new("agents", name, process);
             let registration = registration.metadata(Metadata::new().with("role", name));
@@ -186,7 +187,8 @@ session = { ttl_ms = 3000, on_loss = "tell" }
         assert_eq!(wrong.validate(), Err(RegistryConfigError::Zero { field }));
         let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "consistent");
-        let (process, other) = (fixture.idle_process(), fixture.idle_process());
+        let process = fixture.idle_process();
+        let other = fixture.idle_process();
         let registration = |name| Registration::new("agents", name, process);
         registry.register(registration("a")).await.unwrap();
         let full = registry.register(registration("b")).await;
@@ -283,7 +285,8 @@ fn local_registry_follows_its_config() {
             ("workers".into(), Keys::Duplicate),
         ];
         assert_eq!(registry.scopes(), scopes);
-        let (process, other) = (fixture.idle_process(), fixture.idle_process());
+        let process = fixture.idle_process();
+        let other = fixture.idle_process();
         for name in ["a", "b"] {
             let registration = Registration::new("agents", name, process);
             let registration = registration.metadata(Metadata::new().with("role", name));

@@ -83,7 +83,8 @@ fn switch_cancelled_after_commit_still_replaces_the_driver() {
     on_faulty_backend(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;
         let new = Arc::new(Driver::default());
-        let (own, spec) = (registry.clone(), driven(&new));
+        let own = registry.clone();
+        let spec = driven(&new);
         let switch = fixture.spawn(async move {
             let switch = own.switch_to(spec, WITHIN);
             let mut switch = std::pin::pin!(switch);

@@ -26,7 +26,8 @@ fn dropped_registry_unregisters_every_name() {
     for_all_backends(|fixture| async move {
         let process = fixture.holder_of("a").await;
         fixture.register("groups", "b", process).await;
-        let (node, faults) = (fixture.node.clone(), fixture.faults.clone());
+        let node = fixture.node.clone();
+        let faults = fixture.faults.clone();
         drop(fixture.registry.clone());
         assert_eq!(removed(&fixture), []);
         drop(fixture.registry);

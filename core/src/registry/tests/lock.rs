@@ -18,7 +18,8 @@ fn name_locks_are_fifo_and_independent() {
         let started_at = runtime.now();
         let mut tasks = Vec::new();
         for number in 0..6_u32 {
-            let (registry, order) = (fixture.registry.clone(), order.clone());
+            let registry = fixture.registry.clone();
+            let order = order.clone();
             tasks.push(fixture.spawn(async move {
                 let runtime = registry.node().runtime();
                 runtime.sleep(MILLISECOND * number).await;

@@ -122,7 +122,8 @@ pub(crate) fn host() -> (Arc<MockHost>, SharedHost) {
 
 /// Both backends on fresh hosts, with a unique scope `s` and a group scope `g`.
 pub(crate) fn local_backends(options: &MemoryOptions) -> Vec<(Arc<MockHost>, Local)> {
-    let (one, other) = (host(), host());
+    let one = host();
+    let other = host();
     let memory = Local::memory(one.1, &Seeded(1), options.clone());
     let partitioned = Local::partitioned(other.1, &Seeded(2), options.clone(), 8);
     let backends = vec![(one.0, memory), (other.0, partitioned)];

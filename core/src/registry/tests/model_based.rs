@@ -95,7 +95,8 @@ impl Harness {
     }
 
     async fn step(&mut self, step: &Step) {
-        let (backend, model) = (&self.backend, &mut self.model);
+        let backend = &self.backend;
+        let model = &mut self.model;
         match step {
             Step::Register(registration) => {
                 let actual = backend.register(registration.clone()).await;
@@ -113,7 +114,8 @@ impl Harness {
                 assert_eq!(actual.map(|it| row(&it)).map_err(normalize), expected);
             }
             Step::UnregisterMatching(scope, filter, owner) => {
-                let (label, owner) = (Label::from(*scope), process(*owner));
+                let label = Label::from(*scope);
+                let owner = process(*owner);
                 let actual = backend
                     .unregister_matching(&label, &query(filter), owner)
                     .await;
@@ -189,7 +191,8 @@ impl Harness {
         let scopes: Vec<_> = self.model.scopes.clone().into_iter().collect();
         assert_eq!(self.backend.scopes(), scopes);
         for (scope, keys) in SCOPES {
-            let (label, filter) = (Label::from(scope), Filter::default());
+            let label = Label::from(scope);
+            let filter = Filter::default();
             let expected = self.model.select(&label, &filter);
             assert_eq!(
                 self.backend

@@ -50,7 +50,8 @@ impl Model {
             && let Some(held) = self.rows.iter_mut().find(|held| held.key == row.key)
         {
             if held.process != process {
-                let (key, holder) = (row.key, held.process);
+                let key = row.key;
+                let holder = held.process;
                 return Err(RegistryError::AlreadyRegistered { key, holder });
             }
             *held = row;
@@ -180,7 +181,8 @@ impl Model {
         by: Option<ProcessId>,
     ) -> Result<(), RegistryError> {
         if self.owner_only && by != Some(holder) {
-            let (key, asked_by) = (key.clone(), Caller(by));
+            let key = key.clone();
+            let asked_by = Caller(by);
             return Err(RegistryError::NotOwner {
                 key,
                 holder,

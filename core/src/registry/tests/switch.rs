@@ -121,7 +121,8 @@ fn switches_under_load_lose_and_duplicate_nothing() {
         let lives: Vec<_> = (1..5)
             .map(|number| fixture.spawn(live(fixture.clone(), number)))
             .collect();
-        let (switching, faults) = (registry.clone(), fixture.faults.clone());
+        let switching = registry.clone();
+        let faults = fixture.faults.clone();
         let switches = fixture.spawn(async move {
             for kind in [Kind::Memory, Kind::Partitioned, Kind::Faulty].repeat(4) {
                 let spec = kind.spec(faults.clone());
@@ -287,7 +288,8 @@ fn concurrent_switches_are_serialized() {
         let first = fixture.registry.backend_kind();
         let switches = [Kind::Memory, Kind::Faulty, Kind::Partitioned, Kind::Memory];
         let switches = switches.map(|kind| {
-            let (registry, spec) = (fixture.registry.clone(), fixture.spec(kind));
+            let registry = fixture.registry.clone();
+            let spec = fixture.spec(kind);
             fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
         });
         for switch in switches {

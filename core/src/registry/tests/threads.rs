@@ -90,7 +90,8 @@ impl Follower {
 /// Runs writers, short-lived watchers and switches concurrently.
 fn run_concurrently(fixture: &Fixture, switching: bool) {
     let processes: Vec<_> = (0..3).map(|_| fixture.idle_process()).collect();
-    let (registry, done) = (&fixture.registry, &AtomicBool::new(false));
+    let registry = &fixture.registry;
+    let done = &AtomicBool::new(false);
     let constant = Follower::new(registry);
     let held = thread::scope(|scope| {
         let writers: Vec<_> = (0..3)
@@ -144,7 +145,8 @@ fn switches_lose_nothing_while_threads_write() {
 fn exit_during_import_reaches_the_new_backend() {
     for_seeds(3, |fixture| async move {
         let registry = &fixture.registry;
-        let (ending, living) = (fixture.idle_process(), fixture.idle_process());
+        let ending = fixture.idle_process();
+        let living = fixture.idle_process();
         fixture.register("names", "a", ending).await;
         fixture.register("names", "b", living).await;
         let faults = Arc::new(Faults::default());

@@ -149,7 +149,8 @@ fn lagging_filter_resyncs_while_another_stays_busy() {
 #[test]
 fn tied_subscription_ends_with_its_process() {
     for_all_backends(|fixture| async move {
-        let (process, other) = (fixture.idle_process(), fixture.idle_process());
+        let process = fixture.idle_process();
+        let other = fixture.idle_process();
         let subscription = fixture.registry.watch("names", Query::all()).unwrap();
         let mut subscription = subscription.tied_to(process).unwrap();
         fixture.register("names", "a", other).await;

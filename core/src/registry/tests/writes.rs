@@ -52,7 +52,8 @@ fn clear_scope_finishes_despite_concurrent_registrations() {
     for_all_backends(|fixture| async move {
         let registry = fixture.registry.clone();
         registry.open_scope("test", Keys::Duplicate).await.unwrap();
-        let (node, own) = (fixture.node.clone(), registry.clone());
+        let node = fixture.node.clone();
+        let own = registry.clone();
         let busy = fixture.spawn(async move {
             let mut processes = Vec::new();
             loop {

@@ -48,10 +48,8 @@ mod tests {
     #[test]
     fn change_matches_if_the_old_or_new_entry_does() {
         let filter = Filter::new("s".into(), Query::all().is("tier", 1)).unwrap();
-        let (one, two) = (
-            Metadata::new().with("tier", 1),
-            Metadata::new().with("tier", 2),
-        );
+        let one = Metadata::new().with("tier", 1);
+        let two = Metadata::new().with("tier", 2);
         let updated = |before: &Metadata, now: &Metadata| RegistryChange::Updated {
             entry: entry("a/1", now.clone()),
             before: before.clone(),

@@ -140,7 +140,8 @@ impl fmt::Display for Report {
                 writeln!(f, "{}: {} But: {broken}.", case.id, case.claim)?;
             }
         }
-        let (broken, all) = (self.broken().count(), self.cases.len());
+        let broken = self.broken().count();
+        let all = self.cases.len();
         write!(f, "{} of {all} cases passed", all - broken)
     }
 }

@@ -55,7 +55,9 @@ async fn shared<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     harness.pass(WINDOW / 10).await;
     let clone = runtime.clone();
-    let (first, second, third) = (runtime.now(), clone.now(), runtime.now());
+    let first = runtime.now();
+    let second = clone.now();
+    let third = runtime.now();
     let ordered = first <= second && second <= third;
     ensure!(ordered, "{first}, on a clone {second}, then {third}");
     Ok(())
@@ -106,7 +108,8 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
         .map(|number: u64| {
             // The deadlines are unordered, and some are equal.
             let deadline = start + WINDOW * ((number * 37 % 100) as u32) / 100;
-            let (clock, sleep) = (runtime.clone(), runtime.sleep_until(deadline));
+            let clock = runtime.clone();
+            let sleep = runtime.sleep_until(deadline);
             runtime.spawn(Label::from("sleeper"), async move {
                 sleep.await;
                 assert!(clock.now() >= deadline, "a sleep ended early");

@@ -88,13 +88,15 @@ async fn prefix<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.crash_and_restart(NODES[0]).await;
     let content = storage.read(&file).await?;
     ensure!(content.starts_with(b"durable"), "the synced part is gone");
-    let (len, len_max) = (content.len(), 7 + 10 * 8);
+    let len = content.len();
+    let len_max = 7 + 10 * 8;
     ensure!(len <= len_max, "{len} bytes are left of {len_max}");
     Ok(())
 }
 
 async fn old_or_new<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (old, new) = (vec![1; 50_000], vec![2; 40_000]);
+    let old = vec![1; 50_000];
+    let new = vec![2; 40_000];
     let storage = harness.runtime(NODES[0]).await;
     let file = FileName::new("state")?;
     storage.replace(&file, &old).await?;
@@ -123,7 +125,8 @@ async fn removed_or_not<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn each_file<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let (synced, other) = (FileName::new("synced")?, FileName::new("other")?);
+    let synced = FileName::new("synced")?;
+    let other = FileName::new("other")?;
     storage.append(&synced, b"kept").await?;
     storage.append(&other, b"perhaps").await?;
     storage.sync(&synced).await?;

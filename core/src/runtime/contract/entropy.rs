@@ -27,7 +27,8 @@ fn sample(entropy: &impl Entropy, label: &str) -> Vec<u64> {
 fn ensure_distinct(streams: &[Vec<u64>]) -> Verdict {
     let all: Vec<u64> = streams.concat();
     let distinct: SortedSet<u64> = all.iter().copied().collect();
-    let (total, seen) = (all.len(), distinct.len());
+    let total = all.len();
+    let seen = distinct.len();
     ensure!(seen == total, "{total} numbers, but {seen} different ones");
     Ok(())
 }

@@ -93,7 +93,8 @@ async fn destructors_first<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     for _ in 0..10 {
         let dropped = Arc::new(AtomicBool::new(false));
-        let (mark, clock) = (Mark(dropped.clone()), runtime.clone());
+        let mark = Mark(dropped.clone());
+        let clock = runtime.clone();
         let task = runtime.spawn(label(), async move {
             forever(clock).await;
             drop(mark);
@@ -134,7 +135,8 @@ async fn dropped_handle<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn progress<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let done = Arc::new(AtomicBool::new(false));
-    let (mark, clock) = (done.clone(), runtime.clone());
+    let mark = done.clone();
+    let clock = runtime.clone();
     let task = runtime.spawn(label(), async move {
         clock.sleep(WINDOW / 20).await;
         mark.store(true, Ordering::SeqCst);
@@ -212,7 +214,8 @@ async fn crash<H: Harness>(harness: Arc<H>) -> Verdict {
     let bystander = harness.runtime(NODES[1]).await;
     let other = bystander.spawn(label(), forever(bystander.clone()));
     let ticks = Arc::new(AtomicU64::new(0));
-    let (counter, clock) = (ticks.clone(), runtime.clone());
+    let counter = ticks.clone();
+    let clock = runtime.clone();
     let task = runtime.spawn(label(), async move {
         loop {
             counter.fetch_add(1, Ordering::SeqCst);

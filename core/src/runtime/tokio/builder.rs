@@ -211,7 +211,8 @@ impl TokioBuilder {
             NetworkConfig::Local(_) => return Err(BuildError::NodeInUse { node: self.node }),
             NetworkConfig::Tcp(network) => {
                 let start = (incarnation, entropy.stream().next_u64());
-                let (ports, clock) = (ports.clone(), clock.clone());
+                let ports = ports.clone();
+                let clock = clock.clone();
                 let transport = TcpLink::start(*network, start, ports, clock, handle);
                 Transport::Tcp(transport.map_err(|error| match error {
                     LinkError::Io(source) => BuildError::Thread(source),

@@ -43,7 +43,8 @@ impl LocalNetwork {
         if nodes.get(&ports.node()).and_then(Entry::open).is_some() {
             return false;
         }
-        let (node, ports) = (ports.node(), Arc::downgrade(ports));
+        let node = ports.node();
+        let ports = Arc::downgrade(ports);
         nodes.insert(node, Entry { incarnation, ports });
         true
     }

@@ -132,8 +132,10 @@ impl Directory {
         data: &[u8],
         sync: bool,
     ) -> Result<(), StorageError> {
-        let (path, root) = (self.path(file), self.root.clone());
-        let (data, name) = (data.to_vec(), file.clone());
+        let path = self.path(file);
+        let root = self.root.clone();
+        let data = data.to_vec();
+        let name = file.clone();
         let work = move |stripe: &mut Stripe| {
             stripe.appending(&name, &path)?.write_all(&data)?;
             if sync {
@@ -145,7 +147,8 @@ impl Directory {
     }
 
     pub(super) async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
-        let (path, data) = (self.path(file), data.to_vec());
+        let path = self.path(file);
+        let data = data.to_vec();
         let name = file.clone();
         let work = move |stripe: &mut Stripe| {
             stripe.invalidate(&name);
@@ -155,13 +158,16 @@ impl Directory {
     }
 
     pub(super) async fn sync(&self, file: &FileName) -> Result<(), StorageError> {
-        let (path, root, name) = (self.path(file), self.root.clone(), file.clone());
+        let path = self.path(file);
+        let root = self.root.clone();
+        let name = file.clone();
         let work = move |stripe: &mut Stripe| stripe.sync(&name, &path, &root);
         self.on_file(StorageOperation::Sync, file, work).await
     }
 
     pub(super) async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
-        let (path, name) = (self.path(file), file.clone());
+        let path = self.path(file);
+        let name = file.clone();
         let work = move |stripe: &mut Stripe| {
             stripe.invalidate(&name);
             match fs::remove_file(path) {
@@ -177,7 +183,8 @@ impl Directory {
         for stripe in &self.stripes {
             drop(stripe.lock().await);
         }
-        let (root, wanted) = (self.root.clone(), prefix.to_owned());
+        let root = self.root.clone();
+        let wanted = prefix.to_owned();
         let work = move || {
             let mut found = Vec::new();
             for entry in fs::read_dir(root)? {
@@ -395,7 +402,9 @@ mod tests {
             assert_eq!(root.unwrap(), top.join("a/b/c"));
             synced
         };
-        let (above, a, b) = (top.parent().unwrap(), top.join("a"), top.join("a/b"));
+        let above = top.parent().unwrap();
+        let a = top.join("a");
+        let b = top.join("a/b");
         assert_eq!(synced(), [above, &top, &a, &b]);
         assert_eq!(synced(), [b]);
     }
@@ -406,7 +415,8 @@ mod tests {
         let Ok(directory) = Directory::open(root.path(), 1, Handle::current()) else {
             panic!("cannot open {}", root.path().display());
         };
-        let (log, data) = (FileName::new("log").unwrap(), vec![1; 1 << 23]);
+        let log = FileName::new("log").unwrap();
+        let data = vec![1; 1 << 23];
         drop(directory.replace(&log, &data).now_or_never());
         assert_eq!(directory.list("").await.unwrap(), [log]);
     }

@@ -66,7 +66,8 @@ pub(super) fn write(
 /// Converts OpenMetrics to the Prometheus format, in which `HELP` and `TYPE` lines have the
 /// suffix of their samples and there is no type `info`.
 fn to_prometheus(open_metrics: &str) -> Result<String, fmt::Error> {
-    let (mut text, mut help) = (String::new(), "");
+    let mut text = String::new();
+    let mut help = "";
     for line in open_metrics.lines() {
         let comment = |prefix| line.strip_prefix(prefix)?.split_once(' ');
         if let Some((_, description)) = comment("# HELP ") {

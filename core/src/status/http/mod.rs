@@ -69,7 +69,9 @@ pub(crate) fn child_spec(sources: Arc<Sources>, address: Label) -> (ChildSpec, H
     let known = bound.clone();
     sources.node.reporter().count_events();
     let body = move |context: Context| {
-        let (sources, address, bound) = (sources.clone(), address.clone(), bound.clone());
+        let sources = sources.clone();
+        let address = address.clone();
+        let bound = bound.clone();
         serve(context, sources, address, bound)
     };
     // A system process, so that busy application threads do not delay it.

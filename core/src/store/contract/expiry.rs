@@ -56,7 +56,8 @@ async fn wait_for_deletion<H: Harness>(
 }
 
 async fn expires_on_time<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let started = clock.now();
     let granted = store.grant(harness.ttl()).await?;
     let responded_at = clock.now();
@@ -81,7 +82,8 @@ async fn expires_on_time<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn renewal_extends<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let granted = store.grant(harness.ttl()).await?;
     put_leased(&store, "a", granted.lease).await?;
     let mut renewed = clock.now();
@@ -117,7 +119,8 @@ async fn granted_ttl<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn revoked_while_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
     let revoked = async {
@@ -137,7 +140,8 @@ async fn revoked_while_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn idle_holder<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
@@ -188,7 +192,8 @@ async fn leader_change<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn renewal_races_expiry<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let granted = store.grant(harness.ttl()).await?;
     put_leased(&store, "a", granted.lease).await?;
     harness
@@ -230,7 +235,8 @@ async fn renewal_races_expiry<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn closed<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl() * 50).await?;
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
@@ -249,7 +255,8 @@ async fn closed<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn orphaned<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (store, clock) = (harness.store().await, harness.clock());
+    let store = harness.store().await;
+    let clock = harness.clock();
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
@@ -310,7 +317,8 @@ async fn resumed<H: Harness>(harness: Arc<H>) -> Verdict {
                 expected.next();
             }
             Ok(Err(WatchError::Unavailable(_))) => {
-                let (store, position) = (harness.store().await, watch.position());
+                let store = harness.store().await;
+                let position = watch.position();
                 watch = store.watch_from(KeyRange::all(), position).await?;
             }
             Ok(Err(error)) => return Err(error.into()),

@@ -107,7 +107,8 @@ async fn prefix<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
-    let (key_max, value_max) = (store.limits().key_len_max, store.limits().value_len_max);
+    let key_max = store.limits().key_len_max;
+    let value_max = store.limits().value_len_max;
     let rejected = store.put("", "1").await;
     same("an empty key", rejected, Err(Invalid::EmptyKey.into()))?;
     let rejected = store.get(vec![b'k'; key_max + 1]).await;

@@ -108,7 +108,8 @@ async fn unknown<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn detached<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let ttl = harness.ttl() * 50;
-    let (first, second) = (store.grant(ttl).await?.lease, store.grant(ttl).await?.lease);
+    let first = store.grant(ttl).await?.lease;
+    let second = store.grant(ttl).await?.lease;
     for key in ["moved", "freed", "anew", "kept"] {
         put_leased(&store, key, first).await?;
     }
@@ -137,7 +138,8 @@ async fn info<H: Harness>(harness: Arc<H>) -> Verdict {
     let info = store.lease(granted.lease).await?;
     same("the time to live", info.ttl, granted.ttl)?;
     same("the keys", info.keys, vec!["a".into(), "b".into()])?;
-    let (left, ttl) = (info.remaining, granted.ttl);
+    let left = info.remaining;
+    let ttl = granted.ttl;
     ensure(
         left <= ttl && left > ttl / 2,
         format_args!("{left:?} is left of {ttl:?}"),
@@ -162,7 +164,8 @@ async fn list<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn untouched<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let ttl = harness.ttl() * 50;
-    let (first, second) = (store.grant(ttl).await?.lease, store.grant(ttl).await?.lease);
+    let first = store.grant(ttl).await?.lease;
+    let second = store.grant(ttl).await?.lease;
     put_leased(&store, "a", first).await?;
     put_leased(&store, "a/b", second).await?;
     store.revoke(first).await?;

@@ -38,7 +38,8 @@ async fn branches<H: Harness>(harness: Arc<H>) -> Verdict {
     let second = store.transact(create()).await?;
     same("the second time", second.succeeded, false)?;
     same("steps", second.done.len(), 2)?;
-    let (a, b) = (store.get("a").await?, store.get("b").await?);
+    let a = store.get("a").await?;
+    let b = store.get("b").await?;
     same("a", text(a.as_ref()), Some("created".into()))?;
     same("b", text(b.as_ref()), Some("found".into()))
 }
@@ -220,10 +221,8 @@ async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     same("too many steps", response, Err(too_long.into()))?;
     let response = store.transact(Transaction::of(puts(len_max))).await?;
     same("as many as allowed", response.done.len(), len_max)?;
-    let (value, bytes) = (
-        store.limits().value_len_max,
-        store.limits().transaction_bytes_max,
-    );
+    let value = store.limits().value_len_max;
+    let bytes = store.limits().transaction_bytes_max;
     let large =
         (0..=bytes / value).map(|number| Operation::put(format!("l{number}"), vec![0; value]));
     let response = store.transact(Transaction::of(large)).await;
@@ -238,10 +237,8 @@ async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn largest<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
-    let (value, bytes) = (
-        store.limits().value_len_max,
-        store.limits().transaction_bytes_max,
-    );
+    let value = store.limits().value_len_max;
+    let bytes = store.limits().transaction_bytes_max;
     let put = |number: usize| Operation::put(format!("l{number:02}"), vec![0; value]);
     let count = bytes / (value + 3);
     for _ in 0..2 {

@@ -69,9 +69,13 @@ impl EtcdWatch {
     /// Reconnects after a delay, with `deadline` as the deadline. The delay is at most half
     /// of the remaining time.
     fn reconnect(&mut self, deadline: Timestamp) {
-        let (clock, wire) = (self.clock.clone(), self.wire.clone());
-        let (endpoints, range) = (self.endpoints.clone(), self.range.clone());
-        let (next, attempt, pause) = (self.next, self.options.attempt, self.options.pause);
+        let clock = self.clock.clone();
+        let wire = self.wire.clone();
+        let endpoints = self.endpoints.clone();
+        let range = self.range.clone();
+        let next = self.next;
+        let attempt = self.options.attempt;
+        let pause = self.options.pause;
         let connecting = async move {
             let remaining = deadline.since(clock.now());
             clock.sleep(pause.min(remaining / 2)).await;

@@ -306,7 +306,8 @@ impl Machine {
     }
 
     fn compact(&mut self, requested: Revision) -> Result<Response, Refusal> {
-        let (compacted, current) = (self.compacted(), self.revision());
+        let compacted = self.compacted();
+        let current = self.revision();
         if requested <= compacted {
             return Err(Refusal::Compacted {
                 requested,

@@ -92,7 +92,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         &'a self,
         (start, end): (Bound<&K>, Bound<&K>),
     ) -> impl Iterator<Item = &'a (K, V)> + use<'a, K, V> {
-        let (start, end) = (self.start(start), self.end(end));
+        let start = self.start(start);
+        let end = self.end(end);
         let pages = self.pages[start.0..].iter().zip(start.0..=end.0);
         pages.flat_map(move |(entries, page)| {
             let from = if page == start.0 { start.1 } else { 0 };
@@ -241,7 +242,8 @@ mod tests {
 
     #[test]
     fn map_and_its_earlier_clones_match_a_btree_map() {
-        let (mut map, mut model) = (PagedMap::new(), BTreeMap::new());
+        let mut map = PagedMap::new();
+        let mut model = BTreeMap::new();
         let mut clones = Vec::new();
         for step in 0..9_000_u64 {
             let random = xxh3_64(&step.to_le_bytes()) % 1_000;

@@ -183,7 +183,8 @@ mod tests {
 
     fn machine() -> Machine {
         let mut machine = Machine::new(Limits::default().history_len_max(5));
-        let (lease, ttl) = (LeaseId(1), Duration::from_secs(9));
+        let lease = LeaseId(1);
+        let ttl = Duration::from_secs(9);
         machine.apply(Command::OpenSession.into());
         machine.apply(Command::Grant { lease: None, ttl }.into());
         let operations = [
@@ -214,8 +215,8 @@ mod tests {
     }
 
     fn copy(machine: &Machine, piece_len: usize, similar: Option<&Machine>) -> Machine {
-        let (mut pieces, mut assembler) =
-            (Pieces::new(machine.clone(), piece_len), Assembler::new());
+        let mut pieces = Pieces::new(machine.clone(), piece_len);
+        let mut assembler = Assembler::new();
         loop {
             let (piece, last) = pieces.next_piece();
             assembler.add(&piece, similar).unwrap();

@@ -133,7 +133,8 @@ proptest! {
         history_len_max in 1..6_usize,
     ) {
         let limits = Limits::default().history_len_max(history_len_max);
-        let (mut bounded, mut full) = (Machine::new(limits), Machine::new(Limits::default()));
+        let mut bounded = Machine::new(limits);
+        let mut full = Machine::new(Limits::default());
         let all = KeyRange::all();
         for command in commands {
             if matches!(command, Command::Compact(_)) {

@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn checkpoint_from_another_term_or_an_earlier_grant_is_ignored() {
-        let (lease, ttl) = (LeaseId(7), Duration::from_secs(9));
+        let lease = LeaseId(7);
+        let ttl = Duration::from_secs(9);
         let mut machine = Machine::new(Limits::default());
         let grant = Command::Grant {
             lease: Some(lease),

@@ -81,7 +81,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Machine, SnapshotError> {
         return Err(SnapshotError::Version { found });
     }
     let (expected, checksum) = numbers.split_at(8);
-    let (expected, checksum) = (number(expected), number(checksum));
+    let expected = number(expected);
+    let checksum = number(checksum);
     let len = state.len();
     if len as u64 != expected {
         return Err(SnapshotError::Length { len, expected });

@@ -20,7 +20,8 @@ fn delete(key: &str) -> Command {
 }
 
 fn grant(lease: LeaseId) -> Proposal {
-    let (lease, ttl) = (Some(lease), Duration::from_secs(1));
+    let lease = Some(lease);
+    let ttl = Duration::from_secs(1);
     Command::Grant { lease, ttl }.into()
 }
 
@@ -191,7 +192,8 @@ fn compaction_removes_deleted_keys_completely() {
     let mut fresh = Machine::new(Limits::default());
     fresh.apply(put("d", "x").into());
     // Revisions differ by at most a few bytes; histories of three keys would not.
-    let (compacted, fresh) = (machine.snapshot().len(), fresh.snapshot().len());
+    let compacted = machine.snapshot().len();
+    let fresh = fresh.snapshot().len();
     assert!(compacted <= fresh + 8, "{compacted} and {fresh} bytes");
 }
 

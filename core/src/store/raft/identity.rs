@@ -295,9 +295,11 @@ mod tests {
     #[test]
     fn provisional_id_yields_to_the_final_one() {
         use Affiliation::{Bootstrapping, Member, Upgrading};
-        let (ours, theirs) = (Bootstrapping(A), Bootstrapping(B));
+        let ours = Bootstrapping(A);
+        let theirs = Bootstrapping(B);
         assert_eq!(ours.relation(theirs), Relation::Unsettled(theirs));
-        let (ours, theirs) = (Upgrading(A), Upgrading(B));
+        let ours = Upgrading(A);
+        let theirs = Upgrading(B);
         assert_eq!(ours.relation(theirs), Relation::Unsettled(theirs));
         assert_eq!(
             Bootstrapping(A).relation(Member(B)),
@@ -319,7 +321,8 @@ mod tests {
     fn data_without_an_id_gets_a_durable_one() {
         run(0, async |node| {
             let node = node.erased();
-            let (first, mut entropy) = (identity(node.runtime(), 8), node.runtime().stream("id"));
+            let first = identity(node.runtime(), 8);
+            let mut entropy = node.runtime().stream("id");
             first.open(None, true, &mut entropy).await.unwrap();
             assert!(matches!(first.get(), Affiliation::Upgrading(_)));
             assert_eq!(first.read().await, Ok(Some(first.get())));
@@ -330,7 +333,8 @@ mod tests {
     fn damaged_or_newer_file_is_rejected_with_its_name() {
         run(0, async |node| {
             let node = node.erased();
-            let (runtime, stored) = (node.runtime(), identity(node.runtime(), 7));
+            let runtime = node.runtime();
+            let stored = identity(node.runtime(), 7);
             stored.set(Affiliation::Member(A)).await.unwrap();
             let whole = runtime.read(&stored.file).await.unwrap();
             let file = stored.file.clone();

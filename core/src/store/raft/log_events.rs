@@ -70,7 +70,8 @@ impl LogEvents {
             return;
         };
         if last.replace((term, leader)) != Some((term, leader)) {
-            let (node, leader) = (&self.node, NodeId(leader));
+            let node = &self.node;
+            let leader = NodeId(leader);
             let reporter = node.reporter();
             reporter.follows(node.runtime(), &self.store, leader, term);
         }

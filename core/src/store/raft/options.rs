@@ -149,10 +149,8 @@ impl RaftOptions {
     /// Returns [`SpawnError::InvalidOption`] with the name of the first invalid option.
     pub fn check(&self) -> Result<(), SpawnError> {
         let snapshot = FileName::new(format!("{}/snapshot-{:020}", self.files, 0));
-        let (heartbeat, election) = (
-            self.heartbeat.min(DURATION_MAX),
-            self.election.min(DURATION_MAX),
-        );
+        let heartbeat = self.heartbeat.min(DURATION_MAX);
+        let election = self.election.min(DURATION_MAX);
         let rules = [
             (
                 self.port.0 < u16::MAX,

@@ -115,7 +115,8 @@ mod tests {
         let mut task = Context::from_waker(Waker::noop());
         let semaphore = Semaphore::default();
         semaphore.set_capacity(10);
-        let (old, young) = (semaphore.ticket(), semaphore.ticket());
+        let old = semaphore.ticket();
+        let young = semaphore.ticket();
         let held = semaphore.try_acquire(8).unwrap();
         assert!(semaphore.try_acquire(3).is_none());
         let mut large = Box::pin(semaphore.acquire_with(old, 50));

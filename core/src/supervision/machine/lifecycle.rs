@@ -309,7 +309,8 @@ impl<F: Clone> ChildLifecycle<F> {
                 self.begin_stop(key, ShutdownPolicy::Brutal, cause, now, fx);
             }
             Some(State::Stopping { process, cause, .. }) => {
-                let (process, cause) = (*process, *cause);
+                let process = *process;
+                let cause = *cause;
                 let step = StopStep::kill(self.supervisor, self.label(key), process);
                 fx.push(Effect::Stop(step));
                 let killed = true;

@@ -331,7 +331,8 @@ impl<F: Clone> StaticMachine<F> {
         else {
             return;
         };
-        let (policy, label) = (child.policy.clone(), child.label.clone());
+        let policy = child.policy.clone();
+        let label = child.label.clone();
         let failure = ChildFailed::Ended {
             child: label.clone(),
             process,
@@ -572,7 +573,8 @@ impl<F: Clone> StaticMachine<F> {
                 let Some(child) = self.lifecycle.children.get(key) else {
                     return;
                 };
-                let (policy, label) = (child.policy.clone(), child.label.clone());
+                let policy = child.policy.clone();
+                let label = child.label.clone();
                 self.handle_final_exit(&policy, &label, child.last(), reason, fx);
             }
             RestartDecision::SupervisorLimitExceeded => {

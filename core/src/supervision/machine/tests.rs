@@ -138,7 +138,8 @@ fn failed_spawn_is_retried_on_the_next_tick() {
 fn due_restart_does_not_wake_a_busy_supervisor() {
     let mut machine = static_machine(9, &[("a", false), ("b", true)]);
     assert_eq!(machine.feed(Input::Begin), ["spawn a"]);
-    let (a, b) = (ChildKey(0), ChildKey(1));
+    let a = ChildKey(0);
+    let b = ChildKey(1);
     let spawned = Input::Spawned(a, Ok(process(2)));
     assert_eq!(machine.feed(spawned), ["spawn b"]);
     assert_eq!(machine.feed(Input::Spawned(b, Ok(process(3)))), NOTHING);
@@ -160,7 +161,8 @@ fn due_restart_does_not_wake_a_busy_supervisor() {
 #[test]
 fn child_spawned_after_the_pool_exceeds_its_limit_is_stopped() {
     let mut dynamic = dynamic_machine(4, 2);
-    let (first, second) = (ChildKey(0), ChildKey(1));
+    let first = ChildKey(0);
+    let second = ChildKey(1);
     for (key, process) in [(first, process(10)), (second, process(11))] {
         dynamic.feed(Input::Exited(process, ExitReason::Killed));
         dynamic.feed(Input::Spawned(key, Err(SPAWN_ERROR)));

@@ -69,7 +69,8 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
         let on_exit = exit_callback(value.clone(), sender);
         let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
             Box::pin(async move {
-                let (node, process) = (context.node().clone(), context.id());
+                let node = context.node().clone();
+                let process = context.id();
                 let output = work(context.cast()).await;
                 let returned = FailureEvidence::ValueReturned(process);
                 node.runtime().attest_failure(returned);
@@ -256,7 +257,8 @@ impl<R: Runtime, T> Task<R, T> {
 
     /// Creates the failure for a task that timed out.
     pub(super) fn timed_out(&self, limit: Duration) -> Failure<TaskError> {
-        let (name, process) = (self.name.clone(), self.process);
+        let name = self.name.clone();
+        let process = self.process;
         let error = TaskError::TimedOut {
             name,
             process,
@@ -280,7 +282,8 @@ impl<R: Runtime, T> Task<R, T> {
     }
 
     fn exited(&self, reason: ExitReason) -> TaskError {
-        let (name, process) = (self.name.clone(), self.process);
+        let name = self.name.clone();
+        let process = self.process;
         let error = TaskError::Exited {
             name,
             process,
@@ -290,7 +293,8 @@ impl<R: Runtime, T> Task<R, T> {
     }
 
     fn supervisor_ended(&self) -> TaskError {
-        let (name, process) = (self.name.clone(), self.process);
+        let name = self.name.clone();
+        let process = self.process;
         let error = TaskError::SupervisorEnded { name, process };
         self.shared.failure(self.caller, error).into_error()
     }

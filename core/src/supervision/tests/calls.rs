@@ -11,7 +11,8 @@ use crate::sync::join;
 #[test]
 fn cancelled_start_in_a_group_restart_still_starts_siblings() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let spec = SupervisorSpec::new(Strategy::OneForAll)
             .intensity(1000, seconds(1))
             .child(starts.child("a", &control))
@@ -92,7 +93,8 @@ fn running_child_can_call_its_supervisor() {
 #[test]
 fn due_restarts_are_interleaved_with_calls() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let wait = constant_backoff(millis(500));
         let spec = one_for_one().child(control.worker("a").backoff(wait));
         let supervisor = start(&node, spec).await;
@@ -100,7 +102,8 @@ fn due_restarts_are_interleaved_with_calls() {
         sleep(&node, millis(1)).await;
         let slow = |id| {
             starts.plan(id, &[Start::Ready(seconds(1))]);
-            let (supervisor, child) = (supervisor.clone(), starts.child(id, &control));
+            let supervisor = supervisor.clone();
+            let child = starts.child(id, &control);
             async move { supervisor.start_child(child).await.unwrap() }
         };
         let calls = join(slow("b"), join(slow("c"), slow("d")));

@@ -161,7 +161,8 @@ fn dependent_of_two_starts_once_both_have_restarted() {
 #[test]
 fn failed_start_with_backoff_delays_only_its_dependents() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
             .backoff(slow())
@@ -214,7 +215,8 @@ fn restart_group_starts_a_stopped_child() {
 #[test]
 fn failed_restart_group_returns_an_error_and_retries() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let spec = SupervisorSpec::new(Strategy::RestForOne)
             .backoff(slow())
             .child(starts.child("b", &control))
@@ -222,7 +224,8 @@ fn failed_restart_group_returns_an_error_and_retries() {
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
         starts.plan("b", &[Start::Fail]);
-        let (child, reason) = ("b".into(), ExitReason::failed("no start"));
+        let child = "b".into();
+        let reason = ExitReason::failed("no start");
         assert_eq!(
             supervisor.restart_group("b").await,
             Err(RestartGroupError::Failed { child, reason })

@@ -38,7 +38,8 @@ where
 {
     let parent = parent.clone();
     ChildSpec::worker("caller", move |context: Context<Rt>| {
-        let (parent, work) = (parent.clone(), work.clone());
+        let parent = parent.clone();
+        let work = work.clone();
         async move {
             if let Some(parent) = parent.get() {
                 let started_at = context.runtime().now();
@@ -131,11 +132,15 @@ fn changes_requested_during_stop_fail_immediately() {
 #[test]
 fn queued_call_fails_once_its_caller_must_stop() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        let (parent, results) = (Parent::default(), Results::default());
-        let (slot, writer) = (parent.clone(), results.clone());
+        let control = ChildControl::default();
+        let starts = Starts::default();
+        let parent = Parent::default();
+        let results = Results::default();
+        let slot = parent.clone();
+        let writer = results.clone();
         let caller = ChildSpec::worker("caller", move |context: Context<Rt>| {
-            let (parent, writer) = (slot.clone(), writer.clone());
+            let parent = slot.clone();
+            let writer = writer.clone();
             async move {
                 context.runtime().sleep(seconds(3)).await;
                 let result = parent.get().unwrap().start_child(idle("new")).await;
@@ -199,8 +204,10 @@ fn child_that_stops_or_restarts_itself_gets_an_error_and_is_stopped() {
 #[test]
 fn only_descendants_that_the_supervisor_awaits_are_rejected() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        let (parent, results) = (Parent::default(), Results::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
+        let parent = Parent::default();
+        let results = Results::default();
         let caller = runs_during_restart(&parent, |parent| async move {
             let rejected = parent.start_child(idle("new")).await.map(drop);
             assert_eq!(
@@ -208,10 +215,12 @@ fn only_descendants_that_the_supervisor_awaits_are_rejected() {
                 Err(StartChildError::Call(CallError::WouldDeadlock))
             );
         });
-        let (slot, writer) = (parent.clone(), results.clone());
+        let slot = parent.clone();
+        let writer = results.clone();
         // Its supervisor is not waiting for this child, so its call may block.
         let free = ChildSpec::worker("free", move |_context: Context<Rt>| {
-            let (parent, writer) = (slot.clone(), writer.clone());
+            let parent = slot.clone();
+            let writer = writer.clone();
             async move {
                 if let Some(parent) = parent.get() {
                     let result = parent.start_child(idle("free's")).await;
@@ -264,10 +273,13 @@ async fn pool(node: &Node<Rt>) -> DynamicSupervisorRef<Rt> {
 #[test]
 fn stopping_dynamic_supervisor_rejects_terminate_from_its_child() {
     for_all_seeds(|node| async move {
-        let (pool, results) = (pool(&node).await, Results::default());
-        let (parent, writer) = (pool.clone(), results.clone());
+        let pool = pool(&node).await;
+        let results = Results::default();
+        let parent = pool.clone();
+        let writer = results.clone();
         let child = runs_during_stop("self", move |context| {
-            let (parent, writer) = (parent.clone(), writer.clone());
+            let parent = parent.clone();
+            let writer = writer.clone();
             async move {
                 let result = parent.terminate_child(context.id()).await;
                 writer.lock().unwrap().push(result);

@@ -43,7 +43,8 @@ fn restart_policy_restarts_or_removes_the_child() {
 #[test]
 fn max_children_counts_starting_and_restarting_children() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let never = constant_backoff(seconds(100));
         let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
@@ -67,7 +68,8 @@ fn max_children_counts_starting_and_restarting_children() {
 #[test]
 fn slow_start_does_not_block_other_starts() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let pool = pool(&node, lenient()).await;
         starts.plan("a", &[Start::Ready(seconds(5))]);
         let started_at = node.runtime().now();

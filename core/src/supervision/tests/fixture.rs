@@ -74,9 +74,11 @@ struct PlannedExits {
 impl ChildControl {
     /// Returns a child that exits when `exit` is called for it.
     pub(super) fn worker(&self, id: &str) -> ChildSpec<Rt> {
-        let (control, name) = (self.clone(), id.to_owned());
+        let control = self.clone();
+        let name = id.to_owned();
         ChildSpec::worker(id, move |_context: Context<Rt>| {
-            let (control, name) = (control.clone(), name.clone());
+            let control = control.clone();
+            let name = name.clone();
             async move { control.run_until_exit(&name).await }
         })
     }
@@ -136,9 +138,13 @@ impl Starts {
     /// Returns a child that starts as scripted, within a minute, and exits when
     /// [`exit`](ChildControl::exit) is called for it.
     pub(super) fn child(&self, id: &str, control: &ChildControl) -> ChildSpec<Rt> {
-        let (starts, control, name) = (self.clone(), control.clone(), id.to_owned());
+        let starts = self.clone();
+        let control = control.clone();
+        let name = id.to_owned();
         ChildSpec::worker(id, move |context: Context<Rt>| {
-            let (starts, control, name) = (starts.clone(), control.clone(), name.clone());
+            let starts = starts.clone();
+            let control = control.clone();
+            let name = name.clone();
             async move {
                 match starts.next(&name) {
                     Start::Ready(after) => context.runtime().sleep(after).await,

@@ -147,7 +147,8 @@ fn child_over_its_own_limit_is_abandoned_alone() {
 #[test]
 fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let own = RestartLimit {
             intensity: 0,
             period: seconds(60),
@@ -202,7 +203,8 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
 fn maximum_durations_do_not_overflow() {
     const ENDLESS: std::time::Duration = std::time::Duration::MAX;
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let wait = Backoff {
             base: ENDLESS,
             factor: 2.0,
@@ -237,7 +239,8 @@ fn maximum_durations_do_not_overflow() {
 fn concurrently_failed_children_all_restart() {
     for strategy in OTP_STRATEGIES {
         for_all_seeds(|node| async move {
-            let (control, starts) = (ChildControl::default(), Starts::default());
+            let control = ChildControl::default();
+            let starts = Starts::default();
             let spec = spec(strategy)
                 .child(starts.child("a", &control))
                 .child(control.worker("b"))

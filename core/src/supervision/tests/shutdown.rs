@@ -41,7 +41,8 @@ fn stop_succeeds_while_children_crash() {
 #[test]
 fn stop_interrupts_a_hung_restart() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let spec = one_for_one()
             .child(idle("a"))
             .child(starts.child("b", &control));

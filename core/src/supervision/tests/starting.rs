@@ -16,7 +16,8 @@ fn empty() -> SupervisorSpec<Rt> {
 #[test]
 fn supervisor_start_waits_for_each_child_in_order() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         starts.plan("a", &[Start::Ready(seconds(3))]);
         let inner = empty().child(idle("deep"));
         let spec = empty()
@@ -35,7 +36,8 @@ fn supervisor_start_waits_for_each_child_in_order() {
 #[test]
 fn unacknowledged_start_is_killed_and_fails() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         starts.plan("a", &[Start::Hang]);
         let spec = empty().child(starts.child("a", &control).acknowledged(seconds(2)));
         let mut cursor = EventCursor::of(&node);
@@ -51,7 +53,8 @@ fn unacknowledged_start_is_killed_and_fails() {
 #[test]
 fn nested_start_failure_fails_the_parent() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         starts.plan("deep", &[Start::Fail]);
         let inner = empty().child(starts.child("deep", &control));
         let spec = empty().child(ChildSpec::supervisor("inner", inner));
@@ -102,7 +105,8 @@ fn nested_init_runs_at_each_start() {
 #[test]
 fn exit_request_during_start_fails_the_start() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         starts.plan("a", &[Start::Hang]);
         let spec = empty().child(starts.child("a", &control));
         let (started, stopped) = {
@@ -135,7 +139,8 @@ fn invalid_dynamic_spec_is_rejected() {
 #[test]
 fn crash_and_failed_restart_are_warnings() {
     for_all_seeds(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
+        let control = ChildControl::default();
+        let starts = Starts::default();
         let spec = empty()
             .intensity(5, seconds(5))
             .child(starts.child("a", &control));

@@ -46,7 +46,8 @@ pub(crate) struct Engine(String);
 impl Engine {
     /// Returns a store backed by the server. It needs no local process.
     pub(super) fn store(self, bench: &Bench) -> (ChildSpec, Store) {
-        let (clock, cluster) = (bench.node().runtime().clone(), EtcdCluster::new([self.0]));
+        let clock = bench.node().runtime().clone();
+        let cluster = EtcdCluster::new([self.0]);
         let store = EtcdStore::connect(clock, cluster, EtcdOptions::default());
         let nothing = ChildSpec::worker("store", |_| std::future::pending::<()>());
         (nothing, store)
@@ -60,7 +61,8 @@ where
 {
     run(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
-        let (server, node) = (Server::start(), Node::new(AnyRuntime::new(runtime)));
+        let server = Server::start();
+        let node = Node::new(AnyRuntime::new(runtime));
         case(Bench(node.clone()), Engine(server.address())).await;
         assert!(node.stop(STOP_LIMIT).await, "killed");
     });

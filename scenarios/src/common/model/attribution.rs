@@ -143,7 +143,8 @@ mod tests {
             let Outcome::Violated(violation) = &report.outcome else {
                 panic!("{:?}", report.outcome);
             };
-            let (detail, events) = (&violation.detail, report.tail.join("\n"));
+            let detail = &violation.detail;
+            let events = report.tail.join("\n");
             let headline = "in operation 2 (lock) on lock \"second\", session 1, since record ";
             assert!(detail.starts_with(headline), "{detail}");
             assert!(detail.contains(observed), "{detail}");

@@ -129,7 +129,8 @@ impl Membership {
         let view = self.views.entry(observer).or_default();
         match event {
             MembershipEvent::MemberUp { member } => {
-                let (node, incarnation) = (member.node, member.incarnation);
+                let node = member.node;
+                let incarnation = member.incarnation;
                 if self.started.get(&node) < Some(&incarnation) {
                     let detail = format!("{observer}: {member} was never started");
                     findings.violated("no_member_is_invented", detail);

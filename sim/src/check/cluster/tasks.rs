@@ -79,7 +79,8 @@ impl Checker for RemoteTasks {
     checker_metadata!(name: "remote_tasks", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (clocks, now) = (&self.clocks, record.time);
+        let clocks = &self.clocks;
+        let now = record.time;
         self.running.retain(|process, task| {
             let Some(since) = task.abandoned else {
                 return true;
@@ -88,7 +89,8 @@ impl Checker for RemoteTasks {
             let bound = Duration::from_nanos(caller_delay).max(BOUND);
             let is_late = now > clocks.latest(process.node, since, now, bound);
             if is_late {
-                let (caller, after) = (task.caller, Duration::from_nanos(now - since));
+                let caller = task.caller;
+                let after = Duration::from_nanos(now - since);
                 let detail = format!("{process} runs {after:?} after {caller} stopped waiting");
                 findings.violated_by("no_remote_orphan", detail, [Subject::Process(*process)]);
             }

@@ -57,7 +57,8 @@ impl Barriers {
         } = hold;
         let subject = format!("{session} on {node} holds {name} in generation {generation}");
         if let Some(other) = state.held {
-            let (session, generation) = (other.session, other.generation);
+            let session = other.session;
+            let generation = other.generation;
             let detail = format!("{subject}, and so does {session} in generation {generation}");
             findings.violated("one_holds_a_barrier", detail);
         }
@@ -82,7 +83,8 @@ impl Barriers {
                 session,
                 generation,
             } => {
-                let (session, generation) = (*session, *generation);
+                let session = *session;
+                let generation = *generation;
                 let hold = Hold {
                     node,
                     session,

@@ -115,7 +115,8 @@ impl CounterFacts {
         let name = call.key.clone().unwrap_or_else(|| Label::from(""));
         let last = self.last.get(&(node, name));
         if !is_consistent(last, &call, &entry) {
-            let (op, argument) = (call.op.as_deref().unwrap_or(""), &call.value);
+            let op = call.op.as_deref().unwrap_or("");
+            let argument = &call.value;
             let detail = format!(
                 "{op} {argument} returned {}, but the last event is {last:?}",
                 entry.value

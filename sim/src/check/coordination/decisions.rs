@@ -115,7 +115,8 @@ impl Decisions {
             Some(0) => findings.violated("what_came_to_nothing_is_not_decided", subject.as_str()),
             Some(_) => {}
         }
-        let (value, known) = (value.clone(), self.indices.insert(index, name.clone()));
+        let value = value.clone();
+        let known = self.indices.insert(index, name.clone());
         instance.decision = Some(Decision { value, index, node });
         if let Some(other) = known {
             findings.violated(

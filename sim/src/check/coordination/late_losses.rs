@@ -76,7 +76,8 @@ impl<K: Ord + Clone> LateLosses<K> {
         if let Some(Input::NodeReset(node)) = Input::of(record) {
             self.expected.retain(|_, expected| expected.node != node);
         }
-        let (clocks, now) = (&self.clocks, record.time);
+        let clocks = &self.clocks;
+        let now = record.time;
         let is_late = |expected: &Expected| {
             now > clocks.latest(expected.node, expected.since, now, Duration::ZERO)
         };

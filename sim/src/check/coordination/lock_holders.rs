@@ -113,7 +113,9 @@ impl LockHolders {
         hold: Hold,
         findings: &mut Findings,
     ) {
-        let (kind, session, node) = (hold.kind, hold.session, hold.node);
+        let kind = hold.kind;
+        let session = hold.session;
+        let node = hold.node;
         let exclusive = matches!(kind, LockKind::Mutex | LockKind::Write);
         let lock = self.locks.entry((family(kind), name.clone())).or_default();
         let late = &mut self.late;
@@ -173,7 +175,8 @@ impl LockHolders {
                 token,
                 ..
             } => {
-                let (kind, session) = (*kind, *session);
+                let kind = *kind;
+                let session = *session;
                 let hold = Hold {
                     node,
                     session,

@@ -115,7 +115,8 @@ impl<C: Checker> PerNamespace<C> {
     }
 
     fn coordination(&mut self, record: &Record, event: &CoordinationEvent) {
-        let (namespace, new) = (self.next.take(), self.new);
+        let namespace = self.next.take();
+        let new = self.new;
         let is_identified = is_identified(namespace.as_ref());
         let instance = self.instances.entry(namespace);
         let instance = instance.or_insert_with(|| Instance::new(new()));

@@ -70,7 +70,8 @@ impl Observers {
         if let Some(before) = before {
             let later = revision > before.revision && (term.is_none() || term >= before.term);
             if !later {
-                let (seen, at) = (leader(before.term), before.revision);
+                let seen = leader(before.term);
+                let at = before.revision;
                 let detail = format!("{subject}, after it saw {seen} and was at {at}");
                 findings.violated("an_observer_never_goes_back", detail);
             }

@@ -149,7 +149,8 @@ impl ClockTolerance {
         if slowest == 1.0 && fastest == 1.0 && self.delay.is_zero() {
             return (world, world);
         }
-        let (shortest, longest) = (world.saturating_sub(self.delay), world + self.delay);
+        let shortest = world.saturating_sub(self.delay);
+        let longest = world + self.delay;
         let min = scaled(shortest, slowest).saturating_sub(ROUNDING);
         let max = scaled(longest, fastest).saturating_add(ROUNDING);
         (Duration::from_nanos(min), Duration::from_nanos(max))
@@ -163,7 +164,9 @@ impl ClockTolerance {
 
     /// Returns the slowdown factor and the lowest and highest clock rates.
     fn rates(&self, node: NodeId, from: u64, to: u64) -> (f64, f64, f64) {
-        let (mut slow, mut slower, mut faster) = (1.0, 0.0, 0.0);
+        let mut slow = 1.0;
+        let mut slower = 0.0;
+        let mut faster = 0.0;
         let active = self.faults.iter();
         for fault in active.filter(|fault| fault.affects(node, from, to)) {
             slow *= fault.slow;

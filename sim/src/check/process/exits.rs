@@ -87,7 +87,8 @@ impl Exits {
                     findings.violated("a_process_starts_once", detail);
                 }
                 state.last = state.last.max(process.local);
-                let (parent, path) = (parent.map(|parent| parent.local), path.clone());
+                let parent = parent.map(|parent| parent.local);
+                let path = path.clone();
                 state
                     .alive
                     .insert(process.local, LiveProcess { parent, path });

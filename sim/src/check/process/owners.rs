@@ -48,7 +48,8 @@ impl Owners {
         if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) =
             &record.event
         {
-            let (path, abandoned) = (path.clone(), None);
+            let path = path.clone();
+            let abandoned = None;
             self.running.insert(*process, Running { path, abandoned });
         } else if let TraceEvent::Core(Event::Supervision(
             SupervisionEvent::ChildStopping { process, .. }

@@ -213,7 +213,8 @@ impl Receipts {
     }
 
     pub(super) fn settled(&mut self, settled: Settled, findings: &mut Findings) {
-        let (failure, what) = (settled.failure, settled.what);
+        let failure = settled.failure;
+        let what = settled.what;
         let holder = settled.holder.and_then(|id| self.processes.get(&id));
         match settled.how {
             Settlement::Returned => {

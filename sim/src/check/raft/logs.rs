@@ -89,7 +89,8 @@ impl Log {
             if let Some(committed) = self.committed.get(&index).filter(|it| it.at != entry.at)
                 && Some(author(entry.at)) >= self.committers[&index]
             {
-                let (new, old) = (at(entry.at), at(committed.at));
+                let new = at(entry.at);
+                let old = at(committed.at);
                 let detail = format!("{node} stores {new} in place of {old}, which was committed");
                 findings.violated("committed_stays", detail);
             }

@@ -67,7 +67,8 @@ impl Agreement {
             let [(one, left), (other, right)] = pair else {
                 continue;
             };
-            let (left, right) = (self.rows(left, &disputed), self.rows(right, &disputed));
+            let left = self.rows(left, &disputed);
+            let right = self.rows(right, &disputed);
             let difference = left
                 .iter()
                 .map(|row| (one, row, &right))
@@ -78,7 +79,8 @@ impl Agreement {
                     format!("of {one} and {other} only {node} sees {key} of {process} {metadata}");
                 findings.violated("the_core_sees_the_same", detail);
             } else if left.len() != right.len() {
-                let (left, right) = (left.len(), right.len());
+                let left = left.len();
+                let right = right.len();
                 let detail = format!("{one} sees {left} registrations, {other} sees {right}");
                 findings.violated("the_core_sees_the_same", detail);
             }

@@ -51,7 +51,8 @@ impl Answers {
             } => {
                 let expected = scan(view(registry), scope, asked);
                 if *rows != expected {
-                    let (rows, expected) = (list(rows), list(&expected));
+                    let rows = list(rows);
+                    let expected = list(&expected);
                     let detail = format!("{scope} {asked:?} returns {rows}, not {expected}");
                     findings.violated("an_answer_is_what_a_scan_finds", detail);
                 }
@@ -79,7 +80,8 @@ impl Answers {
                         let keys: Vec<_> = keys.iter().map(RegistryKey::to_string).collect();
                         format!("[{}]", keys.join(", "))
                     };
-                    let (keys, expected) = (text(keys), text(&expected));
+                    let keys = text(keys);
+                    let expected = text(&expected);
                     let detail = format!("{process} holds {keys}, not {expected}");
                     findings.violated("both_tables_agree", detail);
                 }

@@ -96,7 +96,8 @@ impl Watchers {
                 let view = self.views.view(node, &registry);
                 let expected = view.map_or_else(Vec::new, |view| scan(view, &scope, &asked));
                 if rows != expected {
-                    let (rows, expected) = (list(&rows), list(&expected));
+                    let rows = list(&rows);
+                    let expected = list(&expected);
                     let detail = format!("watch {watch} begins with {rows}, not {expected}");
                     findings.violated("a_snapshot_is_what_a_scan_finds", detail);
                 }

@@ -362,7 +362,8 @@ impl Boot {
                 let service = self.services.entry(name.clone()).or_default();
                 let is_wrong = service.health != Some(*to);
                 if service.reported != Some(*from) || is_wrong || from == to {
-                    let (reported, health) = (service.reported, service.health);
+                    let reported = service.reported;
+                    let health = service.health;
                     let detail =
                         format!("{name}: {from:?} to {to:?}, not {reported:?} to {health:?}");
                     findings.violated("health_is_what_checks_say", detail);
@@ -469,7 +470,8 @@ impl Boot {
             return;
         }
         if running && service.reported != service.health {
-            let (reported, health) = (service.reported, service.health);
+            let reported = service.reported;
+            let health = service.health;
             let detail = format!("{name} is reported as {reported:?}, expected {health:?}");
             findings.violated("health_is_what_checks_say", detail);
         }

@@ -141,7 +141,8 @@ impl Supervisor {
             }
             E::SupervisorStopped { .. } => {
                 if self.delivered < self.observed {
-                    let (observed, delivered) = (self.observed, self.delivered);
+                    let observed = self.observed;
+                    let delivered = self.delivered;
                     let detail =
                         format!("{id} observed {observed} child failures but received {delivered}");
                     findings.violated("a_failed_child_is_a_failure", detail);

@@ -120,7 +120,8 @@ impl ChildList {
             return;
         };
         let child = &mut self.children[position];
-        let (is_initial, is_retry) = (child.is_initial, child.attempted_at > 0);
+        let is_initial = child.is_initial;
+        let is_retry = child.attempted_at > 0;
         child.attempted_at = index;
         let mut earlier = self.children[..position].iter();
         if let (true, false, Some(skipped)) = (
@@ -325,7 +326,8 @@ impl ChildList {
 
     fn stop_in_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
         let child = &self.children[position];
-        let (id, started) = (child.id.clone(), child.started);
+        let id = child.id.clone();
+        let started = child.started;
         let Some(group) = &self.restart else { return };
         if group.starting.is_some() {
             // Stops precede starts, so the restart has finished.

@@ -195,7 +195,8 @@ impl Shutdown {
         let Some(live) = self.alive.get(&supervisor).filter(|live| live.children > 0) else {
             return;
         };
-        let (path, count) = (&live.path, live.children);
+        let path = &live.path;
+        let count = live.children;
         let mut alive = self.alive.iter();
         let child = alive.find(|(_, live)| live.parent == Some(supervisor));
         let child = child.map_or_else(String::new, |(child, live)| {

@@ -304,7 +304,8 @@ mod tests {
     // The injector hashes this text, so a change would make stored plans run differently.
     #[test]
     fn debug_output_of_targets_is_stable() {
-        let (from, to) = (NodeId(1), NodeId(2));
+        let from = NodeId(1);
+        let to = NodeId(2);
         let targets = [
             Target::All,
             Target::Node(from),

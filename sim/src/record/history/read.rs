@@ -95,7 +95,8 @@ impl<V: Vocabulary> HistoryFile<V> {
             repeated: Some(Vec::new()),
             times: TimestampCheck::default(),
         };
-        let (mut first, mut in_log) = (true, false);
+        let mut first = true;
+        let mut in_log = false;
         loop {
             let chunk = match format {
                 Format::Jepsen if scanner.skip_blank()? => Some(scanner.rest_of_line()?),

@@ -120,7 +120,9 @@ impl<'a> Scanner<'a> {
     fn balanced(&mut self) -> Result<Chunk<'_>, HistoryError> {
         self.begin();
         let mut depth = 0_usize;
-        let (mut quoted, mut escaped, mut comment) = (false, false, false);
+        let mut quoted = false;
+        let mut escaped = false;
+        let mut comment = false;
         while let Some(byte) = self.next_byte()? {
             if self.column == 1 && !self.text.is_empty() {
                 // A line that starts like an event begins the next one; the current one is

@@ -153,7 +153,8 @@ mod tests {
         let clock = |counts: &[(u32, u64)]| {
             VectorClock(counts.iter().map(|(n, c)| (NodeId(*n), *c)).collect())
         };
-        let (left, right) = (clock(&[(1, 2)]), clock(&[(2, 1)]));
+        let left = clock(&[(1, 2)]);
+        let right = clock(&[(2, 1)]);
         let both = clock(&[(1, 2), (2, 1)]);
         assert!(both.includes(&left) && both.includes(&right) && both.includes(&both));
         assert!(!left.includes(&right) && !right.includes(&left) && !left.includes(&both));

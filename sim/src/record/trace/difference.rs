@@ -39,7 +39,8 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
         .zip(found)
         .take_while(|(left, right)| left == right)
         .count();
-    let (left, right) = (expected.get(same), found.get(same));
+    let left = expected.get(same);
+    let right = found.get(same);
     let index = left.or(right)?.index;
     // Resolve names from the common prefix.
     let line = |record: Option<&Record>| {
@@ -52,7 +53,8 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
             .for_each(|shared| renderer.learn(shared));
         renderer.line(record).unwrap_or_default()
     };
-    let (mut expected, mut found) = (line(left), line(right));
+    let mut expected = line(left);
+    let mut found = line(right);
     if expected == found {
         // The records differ only in a field that is not rendered, such as the index.
         (expected, found) = (format!("{left:?}"), format!("{right:?}"));

@@ -77,7 +77,8 @@ impl<'a> Director<'a> {
     /// when the `must_poll_phases` flag is set.
     pub(super) async fn run(&self) {
         let mut phases = pin!(self.phases());
-        let (mut wakers, mut commands) = (Vec::new(), Vec::new());
+        let mut wakers = Vec::new();
+        let mut commands = Vec::new();
         std::future::poll_fn(|context| {
             loop {
                 let now = self.shared.now();

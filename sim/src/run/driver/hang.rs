@@ -55,7 +55,9 @@ pub(crate) fn busy_tasks(
     let busy = isolate_watched(limit.saturating_add(DIAGNOSIS_MAX), run, |has_ended| {
         let watched = WATCHED.get_or_init(Mutex::default);
         let since = Stopwatch::start();
-        let (mut last, mut stuck_since, mut cpu) = (0, Stopwatch::start(), cpu_time());
+        let mut last = 0;
+        let mut stuck_since = Stopwatch::start();
+        let mut cpu = cpu_time();
         while !has_ended() {
             // With no file descriptors, this only sleeps.
             drop(wait_readable(&[], Some(SAMPLING_INTERVAL)));

@@ -108,7 +108,8 @@ fn world_is_dropped_after_its_run() {
 
 #[test]
 fn trace_depends_only_on_the_plan() {
-    let (first, second) = (gossip().run(&plan(3)), gossip().run(&plan(3)));
+    let first = gossip().run(&plan(3));
+    let second = gossip().run(&plan(3));
     assert_eq!(first.trace, second.trace);
     assert_eq!(first.report, second.report);
     let mut other = plan(3);
@@ -132,7 +133,8 @@ fn crash(node: u32, at: Duration, duration: Option<Duration>) -> Episode {
 #[test]
 fn crashed_node_is_silent_until_it_restarts() {
     let mut plan = plan(3);
-    let (at, down) = (SECOND / 4, SECOND / 4);
+    let at = SECOND / 4;
+    let down = SECOND / 4;
     plan.episodes.push(crash(2, at, Some(down)));
     let run = gossip().run_passing(&plan);
     let started = |incarnation| {
@@ -376,10 +378,13 @@ fn current_returns_the_runtime_of_the_running_node() {
     let note = move |seen: &Mutex<Seen>, what| {
         seen.lock().unwrap().insert((what, here()));
     };
-    let (boot, process, drive) = (seen.clone(), seen.clone(), seen.clone());
+    let boot = seen.clone();
+    let process = seen.clone();
+    let drive = seen.clone();
     let script = script()
         .boot(move |node, _| {
-            let (boot, process) = (boot.clone(), process.clone());
+            let boot = boot.clone();
+            let process = process.clone();
             note(&boot, "boot");
             async move {
                 note(&boot, "boot");

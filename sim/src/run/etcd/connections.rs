@@ -153,7 +153,8 @@ mod tests {
     #[test]
     fn duplicate_request_is_detected() {
         let mut connections = Connections::<()>::new(1);
-        let (one, two) = (connections.connect(0, at(0)), connections.connect(0, at(0)));
+        let one = connections.connect(0, at(0));
+        let two = connections.connect(0, at(0));
         assert_eq!(connections.arrive(one, 1, at(0)), Arrival::New);
         assert_eq!(connections.arrive(one, 1, at(0)), Arrival::Duplicate);
         assert_eq!(connections.arrive(two, 1, at(0)), Arrival::New);

@@ -58,7 +58,8 @@ impl<R: Runtime> Service<R> {
 
     /// Handles a message. Returns `None` for a duplicate, or if the member hangs.
     pub(super) async fn serve(&self, message: Message) -> Option<Reply> {
-        let (now, users) = (self.runtime.now(), self.restrictions.users());
+        let now = self.runtime.now();
+        let users = self.restrictions.users();
         let (connection, serial, rpc) = match message {
             Message::Connect => {
                 return Some(Reply::Connected(

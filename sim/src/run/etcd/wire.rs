@@ -294,7 +294,9 @@ impl<R: Runtime> WireWatch for MemberWatch<R> {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
         let next = self.next.get_or_insert_with(|| {
             let transport = self.transport.clone();
-            let (endpoint, connection, watch) = (self.endpoint, self.connection, self.watch);
+            let endpoint = self.endpoint;
+            let connection = self.connection;
+            let watch = self.watch;
             Box::pin(async move {
                 let rpc = Rpc::Next(watch);
                 transport

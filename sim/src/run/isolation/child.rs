@@ -239,7 +239,8 @@ mod threads {
     fn task_info() -> io::Result<proc_taskinfo> {
         let mut info = MaybeUninit::<proc_taskinfo>::uninit();
         let size = size_of::<proc_taskinfo>() as libc::c_int;
-        let (process, buffer) = (nix::unistd::getpid().as_raw(), info.as_mut_ptr().cast());
+        let process = nix::unistd::getpid().as_raw();
+        let buffer = info.as_mut_ptr().cast();
         // SAFETY: the buffer is writable and has the given size.
         if unsafe { libc::proc_pidinfo(process, libc::PROC_PIDTASKINFO, 0, buffer, size) } != size {
             return Err(io::Error::last_os_error());

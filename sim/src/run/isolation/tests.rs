@@ -96,7 +96,8 @@ fn each_relayed_call_gets_its_own_result() {
 #[test]
 fn each_relayed_call_runs_once() {
     let process = || relay(|_| process::id()).unwrap();
-    let (first, second) = (process(), process());
+    let first = process();
+    let second = process();
     assert_ne!(first, second);
     // The third call sees the recorded results of the first two, not recomputed ones.
     let seen = [first, second];

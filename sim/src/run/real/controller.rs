@@ -300,7 +300,8 @@ impl Controller<'_> {
     fn stall(&mut self, bound: &str) -> Aborted {
         let nodes = self.nodes.states.iter();
         let live = nodes.map(|(node, state)| {
-            let (booted, settled) = (state.is_booted, state.is_settled);
+            let booted = state.is_booted;
+            let settled = state.is_settled;
             let up = state.is_up();
             let incarnation = state.incarnation;
             format!("{node}.{incarnation}: up {up}, booted {booted}, settled {settled}")
@@ -351,7 +352,9 @@ impl Controller<'_> {
                 self.figures.operations.take(&event);
                 let of = on_node.then_some(node);
                 self.trigger(of, &event);
-                let (node, source, event) = (of, Some(node), *event);
+                let source = Some(node);
+                let node = of;
+                let event = *event;
                 self.merge.push(source, Event { time, node, event });
                 if begins {
                     self.update_paths();
@@ -397,7 +400,8 @@ impl Controller<'_> {
         self.merge.end(Some(node));
         let ended = self.nodes.reap(node);
         let state = self.nodes.get(node);
-        let (incarnation, exit_cause) = (state.incarnation, state.exit_cause.take());
+        let incarnation = state.incarnation;
+        let exit_cause = state.exit_cause.take();
         match (exit_cause, ended) {
             (_, Err(error)) => self.os_error = Some(error),
             (_, Ok(None)) | (Some(ExitCause::Stopping), Ok(_)) => {}

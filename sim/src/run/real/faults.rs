@@ -140,7 +140,8 @@ impl Controller<'_> {
     /// Heals all faults and restarts the nodes that are down.
     pub(super) fn heal(&mut self) {
         self.count_packets();
-        let (now, core) = (self.now(), self.plan.topology.ids().collect::<Vec<_>>());
+        let now = self.now();
+        let core = self.plan.topology.ids().collect::<Vec<_>>();
         let mut healed = self.injector.heal_core(now, &core);
         healed.extend(self.injector.heal_rest(now));
         self.record(None, TraceEvent::Run(RunEvent::CoreHealed { core }));
@@ -254,7 +255,8 @@ impl Controller<'_> {
 
     /// Updates each path with its active faults and whether its destination is listening.
     pub(super) fn update_paths(&mut self) {
-        let (nodes, injector) = (&self.nodes, &self.injector);
+        let nodes = &self.nodes;
+        let injector = &self.injector;
         let set = self.proxy.set(|from, to| {
             // A node listens before it reports that it has started.
             let end = nodes.states.get(&to);

@@ -137,7 +137,8 @@ mod tests {
         let mut merge = Merge::default();
 
         for (time, text) in [(10, "a"), (9, "b")] {
-            let (node, event) = (N1, note(text));
+            let node = N1;
+            let event = note(text);
             merge.push(N1, Event { time, node, event });
         }
         merge.end(N1);

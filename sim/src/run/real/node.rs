@@ -199,9 +199,11 @@ impl LiveNode {
     }
 
     fn boot_and_drive(&self, plan: Arc<Plan>) -> AbortHandle {
-        let (scenario, world) = (self.scenario.clone(), self.world());
+        let scenario = self.scenario.clone();
+        let world = self.world();
         let processes = self.world.processes.clone();
-        let (reporter, id) = (self.reporter.clone(), self.world.instance.node);
+        let reporter = self.reporter.clone();
+        let id = self.world.instance.node;
         self.spawn(move |hosted| async move {
             let booted = hosted.run(|| scenario.boot(processes, plan)).await;
             if let Err(text) = booted {
@@ -222,7 +224,8 @@ impl LiveNode {
     }
 
     fn settle(&self) -> AbortHandle {
-        let (scenario, world) = (self.scenario.clone(), self.world());
+        let scenario = self.scenario.clone();
+        let world = self.world();
         let reporter = self.reporter.clone();
         {
             let now = self.world.shared.now();
@@ -237,8 +240,10 @@ impl LiveNode {
 
     /// Stops all processes of the node. No events are reported afterwards.
     async fn stop(&self, limit: Duration) {
-        let (instance, shared) = (&self.world.instance, &self.world.shared);
-        let (node, incarnation) = (Some(instance.node), instance.incarnation);
+        let instance = &self.world.instance;
+        let shared = &self.world.shared;
+        let node = Some(instance.node);
+        let incarnation = instance.incarnation;
         let record = |event| {
             let now = shared.now();
             shared.lock().record(now, node, TraceEvent::Node(event));

@@ -30,7 +30,8 @@ pub fn enter_network_namespace() -> io::Result<()> {
         use std::fs;
 
         use nix::sched::{CloneFlags, unshare};
-        let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
+        let user = nix::unistd::geteuid();
+        let group = nix::unistd::getegid();
         // Inside a new user namespace, creating a network namespace needs no privileges.
         unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNET)?;
         fs::write("/proc/self/setgroups", "deny")?;
@@ -123,7 +124,8 @@ impl PacketFilter {
                 parts => format!("numgen random mod {PARTS} < {parts} "),
             };
             let what = format!("{some}counter drop comment \"{} {}\"\n", ends.0.0, ends.1.0);
-            let (to, from) = (proxy_address.ip(), back.ip());
+            let to = proxy_address.ip();
+            let from = back.ip();
             let port = proxy_address.port();
             rules += &format!("ip daddr {to} tcp dport {port} {what}");
             rules += &format!("ip saddr {from} tcp sport {port} {what}");

@@ -61,7 +61,8 @@ impl Process {
             log,
         };
         process.send(config)?;
-        let (node, incarnation) = (config.node, config.incarnation);
+        let node = config.node;
+        let incarnation = config.incarnation;
         thread::Builder::new()
             .name(format!("reports of {node}"))
             .spawn(move || forward_reports(output, node, incarnation, &messages))?;

@@ -221,7 +221,8 @@ async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
     if from.set_nodelay(true).and(to.set_nodelay(true)).is_err() {
         return;
     }
-    let ((from_read, from_write), (to_read, to_write)) = (from.into_split(), to.into_split());
+    let (from_read, from_write) = from.into_split();
+    let (to_read, to_write) = to.into_split();
     let there = forward_stream(from_read, to_write, &path);
     first_of(there, forward_stream(to_read, from_write, &back)).await;
 }
@@ -229,10 +230,8 @@ async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
 /// Forwards each chunk after its delay, until the connection is closed or lost.
 async fn forward_stream(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
-    let (mut reading, mut writing) = (
-        pin!(read(from, sender, path)),
-        pin!(write(to, chunks, path)),
-    );
+    let mut reading = pin!(read(from, sender, path));
+    let mut writing = pin!(write(to, chunks, path));
     let mut reads = true;
     std::future::poll_fn(|context| {
         if reads && reading.as_mut().poll(context).is_ready() {
@@ -270,7 +269,8 @@ async fn write(mut to: OwnedWriteHalf, mut chunks: mpsc::Receiver<Chunk>, path: 
 
 /// Polls two futures until either completes.
 async fn first_of(one: impl Future<Output = ()>, other: impl Future<Output = ()>) {
-    let (mut one, mut other) = (pin!(one), pin!(other));
+    let mut one = pin!(one);
+    let mut other = pin!(other);
     std::future::poll_fn(|context| match one.as_mut().poll(context) {
         Poll::Ready(()) => Poll::Ready(()),
         Poll::Pending => other.as_mut().poll(context),

@@ -165,7 +165,8 @@ impl Journal {
         if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
             violations.push(violation.clone());
         }
-        let (digest, records) = (self.recorder.digest(), self.recorder.records());
+        let digest = self.recorder.digest();
+        let records = self.recorder.records();
         let prefix_digests = self.recorder.prefix_digests().to_vec();
         let trace = self.recorder.into_trace();
         let tail = if outcome == Outcome::Passed {

@@ -76,7 +76,8 @@ impl CapsuleOrigin {
 /// each, such as `disk.append before crash`. Later events are omitted, because a fix of the
 /// bug changes them.
 pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) -> SortedSet<String> {
-    let (mut kinds, mut notes) = (SortedSet::new(), SortedSet::new());
+    let mut kinds = SortedSet::new();
+    let mut notes = SortedSet::new();
     let mut preconditions = SortedSet::new();
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {

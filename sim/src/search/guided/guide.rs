@@ -83,7 +83,8 @@ impl Guide {
         self.runs += 1;
         let mut new = 0;
         for feature in &coverage.features {
-            let (word, bit) = (usize::from(*feature) / 64, 1 << (feature % 64));
+            let word = usize::from(*feature) / 64;
+            let bit = 1 << (feature % 64);
             new += u64::from(self.seen[word] & bit == 0);
             self.seen[word] |= bit;
         }

@@ -53,7 +53,8 @@ fn mutated_plan_is_valid_and_heals_no_later() {
     };
     let mut different = 0;
     for seed in 0..400 {
-        let (plan, other) = (generated(seed), generated(seed + 1_000));
+        let plan = generated(seed);
+        let other = generated(seed + 1_000);
         let mut changed = plan.clone();
         for change in 0..5 {
             changed = mutate(&changed, &other, Key::new(seed, "test").with(change));

@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn referenced_nodes_are_kept_and_renumbered() {
-        let (two, four) = (NodeId(2), NodeId(4));
+        let two = NodeId(2);
+        let four = NodeId(4);
         let link = Target::Link {
             from: two,
             to: four,

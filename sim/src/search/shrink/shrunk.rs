@@ -65,7 +65,8 @@ impl fmt::Display for PlanSize {
 
 impl fmt::Display for Shrunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (before, after) = (&self.before, &self.after);
+        let before = &self.before;
+        let after = &self.after;
         write!(f, "{before} ")?;
         if (before.episodes, before.operations) == (after.episodes, after.operations) {
             f.write_str("stayed")?;

@@ -129,7 +129,8 @@ pub(super) fn targets(target: &Target, nodes: u32) -> Vec<Target> {
         }
         Target::OneWay { from, to } => {
             if let ([from], [to]) = (from.as_slice(), to.as_slice()) {
-                let (from, to) = (*from, *to);
+                let from = *from;
+                let to = *to;
                 return vec![Target::Link { from, to }];
             }
             let fewer_senders = with_fewer(from).map(|from| Target::OneWay {
@@ -258,7 +259,8 @@ mod tests {
             from: vec![two],
             to: vec![three],
         };
-        let (from, to) = (two, three);
+        let from = two;
+        let to = three;
         assert_eq!(targets(&link, 3), [Target::Link { from, to }]);
     }
 }

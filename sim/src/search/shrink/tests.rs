@@ -230,7 +230,8 @@ fn smaller_cluster_that_fails_without_faults_is_rejected() {
 fn brittle() -> Arc<dyn Scenario> {
     ScenarioBuilder::new("brittle", "breaks by two crashes and a write")
         .plan(|plan| {
-            let (seed, scheduler_seed) = (plan.seed, plan.scheduler_seed);
+            let seed = plan.seed;
+            let scheduler_seed = plan.scheduler_seed;
             *plan = busy_plan();
             (plan.seed, plan.scheduler_seed) = (seed, scheduler_seed);
         })

@@ -77,7 +77,8 @@ pub fn plans(
     actions: &[&str],
     value_max: u64,
 ) -> impl Strategy<Value = Plan> + use<> {
-    let (nodes, last) = (plan.topology.nodes, plan.limits.safety);
+    let nodes = plan.topology.nodes;
+    let last = plan.limits.safety;
     let parts = (
         episodes(kinds, nodes, last),
         operations(actions, value_max, nodes, last),

@@ -39,7 +39,9 @@ async fn concurrent_increments_each_count_once(fixture: Fixture) {
 async fn compare_and_set_is_conditional_and_store_is_not(fixture: Fixture) {
     let counter = hits(&fixture);
     let early = counter.compare_and_set(5, 6, LONG).await;
-    let (name, expected, found) = ("hits".into(), 5, 0);
+    let name = "hits".into();
+    let expected = 5;
+    let found = 0;
     let unexpected = CounterError::Unexpected {
         counter: name,
         expected,

@@ -80,7 +80,8 @@ async fn extra_participant_is_rejected_and_leaves_no_key(fixture: Fixture) {
     let keys = fixture.keys().await;
     let extra = DoubleBarrier::new(&fixture.session().await, "x", 2);
     let rejected = extra.enter(LONG).await;
-    let (barrier, expected) = ("x".into(), 2);
+    let barrier = "x".into();
+    let expected = 2;
     let too_many = BarrierError::TooMany { barrier, expected };
     assert_eq!(rejected.err(), Some(too_many));
     assert_eq!(fixture.keys().await, keys);
@@ -181,7 +182,8 @@ async fn timed_out_participant_is_not_counted(fixture: Fixture) {
     let within = Duration::from_millis(100);
     let timed_out = timing_out.enter(within).await;
     // It does not count itself.
-    let (arrived, expected) = (1, 3);
+    let arrived = 1;
+    let expected = 3;
     let incomplete = BarrierError::Incomplete {
         barrier: "x".into(),
         within,
@@ -203,7 +205,8 @@ async fn mismatched_or_invalid_participant_count_is_rejected(fixture: Fixture) {
     let keys = fixture.keys().await;
     let other = DoubleBarrier::new(&fixture.session().await, "x", 2);
     let rejected = other.enter(LONG).await;
-    let (expected, found) = (2, 3);
+    let expected = 2;
+    let found = 3;
     let mismatch = BarrierError::Mismatch {
         barrier: "x".into(),
         expected,

@@ -29,7 +29,8 @@ async fn contended_lock_is_exclusive_and_all_clients_finish(fixture: Fixture) {
     let inside = Arc::new(AtomicUsize::new(0));
     let mut clients = Vec::new();
     for session in fixture.sessions::<3>().await {
-        let (inside, bench) = (inside.clone(), fixture.bench.clone());
+        let inside = inside.clone();
+        let bench = fixture.bench.clone();
         clients.push(fixture.spawn(async move {
             let mut tokens = Vec::new();
             for _ in 0..3 {
@@ -76,7 +77,8 @@ async fn reentrant_lock_fails_with_would_deadlock(fixture: Fixture) {
 async fn closed_waiter_does_not_let_its_successor_overtake_the_holder(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
-    let (on_b, on_c) = (Mutex::new(&b, "x"), Mutex::new(&c, "x"));
+    let on_b = Mutex::new(&b, "x");
+    let on_c = Mutex::new(&c, "x");
     let first = fixture.spawn(async move { on_b.lock(LONG).await });
     fixture.settle().await;
     let second = fixture.spawn(async move { on_c.lock(LONG).await });
@@ -147,7 +149,8 @@ async fn waiters_acquire_in_fifo_order(fixture: Fixture) {
         .unwrap();
     let mut waiting = Vec::new();
     for number in 0..5 {
-        let (lock, order) = (Mutex::new(&fixture.session().await, "x"), order.clone());
+        let lock = Mutex::new(&fixture.session().await, "x");
+        let order = order.clone();
         waiting.push(fixture.spawn(async move {
             let held = lock.lock(LONG).await.unwrap();
             order.lock().unwrap().push((number, held.token()));

@@ -58,7 +58,8 @@ async fn closed_or_expired_session_returns_its_permits(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let closing = Semaphore::new(&a, "x", 3).acquire(2, LONG).await;
     let dying = Semaphore::new(&b, "x", 3).acquire(1, LONG).await;
-    let (closing, dying) = (closing.unwrap(), dying.unwrap());
+    let closing = closing.unwrap();
+    let dying = dying.unwrap();
     let all = Semaphore::new(&c, "x", 3);
     let waiting = fixture.spawn(async move { all.acquire(3, LONG).await });
     fixture.settle().await;

@@ -32,7 +32,8 @@ fn rolling() -> Setup {
 fn flapping() -> Setup {
     let cut = Fault::Cut { in_flight: true };
     let isolate = |setup: Setup, time: u32| {
-        let (target, start) = (Target::Node(NodeId(1 + time % 3)), time * 400);
+        let target = Target::Node(NodeId(1 + time % 3));
+        let start = time * 400;
         setup.at(start.into(), cut, target, 300)
     };
     (20..120).fold(nodes(3), isolate)

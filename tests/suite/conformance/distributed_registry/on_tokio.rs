@@ -102,7 +102,8 @@ fn registration_is_replicated_once_with_its_metadata() {
         assert!(
             matches!(&changes[..], [RegistryChange::Registered(received)] if *received == entry)
         );
-        let (key, holder) = (entry.key.clone(), process);
+        let key = entry.key.clone();
+        let holder = process;
         let rejected = other.register("k").await;
         assert_eq!(
             rejected,

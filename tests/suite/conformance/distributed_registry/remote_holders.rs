@@ -34,7 +34,8 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
     let remote = fixture.process(2);
     fixture.join(remote).await;
     let last_message = Arc::new(AtomicU32::new(0));
-    let (registry, writer) = (fixture.handles(1).registry, last_message.clone());
+    let registry = fixture.handles(1).registry;
+    let writer = last_message.clone();
     let started = fixture
         .node(1)
         .start(ProcessSpec::new("member"), move |context| async move {

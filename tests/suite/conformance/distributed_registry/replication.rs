@@ -30,13 +30,15 @@ cluster_cases! {
 
 fn one_way() -> Setup {
     let cut = Fault::Cut { in_flight: false };
-    let (from, to) = (vec![NodeId(1)], vec![NodeId(2), NodeId(3)]);
+    let from = vec![NodeId(1)];
+    let to = vec![NodeId(2), NodeId(3)];
     let target = Target::OneWay { from, to };
     nodes(3).on("cut", cut, target, 12)
 }
 
 fn reordering() -> Setup {
-    let (probability, window) = (0.5, Duration::from_millis(200));
+    let probability = 0.5;
+    let window = Duration::from_millis(200);
     let fault = Fault::Reorder {
         probability,
         window,
@@ -45,7 +47,8 @@ fn reordering() -> Setup {
 }
 
 fn congested() -> Setup {
-    let (from, to) = (NodeId(1), NodeId(2));
+    let from = NodeId(1);
+    let to = NodeId(2);
     nodes(2).on("hold", Fault::Hold, Target::Link { from, to }, 5)
 }
 

@@ -77,7 +77,8 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
             let built = TokioRuntime::builder(node).local_network(&network).build();
             built.unwrap()
         };
-        let (local, remote) = (runtime(LOCAL), runtime(REMOTE));
+        let local = runtime(LOCAL);
+        let remote = runtime(REMOTE);
         let local = RecordingRuntime::wrap(local, journal.clone());
         let bench = Bench::new(local, journal.clone(), WAIT_LIMIT);
         let node = Node::new(RecordingRuntime::wrap(remote.clone(), Journal::default()));
@@ -108,7 +109,8 @@ pub(crate) fn in_simulation_with_a_peer(case: &Case<(Bench, Peer)>) {
     Cluster::new(2)
         .episodes([crash])
         .drive(move |world| {
-            let (case, peers) = (case.clone(), world.clone());
+            let case = case.clone();
+            let peers = world.clone();
             let case = boxed(move |bench| case((bench, simulated_peer(peers.clone()))));
             on_first_node(world, case)
         })

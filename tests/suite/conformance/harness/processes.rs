@@ -329,7 +329,8 @@ impl Bench {
         child: &str,
         then: &[&str],
     ) -> Mark {
-        let (mark, exit) = (self.mark(), format!("exit {child}: panic: boom"));
+        let mark = self.mark();
+        let exit = format!("exit {child}: panic: boom");
         self.crash(child);
         let expected = [&[exit.as_str()], then].concat();
         self.assert_log(supervisor.id(), mark, &expected).await;

@@ -61,7 +61,8 @@ impl<R: Runtime> Spawner for RecordingRuntime<R> {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let (runtime, journal) = (self.runtime.clone(), self.journal.clone());
+        let runtime = self.runtime.clone();
+        let journal = self.journal.clone();
         let location = Location::caller();
         let mut task = InstrumentedTask::new(runtime, journal, name.clone(), location, task);
         let instrumented = std::future::poll_fn(move |context| task.poll(context));

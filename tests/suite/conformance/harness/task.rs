@@ -91,7 +91,8 @@ impl<R: Clock, F: Future<Output = ()>> InstrumentedTask<R, F> {
 impl<R: Clock, F> InstrumentedTask<R, F> {
     fn record_exit(&mut self, end: &str) {
         if self.task.take().is_some() {
-            let (task, end) = (self.id, end.into());
+            let task = self.id;
+            let end = end.into();
             let ended = TaskEvent::Ended { task, end };
             self.journal.write_task(self.runtime.now(), ended);
         }

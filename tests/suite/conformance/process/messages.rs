@@ -71,8 +71,10 @@ async fn record_inputs(
 /// request for it, in this order.
 async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address<u32>>) {
     let target = bench.start_scripted("target");
-    let (addresses, seen) = (SharedLog::default(), SharedLog::default());
-    let (sender, writer) = (addresses.clone(), seen.clone());
+    let addresses = SharedLog::default();
+    let seen = SharedLog::default();
+    let sender = addresses.clone();
+    let writer = seen.clone();
     let spec = ProcessSpec::new("receiver").trap_exit(true);
     let receiver = bench.start(spec, |context| {
         record_inputs(context, target, sender, writer)
@@ -169,8 +171,10 @@ async fn drain(
 }
 
 async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
-    let (addresses, handled) = (SharedLog::default(), SharedLog::default());
-    let (address_writer, writer) = (addresses.clone(), handled.clone());
+    let addresses = SharedLog::default();
+    let handled = SharedLog::default();
+    let address_writer = addresses.clone();
+    let writer = handled.clone();
     let body = move |context| drain(context, address_writer.clone(), writer.clone());
     let child = ChildSpec::worker("a", body)
         .trap_exit(true)
@@ -188,7 +192,8 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     for number in 1..=4 {
         address.send(Request::Work(number)).await.unwrap();
     }
-    let (waiting, rejected) = (address.clone(), SharedLog::default());
+    let waiting = address.clone();
+    let rejected = SharedLog::default();
     let writer = rejected.clone();
     let sender = bench.start(ProcessSpec::new("sender"), |_| async move {
         writer.write(waiting.send(Request::Work(5)).await);
@@ -229,9 +234,11 @@ fn child_of(bench: &Bench) -> ProcessId {
 /// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
 /// it forever.
 fn handler(messages: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -> ChildSpec {
-    let (messages, handled) = (Arc::new(messages), handled.clone());
+    let messages = Arc::new(messages);
+    let handled = handled.clone();
     ChildSpec::worker("a", move |context: Context| {
-        let (messages, handled) = (messages.clone(), handled.clone());
+        let messages = messages.clone();
+        let handled = handled.clone();
         async move {
             let mut mailbox = messages.lend(&context)?;
             while let Some(message) = mailbox.receive().await {
@@ -268,7 +275,8 @@ async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Ben
         let messages: Vec<_> = lines.iter().map(|(_, message)| *message).collect();
         assert_eq!(messages, [1, 2, 4, 6, 7]);
         // Each poison message crashed one of the three processes.
-        let (second, third) = (lines[2].0, lines[3].0);
+        let second = lines[2].0;
+        let third = lines[3].0;
         let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
         assert_eq!(by, [first, first, second, third, third]);
         assert!(first < second && second < third);
@@ -309,7 +317,8 @@ fn durable(undelivered: &SharedLog<Vec<u32>>) -> DurableMailbox<u32> {
 }
 
 async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench: Bench) {
-    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
+    let handled = SharedLog::default();
+    let undelivered = SharedLog::default();
     let messages = durable(&undelivered);
     let address = messages.address();
     let spec = one_for_one()
@@ -337,7 +346,8 @@ async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench:
 }
 
 async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench: Bench) {
-    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
+    let handled = SharedLog::default();
+    let undelivered = SharedLog::default();
     let messages = durable(&undelivered);
     let address = messages.address();
     let limit = RestartLimit {
@@ -366,7 +376,8 @@ async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench
 }
 
 async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: Bench) {
-    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
+    let handled = SharedLog::default();
+    let undelivered = SharedLog::default();
     let messages = durable(&undelivered);
     let address = messages.address();
     let child = handler(messages, &handled).restart(Restart::Temporary);

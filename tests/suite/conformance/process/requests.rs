@@ -50,11 +50,9 @@ fn assert_detected(result: &Response, expected: RequestError, lost: Timestamp) {
 }
 
 async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Peer) {
-    let (requests, results, id) = (
-        start_silent_responder(&peer),
-        SharedLog::<Response>::default(),
-        peer.id(),
-    );
+    let requests = start_silent_responder(&peer);
+    let results = SharedLog::<Response>::default();
+    let id = peer.id();
     bench.settle().await;
     let writer = results.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {

@@ -112,7 +112,8 @@ async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
     };
     let spec = ProcessSpec::new("busy").trap_exit(true);
     let busy = bench.start(spec, busy);
-    let (first, second) = (ExitReason::SHUTDOWN, ExitReason::failed("again"));
+    let first = ExitReason::SHUTDOWN;
+    let second = ExitReason::failed("again");
     for reason in [&first, &second, &first, &second, &first] {
         bench.node().exit(busy, reason);
     }

@@ -159,7 +159,9 @@ impl Fixture {
         let results = SharedLog::default();
         let mut racers = BTreeSet::new();
         for _ in 0..count {
-            let (registry, results, act) = (self.registry.clone(), results.clone(), act.clone());
+            let registry = self.registry.clone();
+            let results = results.clone();
+            let act = act.clone();
             racers.insert(self.bench.start(ProcessSpec::new("racer"), move |context| {
                 let act = act(context, registry);
                 async move {

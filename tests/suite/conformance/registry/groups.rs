@@ -25,7 +25,8 @@ async fn leave(fixture: &Fixture, group: &str, process: ProcessId) -> Option<Reg
 }
 
 async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture.join("g", p).await;
     fixture.join("g", q).await;
     fixture.join("g", p).await;
@@ -66,7 +67,8 @@ async fn concurrent_joins_and_leaves_leave_no_entry(fixture: Fixture) {
 }
 
 async fn leave_without_a_join_fails(fixture: Fixture) {
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture.join("g", p).await;
     fixture.join("g", p).await;
     let not_joined = |process| {

@@ -39,7 +39,8 @@ async fn registering_a_free_name_succeeds(fixture: Fixture) {
 }
 
 async fn registering_a_held_name_fails_without_effect(fixture: Fixture) {
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture
         .register_with("k", p, Metadata::new().with("of", "p"))
         .await;
@@ -54,7 +55,8 @@ async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: F
     let results = SharedLog::default();
     let mut racers = Vec::new();
     for _ in 0..20 {
-        let (registry, results) = (fixture.registry.clone(), results.clone());
+        let registry = fixture.registry.clone();
+        let results = results.clone();
         racers.push(fixture.bench.start(
             ProcessSpec::new("racer"),
             |context: Context| async move {
@@ -109,7 +111,8 @@ async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture
 }
 
 async fn rejected_registrations_use_no_memory(fixture: Fixture) {
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture.register("k", p).await;
     let before = fixture.registry.stats();
     for tier in 0..1_000_i64 {

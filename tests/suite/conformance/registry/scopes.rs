@@ -15,7 +15,8 @@ registry_cases! {
 }
 
 async fn batch_registration_is_atomic(fixture: Fixture) {
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture.register("taken", q).await;
     let before = fixture.entries();
     let rows = |middle: Registration| {

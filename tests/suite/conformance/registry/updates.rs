@@ -29,7 +29,8 @@ registry_cases! {
 
 async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     let fixture = fixture.owner_only().await;
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture.register_with("k", p, tier(1)).await;
     fixture.join("g", p).await;
     let before = fixture.entries();
@@ -173,7 +174,8 @@ async fn update_and_whereis_on_a_group_are_unsupported(fixture: Fixture) {
 }
 
 async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     for _ in 0..20 {
         fixture.register("k", p).await;
         assert_eq!(fixture.holder("k"), Some(p));

@@ -91,7 +91,8 @@ async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixtur
 
 async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    let p = fixture.process("p");
+    let q = fixture.process("q");
     fixture.register_with("a", p, tier(1)).await;
     let update = Update::replace(NAMES, "a", tier(2));
     assert!(fixture.registry.update(update).await.is_ok());

@@ -60,7 +60,8 @@ async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
 
 /// Crashes `a` and returns the delay before its restart.
 async fn crash_and_measure_delay(bench: &Bench) -> Duration {
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     bench.crash("a");
     let (started, scheduled_delay) = next_start(bench, mark).await;
     let waited = started.since(started_at);
@@ -110,7 +111,8 @@ async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
     let spec = with_backoff(exponential(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     bench.crash("a");
     let (started, last) = next_start(&bench, mark).await;
     assert_eq!(last, 4 * SECOND);

@@ -80,7 +80,8 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
         (Some(Command::Panic("boom")), panicked("boom")),
         (None, ExitReason::Killed),
     ] {
-        let (mark, old) = (bench.mark(), process_of(&top, "a").await);
+        let mark = bench.mark();
+        let old = process_of(&top, "a").await;
         match command {
             Some(command) => bench.command("a", command),
             None => bench.node().kill(old),
@@ -134,7 +135,8 @@ async fn panic_during_stop_is_reported_with_its_message(bench: Bench) {
     });
     let spec = one_for_one().child(child.trap_exit(true));
     let top = bench.supervise(spec).await;
-    let (mark, process) = (bench.mark(), process_of(&top, "a").await);
+    let mark = bench.mark();
+    let process = process_of(&top, "a").await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
     let reason = panicked("not now");
     assert_eq!(bench.observed_exits(process), [(top.id(), reason)]);
@@ -229,7 +231,8 @@ async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
 }
 
 async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench) {
-    let (journal, control) = (bench.clone(), bench.control().clone());
+    let journal = bench.clone();
+    let control = bench.control().clone();
     let child = ChildSpec::worker("a", move |context: Context| {
         let parent = journal.parent_of(context.id()).unwrap();
         context.link(parent);
@@ -242,7 +245,8 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
     let top = bench.supervise(spec).await;
     bench.settle().await;
     for _ in 0..3 {
-        let (mark, old) = (bench.mark(), process_of(&top, "a").await);
+        let mark = bench.mark();
+        let old = process_of(&top, "a").await;
         bench.crash("a");
         bench
             .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
@@ -283,7 +287,8 @@ async fn demonitor_removes_a_queued_signal(bench: Bench) {
     let control = bench.clone();
     bench
         .run_process(move |context| async move {
-            let (kept, withdrawn) = (context.monitor(target), context.monitor(target));
+            let kept = context.monitor(target);
+            let withdrawn = context.monitor(target);
             control.command("a", Command::Panic("boom"));
             control.exit_of(target).await;
             // Both signals are queued by now.
@@ -363,11 +368,9 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
         (Restart::Permanent, None, None, ExitReason::SHUTDOWN),
     ] {
         // The peer relation is symmetric and affects no other child.
-        let (declared, declaring, unrelated) = (
-            SharedLog::default(),
-            SharedLog::default(),
-            SharedLog::default(),
-        );
+        let declared = SharedLog::default();
+        let declaring = SharedLog::default();
+        let unrelated = SharedLog::default();
         let mut b = bench.worker("b").restart(restart).peers(["a"]);
         if let Some(limit) = own_limit {
             b = b.limit(limit);

@@ -73,7 +73,8 @@ async fn panics_during_restarts_exhaust_the_intensity(bench: Bench) {
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
     bench.script_starts("b", (0..5).map(|_| OnStart::Panic("no luck")));
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     bench.crash("b");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert!(bench.now().since(started_at) < STEP);
@@ -104,7 +105,8 @@ async fn panics_during_stop_do_not_block_shutdown(bench: Bench) {
         .child(panics_on_stop("c"));
     let top = bench.supervise(spec).await;
     bench.settle().await;
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
@@ -143,7 +145,8 @@ async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
             .child(panics_on_drop("c").shutdown(shutdown));
         let top = bench.supervise(spec).await;
         bench.settle().await;
-        let (mark, started_at) = (bench.mark(), bench.now());
+        let mark = bench.mark();
+        let started_at = bench.now();
         assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         assert!(bench.now().since(started_at) < STEP);
         let expected = [
@@ -171,9 +174,12 @@ fn records_drop(
     name: &'static str,
     drops: &SharedLog<(ProcessId, bool)>,
 ) -> ChildSpec {
-    let (bench, drops) = (bench.clone(), drops.clone());
+    let bench = bench.clone();
+    let drops = drops.clone();
     ChildSpec::worker(name, move |context: Context| {
-        let (bench, drops, process) = (bench.clone(), drops.clone(), context.id());
+        let bench = bench.clone();
+        let drops = drops.clone();
+        let process = context.id();
         async move {
             let guard = OnDrop(move || drops.write((process, bench.exit_time(process).is_some())));
             std::future::pending::<()>().await;

@@ -155,10 +155,13 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
     const CRASHES: usize = 30;
     let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let (is_done, results) = (Arc::new(AtomicBool::new(false)), SharedLog::default());
+    let is_done = Arc::new(AtomicBool::new(false));
+    let results = SharedLog::default();
     let mut callers = Vec::new();
     for _ in 0..4 {
-        let (observer, top, is_done) = (bench.clone(), top.clone(), is_done.clone());
+        let observer = bench.clone();
+        let top = top.clone();
+        let is_done = is_done.clone();
         let results: SharedLog<Option<ProcessId>> = results.clone();
         let caller = bench.start(ProcessSpec::new("asker"), |_| async move {
             let mut last = None;
@@ -238,7 +241,8 @@ async fn task_supervisor_handle_follows_restarts(bench: Bench) {
     let spec = one_for_one().intensity(100, LONG).child(child);
     let top = bench.supervise(spec).await;
     for _ in 0..10 {
-        let (mark, old) = (bench.mark(), tasks.id().unwrap());
+        let mark = bench.mark();
+        let old = tasks.id().unwrap();
         bench.node().kill(old);
         let new = restart_of(&bench, mark, "tasks").await;
         assert_eq!(tasks.id(), Some(new));

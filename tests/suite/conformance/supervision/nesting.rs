@@ -139,7 +139,8 @@ async fn start_from_a_process(
     bench: &Bench,
     init: impl FnOnce() -> SupervisorInit + Send + 'static,
 ) -> Option<StartError> {
-    let (results, settled) = (SharedLog::default(), bench.clone());
+    let results = SharedLog::default();
+    let settled = bench.clone();
     let writer = results.clone();
     let spec = ProcessSpec::new("caller").trap_exit(true);
     let caller = bench.start(spec, |context| async move {

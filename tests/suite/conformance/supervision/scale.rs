@@ -17,7 +17,8 @@ struct Work {
 
 /// Starts and lists `children` children, terminates every tenth, then stops the supervisor.
 async fn start_and_stop(bench: &Bench, children: usize) -> Work {
-    let (polls, events) = (bench.polls(), bench.event_count());
+    let polls = bench.polls();
+    let events = bench.event_count();
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut started = Vec::new();
     for _child in 0..children {

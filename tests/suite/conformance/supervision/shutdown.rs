@@ -47,7 +47,8 @@ async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
     let child = bench.scripted("a", OnStop::Ignore);
     let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     assert_eq!(top.terminate_child("a").await, Ok(()));
     assert!(bench.now().since(started_at) < STEP);
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
@@ -62,7 +63,8 @@ async fn child_that_ignores_its_stop_is_killed_at_the_timeout(bench: Bench) {
     let child = bench.scripted("a", OnStop::Ignore);
     let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     assert_eq!(top.terminate_child("a").await, Ok(()));
     bench.assert_elapsed(started_at, 3 * SECOND);
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
@@ -88,7 +90,8 @@ async fn infinite_shutdown_waits_for_the_child(bench: Bench) {
     let child = bench.scripted("a", OnStop::ExitAfter(LONG));
     let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Infinite));
     let top = bench.supervise(spec).await;
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     bench.assert_elapsed(started_at, LONG);
     bench
@@ -114,7 +117,8 @@ async fn dynamic_children_stop_concurrently(bench: Bench) {
     let brutal = brutal.shutdown(ShutdownPolicy::Brutal);
     top.start_child(brutal).await.unwrap();
 
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     // The longest takes five seconds; one after the other they would take 17.
     bench.assert_elapsed(started_at, 5 * SECOND);
@@ -233,7 +237,8 @@ async fn child_that_unlinked_itself_is_still_stopped(bench: Bench) {
         .supervise(one_for_one().child(child.trap_exit(true)))
         .await;
     bench.settle().await;
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
     bench

@@ -299,9 +299,11 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
 async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
     let supervisor = Arc::new(OnceLock::<SupervisorRef>::new());
     let writer = SharedLog::default();
-    let (shared_supervisor, results) = (supervisor.clone(), writer.clone());
+    let shared_supervisor = supervisor.clone();
+    let results = writer.clone();
     let caller = ChildSpec::worker("caller", move |context: Context| {
-        let (supervisor, results) = (shared_supervisor.clone(), results.clone());
+        let supervisor = shared_supervisor.clone();
+        let results = results.clone();
         async move {
             let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
             if let Some(supervisor) = supervisor.get() {

@@ -126,7 +126,8 @@ async fn stop_timeout_kills_all_descendants(bench: Bench) {
 
 async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     bench.node().kill(top.id());
     assert_eq!(top.ended().await, ExitReason::Killed);
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
@@ -251,11 +252,15 @@ async fn stop_cancels_a_start_in_progress(bench: Bench) {
     bench.script_starts("hung", [OnStart::Hang, OnStart::Hang]);
     let results = SharedLog::<Option<StartChildError>>::default();
 
-    let (top, child, writer) = (fixed.clone(), bench.worker("hung"), results.clone());
+    let top = fixed.clone();
+    let child = bench.worker("hung");
+    let writer = results.clone();
     bench.start(ProcessSpec::new("starter"), |_| async move {
         writer.write(top.start_child(child).await.err());
     });
-    let (top, child, writer) = (dynamic.clone(), bench.worker("hung"), results.clone());
+    let top = dynamic.clone();
+    let child = bench.worker("hung");
+    let writer = results.clone();
     bench.start(ProcessSpec::new("starter"), |_| async move {
         writer.write(top.start_child(child).await.err());
     });

@@ -162,7 +162,8 @@ async fn assert_unchanged(
 
 async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
-    let (mark, before) = (bench.mark(), processes(&top).await);
+    let mark = bench.mark();
+    let before = processes(&top).await;
     let good = SupervisorFlags {
         strategy: Strategy::OneForAll,
         ..three_workers(&bench).flags()
@@ -214,7 +215,8 @@ async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
 
 async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
-    let (mark, before) = (bench.mark(), processes(&top).await);
+    let mark = bench.mark();
+    let before = processes(&top).await;
     let inner = one_for_one().child(bench.worker(""));
     let nested = SpecError::Nested {
         child: "d".into(),
@@ -346,7 +348,8 @@ async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
 }
 
 async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
-    let (any, all) = (AutoShutdown::AnySignificant, AutoShutdown::AllSignificant);
+    let any = AutoShutdown::AnySignificant;
+    let all = AutoShutdown::AllSignificant;
     let top = bench
         .supervise(with_significant_children(&bench, any))
         .await;
@@ -390,7 +393,8 @@ async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench)
     let top = bench
         .supervise(with_significant_children(&bench, any))
         .await;
-    let (mark, before) = (bench.mark(), processes(&top).await);
+    let mark = bench.mark();
+    let before = processes(&top).await;
     let rejected = |child: &str| {
         let child = child.into();
         Err(ReconfigureError::Invalid(

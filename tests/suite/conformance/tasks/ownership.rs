@@ -38,7 +38,8 @@ async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
             ctx.id()
         });
         let task = task.unwrap();
-        let (process, name) = (task.id(), task.name().to_string());
+        let process = task.id();
+        let name = task.name().to_string();
         assert_eq!(name, "compute");
         assert_eq!(bench.parent_of(process), tasks.id());
         assert_eq!(tasks.tasks(), [(process, "compute#1".into())]);
@@ -53,7 +54,8 @@ async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
 
 async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let (processes, started) = (SharedLog::default(), tasks.clone());
+    let processes = SharedLog::default();
+    let started = tasks.clone();
     let writer = processes.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let linked = started
@@ -201,7 +203,8 @@ async fn task_sees_its_chain_of_callers(bench: Bench) {
 async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let supervisor = tasks.id().unwrap();
-    let (started, results) = (tasks.clone(), SharedLog::default());
+    let started = tasks.clone();
+    let results = SharedLog::default();
     let writer = results.clone();
     let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
         for _ in 0..5 {
@@ -215,14 +218,16 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
         let task = started
             .spawn_async_nolink(&context, "task", |_| forever())
             .unwrap();
-        let (name, process) = (task.name().clone(), task.id());
+        let name = task.name().clone();
+        let process = task.id();
         let result = task.wait(LONG).await;
         assert_eq!(result, Err(TaskError::SupervisorEnded { name, process }));
         writer.write(context.runtime().now());
     });
     bench.settle().await;
     assert_eq!(tasks.task_count(), 6);
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     bench.node().kill(supervisor);
     assert_eq!(bench.exit_of(supervisor).await, ExitReason::Killed);
     // The waiting caller is notified, and no task outlives its supervisor.

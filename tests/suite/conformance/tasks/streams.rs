@@ -44,7 +44,8 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 /// Returns the peak number of concurrent tasks according to the journal.
 fn peak_concurrency(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |entries| {
-        let (mut running, mut peak) = (0_usize, 0);
+        let mut running = 0_usize;
+        let mut peak = 0;
         for entry in entries {
             if let Event::Process(ProcessEvent::Spawned { path, .. }) = &entry.event {
                 running += usize::from(path.starts_with("tasks/stream#"));
@@ -123,7 +124,8 @@ async fn unordered_stream_yields_in_completion_order(bench: Bench) {
 async fn buffered_results_are_bounded(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let started = Arc::new(AtomicUsize::new(0));
-    let (counted, count) = (started.clone(), started);
+    let counted = started.clone();
+    let count = started;
     bench
         .run_process(|context| async move {
             let work = move |ctx: Context, seconds: u32| {
@@ -173,7 +175,8 @@ async fn dropped_stream_stops_its_tasks_silently(bench: Bench) {
 
 async fn crashed_consumer_stops_the_remaining_tasks(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let (streaming, count) = (tasks.clone(), SharedLog::default());
+    let streaming = tasks.clone();
+    let count = SharedLog::default();
     let writer = count.clone();
     let consumer = bench.start(ProcessSpec::new("consumer"), |context| async move {
         let mut stream = streaming
@@ -251,7 +254,8 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     // The default, as in Elixir: five seconds, then the caller exits.
     let streaming = tasks.clone();
-    let (mark, started_at) = (bench.mark(), bench.now());
+    let mark = bench.mark();
+    let started_at = bench.now();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = streaming
             .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
@@ -299,7 +303,8 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
     }
     let tasks = task_supervisor(&bench);
     let reason = panicked("not two");
-    let (unlinked, expected) = (tasks.clone(), reason.clone());
+    let unlinked = tasks.clone();
+    let expected = reason.clone();
     bench
         .run_process(|context| async move {
             let options = options(1).keep_inputs();

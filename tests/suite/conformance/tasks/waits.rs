@@ -47,7 +47,8 @@ async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
         let task = spawn_sleeper(&tasks, &context, 60);
         let process = task.id();
-        let (mark, started_at) = (bench.mark(), bench.now());
+        let mark = bench.mark();
+        let started_at = bench.now();
         let late = TaskError::TimedOut {
             name: "slow".into(),
             process,
@@ -194,7 +195,8 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     run_caller(&bench, |context, tasks, bench| async move {
         let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
         let task: Task<AnyRuntime, ()> = task.unwrap();
-        let (name, process) = (task.name().clone(), task.id());
+        let name = task.name().clone();
+        let process = task.id();
         bench.settle().await;
         let result = task.shutdown(ShutdownPolicy::Infinite).await;
         let reason = panicked("boom");
@@ -211,7 +213,8 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
             assert!(reason.is_abnormal(), "not now");
         });
         let task = task.unwrap();
-        let (name, process) = (task.name().clone(), task.id());
+        let name = task.name().clone();
+        let process = task.id();
         bench.settle().await;
         let result = task.shutdown(ShutdownPolicy::Infinite).await;
         let reason = panicked("not now");
@@ -234,7 +237,8 @@ async fn shutdown_timeout_kills_the_task(bench: Bench) {
             forever().await;
         });
         let task = task.unwrap();
-        let (name, process) = (task.name().clone(), task.id());
+        let name = task.name().clone();
+        let process = task.id();
         bench.settle().await;
         let started_at = bench.now();
         let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
@@ -269,8 +273,10 @@ async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
     let () = <Task<AnyRuntime, u32> as AmbiguousIfClone<_>>::CHECK;
     let tasks = task_supervisor(&bench);
-    let (results, handles) = (SharedLog::default(), SharedLog::default());
-    let (result, writer) = (results.clone(), handles.clone());
+    let results = SharedLog::default();
+    let handles = SharedLog::default();
+    let result = results.clone();
+    let writer = handles.clone();
     let first = bench.start(ProcessSpec::new("first"), |context| async move {
         writer.write(spawn_sleeper(&tasks, &context, 3));
         forever().await;

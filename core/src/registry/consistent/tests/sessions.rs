@@ -188,7 +188,8 @@ fn exit_during_an_in_flight_registration_leaves_no_entry() {
     run(&ConsistentConfig::default(), |fixture| async move {
         let process = fixture.process();
         let request = Registration::new("s", "k", process);
-        let (registry, node) = (fixture.registry.clone(), fixture.node.clone());
+        let registry = fixture.registry.clone();
+        let node = fixture.node.clone();
         let caller = fixture
             .node
             .start(ProcessSpec::new("asking"), move |_context| async move {

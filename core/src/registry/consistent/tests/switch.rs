@@ -96,7 +96,8 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
 #[test]
 fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
     run_in_memory(|fixture| async move {
-        let (loser, keeper) = (fixture.process(), fixture.process());
+        let loser = fixture.process();
+        let keeper = fixture.process();
         fixture.register_in("s", "lost", loser).await;
         fixture.register_in("s", "kept", keeper).await;
         let winner = fixture.register_remote("lost").await;
@@ -228,7 +229,8 @@ fn switches_under_load_lose_no_name() {
     run_in_memory(|fixture| async move {
         let mut users = Vec::new();
         for number in 1..5_u64 {
-            let (registry, node) = (fixture.registry.clone(), fixture.node.clone());
+            let registry = fixture.registry.clone();
+            let node = fixture.node.clone();
             let user = ProcessSpec::new("user");
             let user = fixture.node.start(user, move |context| async move {
                 let mut held: Vec<Label> = Vec::new();

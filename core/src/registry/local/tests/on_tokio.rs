@@ -126,7 +126,8 @@ fn concurrent_reads_are_linearizable() {
         let holder = fixture.idle_process();
         fixture
             .run_workers(3, |fixture, number| {
-                let (begun, done) = (begun.clone(), done.clone());
+                let begun = begun.clone();
+                let done = done.clone();
                 async move {
                     if number == 0 {
                         write(&fixture, holder, &begun, &done, ROUNDS).await;
@@ -208,7 +209,8 @@ fn exit_racing_with_unregister_frees_the_name() {
                     let entry = fixture.registry.register(request).await.unwrap().entry;
                     let joined = Registration::new("g", "all", holder);
                     fixture.registry.register(joined).await.unwrap();
-                    let (other, leaver) = (fixture.clone(), name.clone());
+                    let other = fixture.clone();
+                    let leaver = name.clone();
                     let concurrent = fixture.worker(async move {
                         // The exit and the leave may happen in either order.
                         let left = other

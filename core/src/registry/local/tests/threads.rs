@@ -126,7 +126,8 @@ fn exit_right_after_admission_removes_the_entry() {
             // Long enough for the other thread to finish unless it is blocked.
             exit_signal.recv_timeout(Duration::from_millis(50)).ok();
         }));
-        let (mock, backend) = (&mock, &backend);
+        let mock = &mock;
+        let backend = &backend;
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 begin.recv().unwrap();

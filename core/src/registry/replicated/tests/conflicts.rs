@@ -41,7 +41,8 @@ fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
         !network.node(1).alive.contains(&late),
         "the loser was stopped"
     );
-    let (winner, rule) = (early, Rule::Earlier);
+    let winner = early;
+    let rule = Rule::Earlier;
     let cause = Cause::Conflict { winner, rule };
     let delivered = network.changes(1).into_iter().any(
         |change| matches!(change, RegistryChange::Unregistered { entry, cause: why } if entry.process == late && why == cause),
@@ -61,7 +62,8 @@ fn loser_keeps_running_if_configured() {
     assert!(network.node(2).alive.contains(&other));
     // Whether or not it restarts, it finds the name taken.
     let again = network.submit(2, Registration::new(SCOPE, "k", other));
-    let (key, holder) = (Key::new(SCOPE, "k"), one);
+    let key = Key::new(SCOPE, "k");
+    let holder = one;
     assert_eq!(again, Err(RegistryError::AlreadyRegistered { key, holder }));
 }
 
@@ -115,7 +117,8 @@ fn winner_added_and_removed_in_one_batch_leaves_the_name_with_its_holder() {
         (entry.key.name == *"k").then_some((entry.process == own, gone))
     };
     let delivered: Vec<_> = network.changes(1).iter().filter_map(of_k).collect();
-    let (lost, again) = ((true, true), (true, false));
+    let lost = (true, true);
+    let again = (true, false);
     assert_eq!(delivered, [lost, (false, false), (false, true), again]);
 }
 

@@ -43,7 +43,8 @@ fn advance(network: &mut Network, node: u32) -> bool {
 fn large_snapshot_is_applied_incrementally_and_revealed_atomically() {
     let mut network = joining();
     network.heal();
-    let (mut steps, mut own) = (0, Vec::new());
+    let mut steps = 0;
+    let mut own = Vec::new();
     while !network.in_flight.is_empty() {
         network.receive(0);
         while advance(&mut network, 2) {
@@ -195,7 +196,9 @@ fn owner(names: usize) -> Replica {
 
 /// Exchanges messages until none remain, yielding to other threads in between.
 fn exchange(backend: &Replicated, owner: &mut Replica) {
-    let (shared, codec, now) = (&backend.shared, Codec::of("names"), Timestamp(1));
+    let shared = &backend.shared;
+    let codec = Codec::of("names");
+    let now = Timestamp(1);
     loop {
         let sent = std::mem::take(&mut shared.lock().outbox.sends);
         if sent.is_empty() {
@@ -209,7 +212,8 @@ fn exchange(backend: &Replicated, owner: &mut Replica) {
             let Effect::Send(_, body @ Body::Part { .. }) = effect else {
                 continue;
             };
-            let (from, clock) = (owner.me, owner.clock);
+            let from = owner.me;
+            let clock = owner.clock;
             let packet = Packet { from, clock, body };
             shared.step(|replica| replica.receive(packet, now));
             while shared.step(|replica| replica.advance(64, now)) {
@@ -239,7 +243,8 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
             Replicated::new(host().1, node.runtime(), config).expect("the configuration is valid");
         assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
         let mut owner = owner(MANY);
-        let (stop, registered) = (AtomicBool::new(false), AtomicUsize::new(0));
+        let stop = AtomicBool::new(false);
+        let registered = AtomicUsize::new(0);
         let last = format!("k{}", MANY - 1);
         std::thread::scope(|scope| {
             let _stop = StopOnDrop(&stop);
@@ -268,7 +273,8 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                     registered.store(number + 1, Ordering::Relaxed);
                 }
             });
-            let (shared, all) = (&backend.shared, MemberUpdate::All(vec![member(2)]));
+            let shared = &backend.shared;
+            let all = MemberUpdate::All(vec![member(2)]);
             shared.step(|replica| replica.update_members(all, Timestamp(1)));
             let before = registered.load(Ordering::Relaxed);
             exchange(&backend, &mut owner);

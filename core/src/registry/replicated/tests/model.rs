@@ -33,7 +33,8 @@ impl Network {
     /// contested.
     fn expected_view(&self) -> (Seen, Vec<Key>) {
         let mut names: BTreeMap<Key, &Row> = BTreeMap::new();
-        let (mut groups, mut contested) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut contested = Vec::new();
         for replica in self
             .test_nodes
             .values()
@@ -162,7 +163,8 @@ enum Fault {
 }
 
 fn actions() -> impl Strategy<Value = Action> {
-    let (node, name) = (1..6_u32, 0..4_u8);
+    let node = 1..6_u32;
+    let name = 0..4_u8;
     let index = any::<usize>;
     prop_oneof![
         6 => (node.clone(), name.clone(), -1..2_i8)
@@ -236,7 +238,8 @@ impl Network {
                 chosen.into_iter().for_each(|process| self.exit(process));
             }
             Request::PutMeta { node, field, value } => {
-                let (field, value) = (name_of(field).into(), Some(Value::Int(*value)));
+                let field = name_of(field).into();
+                let value = Some(Value::Int(*value));
                 drop(self.try_on(node_of(node), |replica| replica.write_meta(field, value)));
             }
             Request::DeleteMeta { node, field } => {

@@ -115,7 +115,8 @@ impl Network {
 
     /// Gives a node a fresh replica within its incarnation.
     pub(super) fn replace(&mut self, node: u32) {
-        let (config, payload_max) = (self.config.clone(), self.payload_max);
+        let config = self.config.clone();
+        let payload_max = self.payload_max;
         let test_node = self.node(node);
         test_node.lives += 1;
         let me = Origin::of(node, test_node.incarnation, test_node.lives);
@@ -284,7 +285,8 @@ impl Network {
         let Some(replica) = &self.test_nodes[&from].replica else {
             return;
         };
-        let (from_origin, clock) = (replica.me, replica.clock);
+        let from_origin = replica.me;
+        let clock = replica.clock;
         let packet = Packet {
             from: from_origin,
             clock,
@@ -346,7 +348,8 @@ impl Network {
     }
 
     pub(super) fn tick(&mut self, node: u32) {
-        let (now, mut rng) = (self.now, self.rng.next_u64());
+        let now = self.now;
+        let mut rng = self.rng.next_u64();
         self.try_on(node, |replica| {
             replica.tick(now, &mut |below| {
                 rng = rng.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(17);

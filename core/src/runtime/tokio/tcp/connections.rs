@@ -173,7 +173,8 @@ impl ConnectionHandle {
         self.with(|state, number| {
             let mut others = state.connections.iter().filter(|it| other(it));
             if let Some(it) = others.find(|it| !it.is_expired(now)) {
-                let (from, last_read) = (it.from, it.last_read());
+                let from = it.from;
+                let last_read = it.last_read();
                 return Some(Holder { from, last_read });
             }
             // A run that was paused must not resume on its old connection.

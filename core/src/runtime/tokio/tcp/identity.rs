@@ -47,13 +47,15 @@ impl NodeIdentity {
                 return Err(Rejection::Itself(it.to));
             }
             if it.to != self.node {
-                let (wanted, here) = (it.to, self.node);
+                let wanted = it.to;
+                let here = self.node;
                 return Err(Rejection::OtherNode { wanted, here });
             }
             if let (Some(ours), Some(theirs)) = (&self.cluster, &it.cluster)
                 && **ours != **theirs
             {
-                let (ours, theirs) = (ours.to_string(), theirs.clone());
+                let ours = ours.to_string();
+                let theirs = theirs.clone();
                 return Err(Rejection::OtherCluster { ours, theirs });
             }
         }

@@ -136,7 +136,8 @@ impl TcpLink {
         let mut tasks = self.tasks.lock();
         tasks.push(spawn(&self.handle, accepting));
         if let Some(tls) = &self.tls {
-            let (peers, clock) = (self.peers.clone(), self.clock.clone());
+            let peers = self.peers.clone();
+            let clock = self.clock.clone();
             let reloading = reload(tls.clone(), peers, clock, self.handle.clone());
             tasks.push(spawn(&self.handle, reloading));
         }

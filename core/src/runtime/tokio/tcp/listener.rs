@@ -81,7 +81,8 @@ pub(super) async fn accept(
     connections: Connections,
     handle: Handle,
 ) {
-    let (clock, silence_limit) = (&listener.clock, listener.own.silence_limit);
+    let clock = &listener.clock;
+    let silence_limit = listener.own.silence_limit;
     loop {
         // Wake periodically to clean up dead connections.
         match timeout(clock, silence_limit, socket.accept()).await {
@@ -260,7 +261,8 @@ impl Listener {
         let arrived = self.clock.now();
         while let Some(holder) = connection.claim(self.clock.now(), peer) {
             if holder.last_read > arrived + limit / 8 {
-                let (node, holder) = (opened.node, holder.from);
+                let node = opened.node;
+                let holder = holder.from;
                 return Err(Rejection::IdInUse { node, holder }.into());
             }
             opened.stream.get_mut().respond(response::WAITING).await;

@@ -132,7 +132,8 @@ impl Outbox {
             register_waker(&mut state.dialer, waker);
             return Poll::Pending;
         }
-        let (mut messages, mut batch) = (0, Vec::new());
+        let mut messages = 0;
+        let mut batch = Vec::new();
         while let Some((port, payload)) = state.queue.pop_front() {
             state.queued_bytes -= payload.len();
             frame::write(&mut batch, port, &payload);

@@ -64,7 +64,8 @@ fn on<F: Future<Output = ()>>(mut executor: Builder, body: impl FnOnce(Nodes) ->
             let builder = TokioRuntime::builder(node).local_network(&network);
             builder.build().unwrap()
         };
-        let (client, server) = (build(CLIENT), build(SERVER));
+        let client = build(CLIENT);
+        let server = build(SERVER);
         body(Nodes { client, server }).await;
     });
 }
@@ -76,7 +77,8 @@ fn concurrent_requests_receive_their_own_responses() {
         let requester = nodes.requester();
         let count = Arc::new(Mutex::new(0));
         let tasks = (0..50_u8).map(|number| {
-            let (requester, count) = (requester.clone(), count.clone());
+            let requester = requester.clone();
+            let count = count.clone();
             nodes.client.spawn(Label::from("client"), async move {
                 for round in 0..20_u8 {
                     let payload = vec![number, round];

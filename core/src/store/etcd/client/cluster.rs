@@ -15,7 +15,9 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// ```
 /// use steadfast::store::etcd::{EtcdCluster, EtcdTls};
 ///
-/// # let (ca, certificate, key) = ("", "", "");
+/// # let ca = "";
+/// # let certificate = "";
+/// # let key = "";
 /// let plain = EtcdCluster::new(["http://127.0.0.1:2379"]);
 /// let secured = EtcdCluster::new(["https://etcd1:2379", "https://etcd2:2379"])
 ///     .user("steadfast", "a password")

@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn concurrent_callers_share_one_attempt() {
         run(1, |node| async move {
-            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
+            let clock = node.runtime().clone();
+            let cell = SingleFlight::default();
             let made = AtomicU64::new(0);
             let first = call_concurrently(&clock, &cell, None, &made, false).await;
             assert_eq!(first, vec![Ok((1, 1)); 10]);
@@ -182,7 +183,8 @@ mod tests {
     #[test]
     fn waiters_share_the_error_of_an_attempt() {
         run(1, |node| async move {
-            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
+            let clock = node.runtime().clone();
+            let cell = SingleFlight::default();
             let made = AtomicU64::new(0);
             let results = call_concurrently(&clock, &cell, None, &made, true).await;
             assert_eq!(results, vec![Err(wrong()); 10]);
@@ -195,7 +197,8 @@ mod tests {
     #[test]
     fn attempt_that_is_not_polled_blocks_only_until_a_waiter_times_out() {
         run(1, |node| async move {
-            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
+            let clock = node.runtime().clone();
+            let cell = SingleFlight::default();
             let mut stalled = pin!(cell.get(None, |_| std::future::pending()));
             timeout(&clock, WORK, &mut stalled).await.unwrap_err();
             let next = || timeout(&clock, WORK, cell.get(None, |_| async { Ok(7_u64) }));
@@ -207,7 +210,8 @@ mod tests {
     #[test]
     fn cancelled_attempt_is_taken_over_by_the_next_waiter() {
         run(1, |node| async move {
-            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
+            let clock = node.runtime().clone();
+            let cell = SingleFlight::default();
             let never = cell.get(None, |_| std::future::pending());
             let mut never = pin!(timeout(&clock, WORK, never));
             let mut next = pin!(cell.get(None, |_| async { Ok(7_u64) }));

@@ -158,7 +158,8 @@ impl Wire for ClientWire {
         self.call(
             &self.connections[endpoint],
             move |client| {
-                let (key, options) = (key.clone(), options.clone());
+                let key = key.clone();
+                let options = options.clone();
                 async move { kv_client(&client).get(key, Some(options)).await }
             },
             |found| {

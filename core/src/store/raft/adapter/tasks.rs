@@ -192,7 +192,8 @@ mod tests {
     /// Completes when it is polled for the second time; counts its polls, and keeps its
     /// waker.
     fn twice(polls: &Arc<AtomicUsize>, waker: &Arc<Mutex<Option<Waker>>>) -> Work {
-        let (polls, kept) = (polls.clone(), waker.clone());
+        let polls = polls.clone();
+        let kept = waker.clone();
         Box::pin(std::future::poll_fn(move |context| {
             *kept.lock() = Some(context.waker().clone());
             match polls.fetch_add(1, Ordering::Relaxed) {
@@ -227,8 +228,10 @@ mod tests {
     fn task_started_by_another_task_runs() {
         let tasks = Tasks::new();
         let mut runner = tasks.run();
-        let (polls, waker) = (Arc::default(), Arc::default());
-        let (started, next) = (tasks.clone(), twice(&polls, &waker));
+        let polls = Arc::default();
+        let waker = Arc::default();
+        let started = tasks.clone();
+        let next = twice(&polls, &waker);
         tasks.start(Box::pin(async move { started.start(next) }));
         poll(&mut runner);
         assert_eq!(polls.load(Ordering::Relaxed), 1);

@@ -386,7 +386,8 @@ mod tests {
             };
             let first = start("first", 700, "store");
             first.put("a", "1").await.unwrap();
-            let (same, port) = (start("same", 800, "store"), start("port", 700, "other"));
+            let same = start("same", 800, "store");
+            let port = start("port", 700, "other");
             for rejected in [same, port] {
                 let error = rejected.get("a").await.unwrap_err();
                 assert_eq!(error, Unavailable::NotRunning.into());
@@ -421,7 +422,8 @@ mod tests {
             let (child, raft) = RaftStore::child_spec(node.runtime(), "store", single_voter());
             let spec =
                 SupervisorSpec::new(Strategy::OneForOne).intensity(10, Duration::from_secs(1));
-            let (spec, store) = (spec.child(child), raft.store());
+            let spec = spec.child(child);
+            let store = raft.store();
             let supervisor = Supervisor::start(&node, "top", spec).await.unwrap();
             for number in 0..5 {
                 let child = supervisor.which_child("store").await.unwrap();

@@ -234,7 +234,8 @@ impl RaftEngine {
     /// if that fails.
     pub(crate) async fn barrier(&self, limit: Duration) -> bool {
         let deadline = self.runtime.now() + limit;
-        let (leases, grants) = (Vec::new(), 0);
+        let leases = Vec::new();
+        let grants = 0;
         let proposal = Proposal::from(Command::Expire { leases, grants });
         self.propose_until(&proposal, deadline, limit).await.is_ok()
             && self.catch_up(deadline, limit).await.is_ok()
@@ -360,7 +361,8 @@ impl RaftEngine {
         limit: Duration,
         remaining: Duration,
     ) -> Result<Response, RpcError> {
-        let (limit, known) = (limit.min(remaining), replica.leader());
+        let limit = limit.min(remaining);
+        let known = replica.leader();
         let is_new = |current: u32| current != leader && Some(current) != known;
         let response = replica.transport.request(NodeId(leader), &request, limit);
         // The transfer of a large request is not bounded by `limit`.

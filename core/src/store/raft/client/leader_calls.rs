@@ -54,7 +54,8 @@ pub(crate) fn remove_node(
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
-        let (request, extract) = (|| Request::Remove(node.0), Response::into_removed);
+        let request = || Request::Remove(node.0);
+        let extract = Response::into_removed;
         match engine.at_leader(request, extract, deadline, limit).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),

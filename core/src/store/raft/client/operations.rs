@@ -187,10 +187,12 @@ impl Engine for RaftEngine {
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
-            let (range, watches_max) = (from.range, self.options.watches_max);
+            let range = from.range;
+            let watches_max = self.options.watches_max;
             // Linearizable: the watch starts after every previously acknowledged write.
             let registered = self.with_state(true, limit, |state| {
-                let (watchers, machine) = (&mut state.watchers, &state.machine);
+                let watchers = &mut state.watchers;
+                let machine = &state.machine;
                 watchers.begin(machine, range, from.revision, watches_max)
             });
             let number = registered.await??;

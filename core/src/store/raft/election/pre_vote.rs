@@ -177,7 +177,8 @@ async fn poll_voters<T>(
     let mut pending: Vec<_> = others
         .map(|voter| Box::pin(request_pre_vote(replica, voter, last)))
         .collect();
-    let (mut responded, mut granted) = (BTreeSet::from([id]), Grants::new());
+    let mut responded = BTreeSet::from([id]);
+    let mut granted = Grants::new();
     granted.insert(id, replica.log.is_suspect_for(last));
     std::future::poll_fn(|task| {
         pending.retain_mut(|response| match response.as_mut().poll(task) {
@@ -201,7 +202,8 @@ async fn request_pre_vote(
     voter: u32,
     last: Option<LogId>,
 ) -> Option<(u32, Option<bool>)> {
-    let (request, limit) = (Request::PreVote(last), replica.timeouts.heartbeat);
+    let request = Request::PreVote(last);
+    let limit = replica.timeouts.heartbeat;
     let envelope = replica.transport.try_call(voter, &request, limit).await?;
     let Response::PreVote(is_granted) = envelope.response else {
         return None;

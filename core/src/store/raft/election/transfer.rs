@@ -133,7 +133,8 @@ async fn attempt(
     // The request may be lost or the election may fail, so writes wait for one election only.
     let now = replica.runtime().now();
     let resume_at = deadline.min(now + replica.timeouts.election * 2);
-    let (request, remaining) = (Request::TimeoutNow(vote), resume_at.since(now));
+    let request = Request::TimeoutNow(vote);
+    let remaining = resume_at.since(now);
     let sent = replica
         .transport
         .call(to, &request, Metadata::default(), remaining);

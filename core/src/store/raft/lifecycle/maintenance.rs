@@ -24,8 +24,10 @@ pub(crate) async fn run(replica: Arc<Replica>, quota: Option<usize>) -> ExitReas
 }
 
 async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible, StorageError> {
-    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
-    let (mut is_halt_saved, mut proposed) = (false, None);
+    let runtime = replica.runtime();
+    let election = replica.timeouts.election;
+    let mut is_halt_saved = false;
+    let mut proposed = None;
     loop {
         runtime.sleep(election / 2).await;
         replica.peers.marks.catch_up().await?;
@@ -74,7 +76,8 @@ fn next_setting(replica: &Replica, quota: Option<usize>) -> Option<Control> {
 /// entry that it may have acknowledged and lost precedes that one, or can no longer be
 /// committed.
 pub(crate) async fn clear_suspicion(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitReason {
-    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let runtime = replica.runtime();
+    let election = replica.timeouts.election;
     let limit = election * CATCH_UP_ELECTIONS;
     // The second entry makes the log record the outcome.
     for _ in 0..2 {

@@ -37,7 +37,9 @@ pub(crate) struct Opened {
 /// Loads the files into the engine's state. A node that has lost synced data starts empty, and
 /// leaves its files untouched until it receives a snapshot.
 pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, OpenError> {
-    let (runtime, options, shared) = (node.runtime(), &engine.options, &engine.shared);
+    let runtime = node.runtime();
+    let options = &engine.options;
+    let shared = &engine.shared;
     let files = Files::new(runtime.clone(), options.files.clone());
     let run = runtime.stream("store: run").next_u64();
     let identity = Identity::new(runtime.clone(), files.name("cluster")?, run);
@@ -112,7 +114,8 @@ async fn resume(
     context: LogContext,
     mut data: RecoveredData,
 ) -> Result<LogStore, StorageError> {
-    let (identity, own) = (&machine.identity, node.runtime().node());
+    let identity = &machine.identity;
+    let own = node.runtime().node();
     let content = &mut data.log.content;
     let mut entropy = node.runtime().stream("store: cluster");
     identity
@@ -143,7 +146,8 @@ async fn resume(
     }
     if let Some(loaded) = data.snapshot {
         machine.files.adopt(&loaded).await?;
-        let (last, members) = (loaded.meta.last_log_id, loaded.meta.last_membership);
+        let last = loaded.meta.last_log_id;
+        let members = loaded.meta.last_membership;
         machine.shared.install(loaded.machine, last, members);
     }
     let log = LogStore::open(context, data.log).await?;

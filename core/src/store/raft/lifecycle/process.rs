@@ -104,7 +104,8 @@ pub(crate) async fn run(context: Context, guard: CloseOnDrop) -> ExitReason {
         Err(failure) => return failure.escalate(),
     };
     let context = Arc::new(context);
-    let (tasks, leadership) = (Tasks::new(), Leadership::default());
+    let tasks = Tasks::new();
+    let leadership = Leadership::default();
     let host: Arc<dyn Host> = Arc::new_cyclic(|this| StoreHost {
         context: context.clone(),
         tasks: tasks.clone(),
@@ -146,7 +147,8 @@ async fn start(
         && !context.track_failure(replica.raft.is_initialized().await)?
     {
         if replica.joining.is_some() {
-            let (run, must_join) = (host.random(), true);
+            let run = host.random();
+            let must_join = true;
             let new = Affiliation::New { run, must_join };
             context.track_failure(replica.identity.set(new).await)?;
         } else {
@@ -166,10 +168,14 @@ async fn assemble(
     requester: Requester<AnyRuntime>,
     opened: Opened,
 ) -> Result<Arc<Replica>, ExitReason> {
-    let (node, options) = (context.node(), &engine.options);
-    let (id, machine) = (node.runtime().node(), opened.machine);
-    let (identity, events) = (machine.identity.clone(), machine.events.clone());
-    let (snapshots, incoming) = (machine.files.clone(), machine.incoming.clone());
+    let node = context.node();
+    let options = &engine.options;
+    let id = node.runtime().node();
+    let machine = opened.machine;
+    let identity = machine.identity.clone();
+    let events = machine.events.clone();
+    let snapshots = machine.files.clone();
+    let incoming = machine.incoming.clone();
     let peers = Peers {
         node: node.clone(),
         transport: Transport::new(node.clone(), requester, identity.clone(), options),
@@ -229,7 +235,8 @@ fn spawn_children(
     };
     let enter =
         |name, body: BoxFuture<'static, ExitReason>| spawn(name, Box::pin(replica.enter(body)));
-    let (options, run) = (&engine.options, || replica.clone());
+    let options = &engine.options;
+    let run = || replica.clone();
     // The names are part of the process paths in events.
     spawn("proposals", Box::pin(proposals::run(run())))?;
     spawn("server", Box::pin(listener::run(run(), options.port)))?;

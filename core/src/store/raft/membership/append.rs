@@ -82,7 +82,8 @@ async fn submit(replica: &Replica, edit: &Edit) -> Result<Position, ChangeMember
             Ok(()) => {
                 // Once this entry is committed, the call would submit the second phase of a voter
                 // change without a check. On openraft's own task, one poll cannot get that far.
-                let (raft, change) = (replica.raft.clone(), to_openraft(edit));
+                let raft = replica.raft.clone();
+                let change = to_openraft(edit);
                 replica.raft.external_request(move |_| {
                     drop(raft.change_membership(change, false).now_or_never());
                     drop(exclusive);
@@ -106,7 +107,8 @@ async fn submit(replica: &Replica, edit: &Edit) -> Result<Position, ChangeMember
 
 /// Returns the state of this node after all earlier submissions, if it is the leader.
 async fn read_state(replica: &Replica) -> Result<(Leader, Position), ChangeMembersError> {
-    let (id, log) = (replica.id(), replica.log.clone());
+    let id = replica.id();
+    let log = replica.log.clone();
     let read = replica.raft.with_raft_state(move |state| {
         let vote = *state.vote_ref();
         let latest = state.membership_state.effective();

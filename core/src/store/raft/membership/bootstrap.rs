@@ -124,7 +124,8 @@ fn has_data(other: &Option<(NodeId, ClusterId)>) -> String {
 /// Polls the other voters until this node belongs to a cluster.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
     let runtime = replica.runtime();
-    let (started_at, max_wait) = (runtime.now(), replica.timeouts.election * WAIT_ELECTIONS);
+    let started_at = runtime.now();
+    let max_wait = replica.timeouts.election * WAIT_ELECTIONS;
     let mut has_warned = false;
     // Damaged data must not be replaced by an empty cluster.
     if replica.health.loss().is_some() {
@@ -202,7 +203,8 @@ fn warning(replica: &Replica, statuses: SortedMap<u32, VoterStatus>) -> Option<B
     let Affiliation::New { must_join, .. } = replica.identity.get() else {
         return None;
     };
-    let (node, voters) = (NodeId(replica.id()), &replica.initial_voters);
+    let node = NodeId(replica.id());
+    let voters = &replica.initial_voters;
     if must_join {
         let other = statuses
             .into_iter()
@@ -236,7 +238,8 @@ async fn query_all(replica: &Replica) -> SortedMap<u32, VoterStatus> {
 }
 
 async fn query(replica: &Replica, voter: u32) -> Option<(u32, VoterStatus)> {
-    let (request, limit) = (Request::InitialVoters, replica.timeouts.election / 4);
+    let request = Request::InitialVoters;
+    let limit = replica.timeouts.election / 4;
     let envelope = replica.transport.try_call(voter, &request, limit).await?;
     let status = match envelope.theirs {
         Affiliation::Member(id) | Affiliation::Upgrading(id) => VoterStatus::Established(id),
@@ -302,10 +305,8 @@ mod tests {
 
     #[test]
     fn no_bootstrap_while_a_voter_may_have_data() {
-        let (empty, data) = (
-            VoterStatus::Empty(voters(3)),
-            VoterStatus::Established(ClusterId(1)),
-        );
+        let empty = VoterStatus::Empty(voters(3));
+        let data = VoterStatus::Established(ClusterId(1));
         let statuses = [(2, empty.clone()), (3, data)];
         assert_eq!(decision(3, &statuses, false, true), Decision::Join);
         // Voter 2 knows that data existed, and the unresponsive voter may have it.
@@ -324,7 +325,8 @@ mod tests {
 
     #[test]
     fn voter_with_other_initial_voters_is_not_counted() {
-        let (same, other) = (VoterStatus::Empty(voters(3)), VoterStatus::Empty(voters(4)));
+        let same = VoterStatus::Empty(voters(3));
+        let other = VoterStatus::Empty(voters(4));
         let statuses = [(2, same), (3, other.clone())];
         assert_eq!(decision(3, &statuses, false, false), Decision::Wait);
         assert_eq!(decision(3, &statuses, false, true), bootstrap_without(&[3]));

@@ -74,7 +74,8 @@ pub(crate) async fn change(
 
 /// Advances a change until it is complete or has been replaced. Returns `None` if the store stops.
 async fn finish(replica: &Replica, voters: &BTreeSet<u32>) -> Option<()> {
-    let (runtime, heartbeat) = (replica.runtime(), replica.timeouts.heartbeat);
+    let runtime = replica.runtime();
+    let heartbeat = replica.timeouts.heartbeat;
     for turn in 0.. {
         let latest = replica.membership();
         let is_joint = changing_to(latest.membership()).is_some();
@@ -132,7 +133,8 @@ async fn complete(replica: &Replica, joint: &Membership) -> bool {
 /// Returns whether it is time for another transfer to complete `joint`. Writes wait during each
 /// attempt, so the pause between attempts doubles.
 fn begin_handover(replica: &Replica, joint: &Membership) -> bool {
-    let (now, entry) = (replica.runtime().now(), *joint.log_id());
+    let now = replica.runtime().now();
+    let entry = *joint.log_id();
     let mut handover = replica.changes.handover.lock();
     let pause = match handover.filter(|last| last.entry == entry) {
         None => 1,
@@ -257,7 +259,8 @@ fn progress(replica: &Replica, voters: &BTreeSet<u32>) -> Progress {
 
 /// Completes voter changes while this node is the leader, until openraft stops.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
-    let (runtime, timeouts) = (replica.runtime(), replica.timeouts);
+    let runtime = replica.runtime();
+    let timeouts = replica.timeouts;
     let mut metrics = replica.raft.server_metrics();
     let mut waited_for = None;
     loop {

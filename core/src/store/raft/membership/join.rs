@@ -25,9 +25,12 @@ const ISOLATED_AFTER: u32 = 10;
 
 /// Sends join requests whenever this node lacks data, a vote or a leader.
 pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
-    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let runtime = replica.runtime();
+    let election = replica.timeouts.election;
     let started_at = runtime.now();
-    let (mut hint, mut has_warned, mut turns) = (None, false, 0..);
+    let mut hint = None;
+    let mut has_warned = false;
+    let mut turns = 0..;
     let mut last_contact = started_at;
     loop {
         let had_data = replica.has_data();
@@ -113,13 +116,15 @@ async fn request_join(
     replica: &Replica,
     target: Option<u32>,
 ) -> Option<Result<JoinStatus, RpcError>> {
-    let (target, joining) = (target?, replica.joining.as_ref());
+    let target = target?;
+    let joining = replica.joining.as_ref();
     let request = Request::Join(JoinRequest {
         node: replica.id(),
         has_data: replica.has_data(),
         may_vote: joining.is_some_and(|joining| joining.may_vote),
     });
-    let (limit, membership) = (replica.timeouts.election * 2, replica.membership());
+    let limit = replica.timeouts.election * 2;
+    let membership = replica.membership();
     let envelope = replica.transport.try_call(target, &request, limit).await?;
     if let Some(joining) = joining {
         joining.affiliations.lock().insert(target, envelope.theirs);

@@ -58,7 +58,9 @@ async fn compact(replica: &Replica, policy: Policy, writer: &SharedLog) -> Optio
     let mut metrics = replica.raft.data_metrics();
     // The first index after the snapshot that a new one was requested for, and after the one that
     // `purge` was computed for.
-    let (mut requested, mut planned, mut purge) = (None, 0, None);
+    let mut requested = None;
+    let mut planned = 0;
+    let mut purge = None;
     // The first index after the segments that the next snapshot is to include.
     let mut sealed = None;
     let next = |log_id: Option<LogId>| log_id.map_or(0, |it| it.index + 1);

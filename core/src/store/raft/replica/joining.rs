@@ -83,8 +83,10 @@ pub(crate) fn problem(replica: &Replica) -> Option<JoinProblem> {
     if replica.has_data() {
         return None;
     }
-    let (node, affiliations) = (NodeId(replica.id()), joining.affiliations.lock());
-    let (mut silent, mut empty) = (BTreeSet::new(), BTreeSet::new());
+    let node = NodeId(replica.id());
+    let affiliations = joining.affiliations.lock();
+    let mut silent = BTreeSet::new();
+    let mut empty = BTreeSet::new();
     for seed in &joining.seeds {
         let theirs = affiliations.get(seed).map(|theirs| theirs.cluster());
         match theirs {

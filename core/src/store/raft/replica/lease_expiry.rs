@@ -46,7 +46,8 @@ impl Checkpoints {
         if !state.machine.is_upgraded() {
             return;
         }
-        let (term, grants) = (self.term, state.machine.grants());
+        let term = self.term;
+        let grants = state.machine.grants();
         let leases = state.clock.as_mut().map(|clock| clock.checkpoint(now));
         let leases = leases.unwrap_or_default();
         self.next = self.next.filter(|_| !leases.is_empty());

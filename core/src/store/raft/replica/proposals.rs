@@ -130,8 +130,11 @@ impl Proposals {
     /// Waits for proposals, and takes those for the next entry.
     fn poll_batch(&self, shared: &SharedState, len_max: usize, waker: &Waker) -> Poll<NextEntry> {
         // In this order, because lease checkpoints are queued under the lock of the state.
-        let (state, mut queue) = (shared.lock(), self.0.lock());
-        let (mut entry, mut repeated, mut bytes) = (NextEntry::default(), Vec::new(), 0);
+        let state = shared.lock();
+        let mut queue = self.0.lock();
+        let mut entry = NextEntry::default();
+        let mut repeated = Vec::new();
+        let mut bytes = 0;
         while let Some(next) = queue.waiting.pop_front() {
             // A proposal whose receiver was dropped has been withdrawn.
             if !next.sender.is_awaited() {

@@ -160,7 +160,8 @@ impl Replica {
     pub(crate) fn has_quorum(&self) -> bool {
         let limit = self.timeouts.election * 2;
         if !self.is_leader() {
-            let (contact, now) = (self.leadership.last_contact(), self.runtime().now());
+            let contact = self.leadership.last_contact();
+            let now = self.runtime().now();
             return contact.is_some_and(|contact| now.since(contact) < limit);
         }
         let members = self.membership();
@@ -251,7 +252,8 @@ impl Replica {
     /// Returns the index that a linearizable read starting now must wait for.
     pub(crate) async fn read_index(&self) -> Result<u64, RpcError> {
         let confirmed = self.enter(self.raft.get_read_log_id());
-        let (mut confirmed, runtime) = (pin!(confirmed), self.runtime());
+        let mut confirmed = pin!(confirmed);
+        let runtime = self.runtime();
         let without_quorum = || Some(self.committed_if_indispensable()?.index);
         let index = loop {
             match timeout(runtime, self.timeouts.heartbeat, confirmed.as_mut()).await {

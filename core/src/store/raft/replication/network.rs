@@ -91,7 +91,8 @@ impl Peers {
         rpc: AppendEntriesRequest<Types>,
         limit: Duration,
     ) -> Appended {
-        let (vote, previous) = (rpc.vote, rpc.prev_log_id.map(|log_id| log_id.index));
+        let vote = rpc.vote;
+        let previous = rpc.prev_log_id.map(|log_id| log_id.index);
         if let Some(latest) = self.superseded(vote)? {
             return Ok(AppendEntriesResponse::HigherVote(latest));
         }
@@ -103,7 +104,8 @@ impl Peers {
             state_hash: self.shared.lock().hashes.latest(),
             ..Metadata::default()
         };
-        let (request, sent) = (Request::Append(rpc), self.node.runtime().now());
+        let request = Request::Append(rpc);
+        let sent = self.node.runtime().now();
         let envelope = self
             .transport
             .call(target, &request, metadata, limit)
@@ -163,7 +165,8 @@ impl Peers {
         rpc: AppendEntriesRequest<Types>,
         result: ReplySender<Appended>,
     ) {
-        let (vote, limit) = (rpc.vote, self.timeouts.election * LARGE_APPEND_ELECTIONS);
+        let vote = rpc.vote;
+        let limit = self.timeouts.election * LARGE_APPEND_ELECTIONS;
         let abandoned = async {
             self.heartbeats(target, vote, || !result.is_awaited()).await;
             Err(PeerError::Abandoned)
@@ -208,7 +211,8 @@ impl Peers {
         };
         let higher = first(Box::pin(transfer.run()), abandoned).await?;
         if higher.is_none() {
-            let (now, index) = (self.node.runtime().now(), needed.map(|it| it.index));
+            let now = self.node.runtime().now();
+            let index = needed.map(|it| it.index);
             self.followers.responded(vote, target.0, now, index);
         }
         Ok(higher)
@@ -294,7 +298,8 @@ impl Peer {
                 result,
             }
         }));
-        let (appended, sent) = ((&mut large.result).await, large.last);
+        let appended = (&mut large.result).await;
+        let sent = large.last;
         self.large = None;
         match appended.ok_or(PeerError::Abandoned)?? {
             AppendEntriesResponse::Success => Ok(AppendEntriesResponse::PartialSuccess(sent)),
@@ -310,8 +315,10 @@ impl Peer {
         rpc: VoteRequest<u32>,
         limit: Duration,
     ) -> Result<VoteResponse<u32>, PeerError> {
-        let (peers, runtime) = (&self.peers, self.peers.node.runtime());
-        let (vote, is_suspect) = (rpc.vote, peers.log.is_suspect_for(rpc.last_log_id));
+        let peers = &self.peers;
+        let runtime = self.peers.node.runtime();
+        let vote = rpc.vote;
+        let is_suspect = peers.log.is_suspect_for(rpc.last_log_id);
         let request = Request::Vote(rpc, peers.leadership.replaces(runtime.now()));
         let envelope = peers
             .transport

@@ -126,14 +126,17 @@ impl SnapshotTransfer<'_> {
 
     /// Sends one request, retrying until it is stored.
     async fn send(&self, request: &Request, meta: &Meta) -> Result<Option<Vote>, PeerError> {
-        let (peers, runtime) = (self.peers, self.peers.node.runtime());
-        let (election, delay) = (peers.timeouts.election, peers.timeouts.heartbeat);
+        let peers = self.peers;
+        let runtime = self.peers.node.runtime();
+        let election = peers.timeouts.election;
+        let delay = peers.timeouts.heartbeat;
         let end = meta.last_log_id.map_or(0, |log_id| log_id.index);
         let needed = self.resumes_after.unwrap_or(end);
         // Only a node of protocol 2 reports that it is still busy with an earlier attempt.
         let is_piece = matches!(request, Request::Piece(_));
         let limit = if is_piece { election } else { election * 5 };
-        let (mut failures, mut busy) = (0, 0);
+        let mut failures = 0;
+        let mut busy = 0;
         while failures < ATTEMPTS_MAX && busy < PIECE_ELECTIONS_MAX * 4 {
             if let Some(latest) = peers.superseded(self.vote)? {
                 return Ok(Some(latest));

@@ -76,7 +76,8 @@ async fn respond(
     mut request: rpc::Request,
     metadata: Option<Metadata>,
 ) -> Option<(Vec<u8>, Metadata)> {
-    let (transport, runtime) = (&replica.transport, replica.runtime());
+    let transport = &replica.transport;
+    let runtime = replica.runtime();
     let is_foreign = || replica.identity.get().relation(theirs) == Relation::Foreign;
     if let rpc::Request::Chunk(id, offset, chunk) = request {
         if is_foreign() {

@@ -84,7 +84,8 @@ impl LogStore {
         context: LogContext,
         found: RecoveredLog,
     ) -> Result<Self, StorageError> {
-        let (mut content, mut bytes) = (found.content, found.last_bytes);
+        let mut content = found.content;
+        let mut bytes = found.last_bytes;
         let mut log = Self::blank(context, found.segments);
         let snapshot = log.context.snapshots.last();
         if content.vote.is_none() && content.last().is_none() && snapshot.is_none() {
@@ -275,7 +276,8 @@ impl LogStore {
         if self.content.lock().suspect.is_none() && std::mem::take(&mut self.was_suspect) {
             self.buffer(Record::Suspect(None));
         }
-        let (mut stored, mut changes_members) = (Vec::new(), false);
+        let mut stored = Vec::new();
+        let mut changes_members = false;
         for entry in entries {
             stored.push(log_entry(&entry));
             changes_members |= entry.get_membership().is_some();

@@ -179,7 +179,8 @@ impl LogContent {
 
     /// Replays the records of a segment, up to the first invalid one.
     pub(crate) fn replay(&mut self, bytes: &[u8]) -> Replayed {
-        let (mut len, mut is_whole) = (0, true);
+        let mut len = 0;
+        let mut is_whole = true;
         while let Some((record, record_len)) = decode::<Record>(&bytes[len..]) {
             let ends_write = matches!(record, Record::Written(_));
             self.apply(record);

@@ -121,7 +121,9 @@ impl Segments {
 
     fn last(&mut self) -> Result<&mut Segment, StorageError> {
         if self.list.is_empty() {
-            let (file, len, end) = (self.files.name("log")?, 0, 0);
+            let file = self.files.name("log")?;
+            let len = 0;
+            let end = 0;
             self.list.push(Segment { file, len, end });
         }
         let last = self.list.len() - 1;

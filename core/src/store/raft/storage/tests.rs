@@ -57,7 +57,8 @@ async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
         Recovered::Lost { loss, .. } => return Err(loss),
         Recovered::Waiting(_) => panic!("the node has an affiliation"),
     };
-    let (runtime, mut entropy) = (node.runtime().clone(), node.runtime().stream("id"));
+    let runtime = node.runtime().clone();
+    let mut entropy = node.runtime().stream("id");
     identity
         .open(data.affiliation, true, &mut entropy)
         .await
@@ -159,7 +160,8 @@ fn any_damage_to_one_file_is_detected_or_loses_nothing() {
         save(&snapshots, log_id(1, 3)).await;
         log.remove(log_id(1, 3)).await.unwrap();
         log.obsolete().remove(&files(&node)).await.unwrap();
-        let (storage, mut detected) = (node.runtime(), 0);
+        let storage = node.runtime();
+        let mut detected = 0;
         let names = files(&node).list("").await.unwrap();
         assert!(names.len() >= 6, "segments and parts: {names:?}");
         for file in names {

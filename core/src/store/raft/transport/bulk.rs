@@ -46,7 +46,8 @@ impl Links {
     fn with<T>(&self, peer: NodeId, f: impl FnOnce(&mut Link) -> T) -> T {
         let mut links = self.links.lock();
         f(links.entry(peer).or_insert_with(|| {
-            let (window, chunks) = (Window::new(self.bounds), Semaphore::default());
+            let window = Window::new(self.bounds);
+            let chunks = Semaphore::default();
             chunks.set_capacity(window.size());
             let proposals = Semaphore::default();
             proposals.set_capacity(self.bounds.total / 2);
@@ -170,7 +171,8 @@ impl Transport {
         mut arrived: impl FnMut(usize, Response) -> Option<usize> + Send,
     ) -> Result<(), RequestError> {
         let semaphore = self.links.with(peer, |link| link.chunks.clone());
-        let (semaphore, ticket) = (&semaphore, semaphore.ticket());
+        let semaphore = &semaphore;
+        let ticket = semaphore.ticket();
         let mut in_flight: Vec<Exchange<'_>> = Vec::new();
         let mut admission: Option<(usize, BoxFuture<'_, SemaphorePermit>)> = None;
         let mut next = 0;

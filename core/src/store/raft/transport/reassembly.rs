@@ -130,7 +130,8 @@ mod tests {
     #[test]
     fn message_is_reassembled_from_reordered_and_overlapping_chunks() {
         let message: Vec<u8> = (0..100).collect();
-        let (id, mut partial) = (MessageId::of(&message), Partial::default());
+        let id = MessageId::of(&message);
+        let mut partial = Partial::default();
         for (chunk, expected) in [(60..100, 0), (0..20, 20), (30..70, 20), (0..10, 20)] {
             assert_eq!(partial.add(chunk.start, message[chunk].into()), expected);
             assert_eq!(partial.whole(id), None);

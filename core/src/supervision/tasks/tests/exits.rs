@@ -56,7 +56,8 @@ fn stopping_supervisor_rejects_new_tasks_and_stops_all_concurrently() {
     testing::for_each_seed(SEEDS, LONG, |node| async move {
         let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(LONG));
         let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
-        let (started, rejected) = (tasks.clone(), Arc::new(AtomicUsize::new(0)));
+        let started = tasks.clone();
+        let rejected = Arc::new(AtomicUsize::new(0));
         let count = rejected.clone();
         let caller = node.start(ProcessSpec::new("caller"), |context| async move {
             for _ in 0..10 {

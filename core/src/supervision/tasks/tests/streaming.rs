@@ -29,9 +29,11 @@ fn max_concurrency_holds_while_timed_out_tasks_are_killed() {
         |context, tasks| async move {
             let running = Arc::new(AtomicUsize::new(0));
             let most = Arc::new(AtomicUsize::new(0));
-            let (now, peak) = (running.clone(), most.clone());
+            let now = running.clone();
+            let peak = most.clone();
             let work = move |own: TaskContext, times: u32| {
-                let (now, peak) = (now.clone(), peak.clone());
+                let now = now.clone();
+                let peak = peak.clone();
                 async move {
                     peak.fetch_max(now.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
                     let guard = RunningGuard(now);
@@ -42,7 +44,8 @@ fn max_concurrency_holds_while_timed_out_tasks_are_killed() {
             let inputs = (0..40).map(|number| number % 7);
             let options = options(4).timeout(SHORT * 9 / 2, OnTimeout::Kill);
             let mut stream = tasks.stream(&context, inputs, options, work).unwrap();
-            let (mut on_time, mut late) = (0, 0);
+            let mut on_time = 0;
+            let mut late = 0;
             while let Some(item) = stream.next().await {
                 match item {
                     Ok(()) => on_time += 1,
@@ -55,7 +58,8 @@ fn max_concurrency_holds_while_timed_out_tasks_are_killed() {
         },
         |events, reason| {
             assert_eq!(*reason, ExitReason::Normal);
-            let (mut alive, mut most) = (0, 0);
+            let mut alive = 0;
+            let mut most = 0;
             for event in events {
                 if let Event::Supervision(SupervisionEvent::ChildStarted { .. }) = event {
                     alive += 1;

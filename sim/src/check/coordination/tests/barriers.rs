@@ -73,7 +73,8 @@ impl Trace {
     }
 
     fn starts_leaving(self, session: u64) -> Self {
-        let (barrier, session) = ("a", LeaseId(session));
+        let barrier = "a";
+        let session = LeaseId(session);
         self.note(&Leaving { barrier, session }.to_string())
     }
 
@@ -86,7 +87,8 @@ impl Trace {
     }
 
     fn resets(self) -> Self {
-        let (barrier, generation) = ("a".into(), GENERATION);
+        let barrier = "a".into();
+        let generation = GENERATION;
         self.barrier(BarrierEvent::Reset {
             barrier,
             generation,

@@ -10,7 +10,8 @@ use crate::check::fixture::{NONE, Trace};
 
 impl Trace {
     fn proposes(self, value: &str) -> Self {
-        let (instance, value) = ("plan".into(), value.into());
+        let instance = "plan".into();
+        let value = value.into();
         self.consensus(ConsensusEvent::Proposed { instance, value })
     }
 

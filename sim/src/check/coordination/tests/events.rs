@@ -28,9 +28,12 @@ fn lifecycle(words: &str) -> Vec<String> {
 
 #[rustfmt::skip]
 fn lock_event(word: &str) -> Option<LockEvent> {
-    let (lock, kind) = ("a".into(), LockKind::Mutex);
-    let (session, token) = (LeaseId(7), FencingToken(Revision(3)));
-    let (waited, held) = (Duration::from_millis(20), Duration::from_millis(50));
+    let lock = "a".into();
+    let kind = LockKind::Mutex;
+    let session = LeaseId(7);
+    let token = FencingToken(Revision(3));
+    let waited = Duration::from_millis(20);
+    let held = Duration::from_millis(50);
     Some(match word {
         "request" => LockEvent::Requested { lock, kind, session },
         "wait" => LockEvent::Queued { lock, kind, session, token, ahead: 0 },

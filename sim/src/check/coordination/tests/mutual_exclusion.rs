@@ -227,7 +227,8 @@ impl Trace {
     }
 
     fn within(self, store: Option<u128>, root: &str) -> Self {
-        let (kind, root) = ("raft", root.into());
+        let kind = "raft";
+        let root = root.into();
         self.coordination_evidence(CoordinationEvidence::Namespace(Namespace {
             kind,
             store,
@@ -286,7 +287,8 @@ fn standard_checkers_allow_two_holders_only_if_one_may_notice_its_loss_late() {
     let revoked =
         |lease| held().coordination_evidence(CoordinationEvidence::Revoking(LeaseId(lease)));
     let deleted = |key: &str| {
-        let (start, end) = (key.into(), Some(format!("{key}0").into()));
+        let start = key.into();
+        let end = Some(format!("{key}0").into());
         held().coordination_evidence(CoordinationEvidence::Deleting { start, end })
     };
     let drift = Fault::ClockDrift { rate_ppm: -500_000 };

@@ -181,7 +181,8 @@ fn foreign_tasks_are_reported() {
 #[test]
 fn process_must_begin_to_stop_when_its_owner_is_dropped() {
     let tree = Trace::tree(Strategy::OneForOne, &["a"]);
-    let (process, owner) = (tree.process(2), "handle");
+    let process = tree.process(2);
+    let owner = "handle";
     let dropped = tree.audited(Evidence::Work(WorkEvidence::OwnerDropped {
         process,
         owner,

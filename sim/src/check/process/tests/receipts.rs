@@ -30,7 +30,8 @@ impl Trace {
     }
 
     fn settled_by(self, process: u64, how: Settlement) -> Self {
-        let (by, panicking) = (Some(self.process(process)), false);
+        let by = Some(self.process(process));
+        let panicking = false;
         self.evidence(|_| FailureEvidence::Settling { by, panicking })
             .settled_as(1, how)
     }
@@ -76,7 +77,8 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
 #[test]
 fn escalation_through_a_link_needs_a_live_receiver() {
     let escalates = |trace: Trace| {
-        let (failure, from) = (trace.failure(1), trace.process(2));
+        let failure = trace.failure(1);
+        let from = trace.process(2);
         let linked = trace
             .delivered(1, 1)
             .evidence(|_| FailureEvidence::Linked { failure, from });
@@ -146,7 +148,8 @@ fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
         reason: ExitReason::failed("failure 12"),
     };
     let delivered = |trace: Trace, ordinal| {
-        let (failure, process) = (trace.failure(ordinal), Some(trace.process(1)));
+        let failure = trace.failure(ordinal);
+        let process = Some(trace.process(1));
         let what = format!("error: failure {ordinal}").into();
         trace.core(Event::Failure(FailureEvent::Delivered {
             failure,

@@ -26,7 +26,8 @@ fn linked() -> (Trace, ProcessId, ProcessId) {
         };
         trace = with_note(trace, &begins);
     }
-    let (process, other) = (trace.process(2), trace.process(3));
+    let process = trace.process(2);
+    let other = trace.process(3);
     let links = SignalNote::Links { process, other };
     (with_note(trace, &links), process, other)
 }

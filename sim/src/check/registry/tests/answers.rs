@@ -124,7 +124,8 @@ fn shuffled_records_cause_no_panic() {
 fn wrong_rows_are_reported() {
     let wrong = ["an_answer_is_what_a_scan_finds"];
     let answers = |rows_seen| serving().reads(1, &rows(prefix("w/"), rows_seen));
-    let (first, second) = (row("w/1", 2, tier(2)), row("w/2", 1, tier(1)));
+    let first = row("w/1", 2, tier(2));
+    let second = row("w/2", 1, tier(1));
     assert_eq!(violated(answers(vec![first.clone()])), wrong);
     let stale = row("w/2", 1, tier(9));
     assert_eq!(violated(answers(vec![first.clone(), stale])), wrong);

@@ -54,14 +54,16 @@ impl Trace {
     /// Starts a registry with the scope `s` of unique names and the scope
     /// `groups`.
     pub(super) fn serves(self, backend: &str) -> Self {
-        let (registry, backend) = (NAMES.into(), backend.into());
+        let registry = NAMES.into();
+        let backend = backend.into();
         self.registry(RegistryEvent::RegistryStarted { registry, backend })
             .opened("s", Keys::Unique)
             .opened("groups", Keys::Duplicate)
     }
 
     pub(super) fn opened(self, scope: &str, keys: Keys) -> Self {
-        let (registry, scope) = (NAMES.into(), scope.into());
+        let registry = NAMES.into();
+        let scope = scope.into();
         self.registry(RegistryEvent::ScopeOpened {
             registry,
             scope,
@@ -70,7 +72,8 @@ impl Trace {
     }
 
     pub(super) fn closed(self, scope: &str) -> Self {
-        let (registry, scope) = (NAMES.into(), scope.into());
+        let registry = NAMES.into();
+        let scope = scope.into();
         self.registry(RegistryEvent::ScopeClosed { registry, scope })
     }
 

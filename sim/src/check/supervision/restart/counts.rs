@@ -221,7 +221,8 @@ impl Count {
     /// Checks that the supervisor's reported count equals this count plus the current
     /// restart.
     fn check(&self, supervisor: ProcessId, reported: u32, findings: &mut Findings) {
-        let (min, max) = (self.min + 1, self.max + 1);
+        let min = self.min + 1;
+        let max = self.max + 1;
         if !(min..=max).contains(&(reported as usize)) {
             let detail = format!(
                 "{supervisor} counts {reported} restarts in its window, but there are {min}"

@@ -372,7 +372,8 @@ impl Supervisor {
         let (Some(scheduled), false) = (&self.restart, self.dynamic) else {
             return Vec::new();
         };
-        let (restart, started) = (child.restart, child.started);
+        let restart = child.restart;
+        let started = child.started;
         let failed = scheduled.failed.clone();
         let is_included = child.process == Some(process)
             && restart != Restart::Temporary

@@ -301,7 +301,8 @@ impl Supervisor {
             since: call.record,
         };
         if let Err(reason) = completed.check(answer) {
-            let (path, asked) = (&self.path, &call.asked);
+            let path = &self.path;
+            let asked = &call.asked;
             let detail = format!("{path}: {asked:?} returned {answer:?}, but {reason}");
             findings.violated("an_answer_is_right", detail);
         }

@@ -323,7 +323,8 @@ impl Compliance {
 impl ChildHistory {
     /// Returns lower and upper bounds on the number of restarts within a limit's period.
     fn count(&self, context: &Context<'_>, limit: LimitRules) -> (u32, u32) {
-        let (mut min, mut max) = (0, 0);
+        let mut min = 0;
+        let mut max = 0;
         for restart in &self.restarts {
             let node = context.supervisor.node;
             let (min_age, max_age) = context.clocks.elapsed(node, *restart, context.time);

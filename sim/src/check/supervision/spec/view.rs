@@ -272,7 +272,8 @@ impl View {
 
 impl Child {
     fn exited(&mut self, reason: &ExitReason) {
-        let (started, was_requested) = (self.started.is_some(), self.stopping);
+        let started = self.started.is_some();
+        let was_requested = self.stopping;
         self.process = None;
         self.started = None;
         self.stopping = false;

@@ -49,7 +49,8 @@ fn ended(trace: Trace, child: &str, process: u64) -> Trace {
 }
 
 fn shut_down(trace: Trace, child: &str) -> Trace {
-    let (supervisor, child) = (trace.process(1), child.into());
+    let supervisor = trace.process(1);
+    let child = child.into();
     trace
         .core(Event::Supervision(SupervisionEvent::AutoShutdown {
             supervisor,

@@ -196,7 +196,8 @@ fn info(id: &str, process: ProcessId) -> ChildInfo {
 #[test]
 fn response_must_be_valid_at_some_instant_of_the_call() {
     let called = || calls(tree(Strategy::OneForOne), SupervisorCall::WhichChildren);
-    let (a, b) = (called().process(2), called().process(3));
+    let a = called().process(2);
+    let b = called().process(3);
     let children = || SupervisorAnswer::Children(vec![info("b", b), info("a", a)]);
     assert!(violated(responds(called(), children())).is_empty());
     // The response was valid at the start of the call.

@@ -120,7 +120,8 @@ fn fault_and_target(generator: &Generator<'_>, key: Key, kind: FaultKind) -> (Fa
     if generator.swarm.slow_disks > 0.0 && target_key.with(1).chance(0.2) {
         return (Fault::Hold, Target::disk(Target::EVENT_NODE));
     }
-    let (node, peer) = (Target::EVENT_NODE, Target::EVENT_PEER);
+    let node = Target::EVENT_NODE;
+    let peer = Target::EVENT_PEER;
     let target = match target_key.below(8) {
         0..=3 => Target::Node(node),
         4 => Target::Node(peer),

@@ -33,10 +33,8 @@ fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     if kind == ExtendedFaultKind::Stop && key.with_text("rolling").chance(0.3) {
         return rolling_restart(generator, key);
     }
-    let (target, mut start) = (
-        key.with_text("target"),
-        generator.start(key.with_text("start")),
-    );
+    let target = key.with_text("target");
+    let mut start = generator.start(key.with_text("start"));
     let event = key.with_text("event");
     let is_at_event = !swarm.events.is_empty() && swarm.nodes.is_empty() && event.chance(0.3);
     let target = if is_at_event {

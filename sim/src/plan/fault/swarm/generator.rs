@@ -141,7 +141,8 @@ impl<'a> Generator<'a> {
     }
 
     pub(super) fn length(&self, key: Key) -> Duration {
-        let (shortest, longest) = (self.swarm.shortest, self.swarm.longest);
+        let shortest = self.swarm.shortest;
+        let longest = self.swarm.longest;
         log_uniform(key.with_text("length"), shortest, longest)
     }
 

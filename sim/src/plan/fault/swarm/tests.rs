@@ -156,7 +156,8 @@ fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
 fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
     let swarm = everything().on_events(1.0, ["disk.sync"]);
     let extended = swarm.clone().extended(2.0, ExtendedFaultKind::ALL);
-    let (mut faults, mut crashes) = (SortedSet::new(), 0);
+    let mut faults = SortedSet::new();
+    let mut crashes = 0;
     for seed in 0..SEEDS {
         let mut plan = Plan::new("swarm", seed, 5);
         plan.episodes = draw(&extended, seed);
@@ -217,7 +218,8 @@ fn number_of_episodes_follows_the_intensity() {
 fn triggered_episodes_and_sequences_leave_the_other_episodes_unchanged() {
     let events = ["store.led", "disk.sync"];
     let more = everything().on_events(3.0, events).sequences(1.0);
-    let (mut at_events, mut total) = (0, 0);
+    let mut at_events = 0;
+    let mut total = 0;
     for seed in 0..SEEDS {
         let episodes = draw(&more, seed);
         let mut plan = Plan::new("swarm", seed, 5);

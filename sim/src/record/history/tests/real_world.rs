@@ -246,7 +246,8 @@ fn jepsen_add_results_are_echoes_unless_one_is_a_sum() {
         text.replace(":process:", ":process ")
             .replace(":value:", ":value ")
     };
-    let (yes, no) = ("linearizable", "not linearizable");
+    let yes = "linearizable";
+    let no = "not linearizable";
     assert_eq!(counter(&edn(adds("f", [1, 1], 2))), yes);
     // In JSON, a result is read in Jepsen's form only if Jepsen's field names are used.
     let ok = adds("f", [1, 1], 2).replace("\"type\":\"ok\"", "\"type\":\"ok\",\"f\":\"add\"");

@@ -36,7 +36,8 @@ impl Names {
                 let key = (process.node, process.incarnation, path.clone());
                 let occurrences = self.occurrences.entry(key).or_default();
                 *occurrences += 1;
-                let (path, occurrence) = (path.clone(), *occurrences);
+                let path = path.clone();
+                let occurrence = *occurrences;
                 self.processes
                     .insert(*process, ProcessName { path, occurrence });
             }

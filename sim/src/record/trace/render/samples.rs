@@ -109,7 +109,8 @@ fn supervisor_events() -> Vec<TraceEvent> {
 #[rustfmt::skip]
 fn child_events() -> Vec<TraceEvent> {
     use SupervisionEvent as E;
-    let (supervisor, process) = (process(1), process(2));
+    let supervisor = process(1);
+    let process = process(2);
     let child = || "worker".into();
     let events = vec![
         E::ChildAdded {
@@ -234,7 +235,8 @@ fn name_events() -> Vec<RegistryEvent> {
 fn backend_events() -> Vec<RegistryEvent> {
     use RegistryEvent as E;
     let registry = || "names".into();
-    let (peer, peer_incarnation) = (NodeId(2), Incarnation(1));
+    let peer = NodeId(2);
+    let peer_incarnation = Incarnation(1);
     vec![
         E::RegistryStarted { registry: registry(), backend: "memory".into() },
         E::ScopeOpened { registry: registry(), scope: "agents".into(), keys: Keys::Unique },
@@ -305,7 +307,9 @@ fn session_events() -> Vec<SessionEvent> {
 #[rustfmt::skip]
 fn lock_events() -> Vec<LockEvent> {
     use LockEvent as E;
-    let (session, token, kind) = (SESSION, TOKEN, LockKind::Mutex);
+    let session = SESSION;
+    let token = TOKEN;
+    let kind = LockKind::Mutex;
     let mut events = request_events();
     events.extend([None, Some(token)].map(|token| E::Withdrawn {
         lock: name(),
@@ -329,7 +333,8 @@ fn lock_events() -> Vec<LockEvent> {
 #[rustfmt::skip]
 fn request_events() -> Vec<LockEvent> {
     use LockEvent as E;
-    let (session, token) = (SESSION, TOKEN);
+    let session = SESSION;
+    let token = TOKEN;
     let kinds = [
         LockKind::Mutex,
         LockKind::Read,
@@ -352,7 +357,8 @@ fn request_events() -> Vec<LockEvent> {
 #[rustfmt::skip]
 fn election_events() -> Vec<ElectionEvent> {
     use ElectionEvent as E;
-    let (session, term) = (SESSION, TOKEN);
+    let session = SESSION;
+    let term = TOKEN;
     let mut events = vec![
         E::Campaigned { election: name(), session, term, ahead: 1 },
         E::Elected { election: name(), session, term, waited: TIME },
@@ -376,7 +382,8 @@ fn election_events() -> Vec<ElectionEvent> {
 #[rustfmt::skip]
 fn barrier_events() -> Vec<BarrierEvent> {
     use BarrierEvent as E;
-    let (session, generation) = (SESSION, Revision(9));
+    let session = SESSION;
+    let generation = Revision(9);
     let mut events = vec![
         E::Held { barrier: name(), session, generation },
         E::Lifted { barrier: name(), generation },
@@ -397,7 +404,8 @@ fn barrier_events() -> Vec<BarrierEvent> {
 #[rustfmt::skip]
 fn counter_events() -> Vec<CounterEvent> {
     use CounterEvent as E;
-    let (counter, revision) = (name, Revision(30));
+    let counter = name;
+    let revision = Revision(30);
     let mut events = vec![
         E::Added { counter: counter(), by: -2, value: 40, revision },
         E::Loaded { counter: counter(), value: 40, revision },
@@ -611,7 +619,8 @@ fn other_events() -> Vec<TraceEvent> {
 
 #[rustfmt::skip]
 fn fault_events() -> Vec<TraceEvent> {
-    let (n2, n3) = (NodeId(2), NodeId(3));
+    let n2 = NodeId(2);
+    let n3 = NodeId(3);
     let short = Duration::from_millis(1);
     let long = Duration::from_millis(20);
     let probability = 0.25;

@@ -286,7 +286,8 @@ fn display_as<'de, T: Deserialize<'de> + fmt::Display>(value: &'de Value) -> Opt
 /// Returns the names of the two innermost enum variants of an event, and its fields.
 fn flatten(event: &TraceEvent) -> (String, String, Fields) {
     let mut value = serde_json::to_value(event).expect("every event has a JSON form");
-    let (mut family, mut variant) = (String::new(), String::new());
+    let mut family = String::new();
+    let mut variant = String::new();
     loop {
         let (name, inner) = match value {
             Value::String(unit) => (unit, Value::Null),

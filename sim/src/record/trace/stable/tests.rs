@@ -15,7 +15,8 @@ use crate::trace::render::Domain;
 /// Its token is ten times its number.
 fn lock_history(nodes: &[u32]) -> String {
     let event = |(position, node): (usize, &u32)| {
-        let (lock, kind) = ("archive".into(), LockKind::Mutex);
+        let lock = "archive".into();
+        let kind = LockKind::Mutex;
         let session = LeaseId(u64::from(*node));
         let token = FencingToken(Revision(u64::from(*node) * 10));
         let measured = Duration::from_millis(position as u64);

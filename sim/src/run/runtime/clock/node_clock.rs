@@ -194,7 +194,8 @@ mod tests {
     #[test]
     fn clock_is_monotonic_and_timers_fire_on_time() {
         let mut clock = NodeClock::new(3, 11);
-        let (mut now, mut last) = (3, 0);
+        let mut now = 3;
+        let mut last = 0;
         let rates = [1_000_000, 999_999, 100_001, 1_900_000, 1_000_001, 333_333];
         let slows = [1_000, 1_001, 7_777, 1_000, 999_999, 3_000];
         let mut timers: Vec<(u64, u128)> = Vec::new();

@@ -110,7 +110,8 @@ impl Future for NodeSleep {
         if clock.read(now) >= this.deadline {
             return Poll::Ready(());
         }
-        let (node, deadline) = (Some(instance.node), this.deadline);
+        let node = Some(instance.node);
+        let deadline = this.deadline;
         let timer = state
             .event_queue
             .set_timer(now, node, clock, deadline, context.waker());

@@ -127,7 +127,8 @@ mod tests {
     /// monotonic clock during a sleep of 4 seconds.
     fn measuring(expected: (u128, u128)) -> ScenarioBuilder {
         script().process(move |context| async move {
-            let (wall, monotonic) = (SystemTime::now(), Instant::now());
+            let wall = SystemTime::now();
+            let monotonic = Instant::now();
             context.sleep(4 * SECOND).await;
             let elapsed = (wall.elapsed().unwrap(), monotonic.elapsed());
             assert_eq!((elapsed.0.as_millis(), elapsed.1.as_millis()), expected);
@@ -139,7 +140,8 @@ mod tests {
     fn all_clocks_of_a_node_agree_under_clock_faults() {
         let script = script().process(|context| async move {
             let runtime = context.runtime();
-            let (start, instant) = (runtime.now(), Instant::now());
+            let start = runtime.now();
+            let instant = Instant::now();
             for _ in 0..10 {
                 context.sleep(SECOND).await;
                 assert_eq!(

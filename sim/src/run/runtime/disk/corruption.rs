@@ -64,7 +64,8 @@ fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
 
 fn damage(content: &mut FileContent, key: Key, how: Corruption) -> Option<String> {
     let len = content.durable()?.len();
-    let (ranges, whole) = (content.syncs.ranges(len), 0..len);
+    let ranges = content.syncs.ranges(len);
+    let whole = 0..len;
     let recent = choose_recent(key.with_text("sync"), &ranges).unwrap_or(&whole);
     let is_anywhere = key.with_text("anywhere").chance(0.25);
     let Range { start, end } = if is_anywhere { &whole } else { recent };

@@ -367,7 +367,8 @@ impl FileContent {
     pub(super) fn wipe(&mut self) -> bool {
         self.retired += self.changes.len() as u64;
         self.changes.clear();
-        let (content, durable) = (self.content.take(), self.durable.take());
+        let content = self.content.take();
+        let durable = self.durable.take();
         content.is_some() || durable.is_some()
     }
 
@@ -424,7 +425,8 @@ impl FileContent {
         };
         let length_point = point(key.with_text("length"));
         let durable = self.durable.get_or_insert_default();
-        let (before, mut len) = (copy(durable), durable.len());
+        let before = copy(durable);
+        let mut len = durable.len();
         for (index, (change, durability)) in (0..).zip(&self.changes) {
             let (at, data) = match change {
                 Change::Append(data) => (len, data),
@@ -443,7 +445,8 @@ impl FileContent {
             }
             let end = durable.len().min(at + data.len());
             for page in at / PAGE..end.div_ceil(PAGE) {
-                let (from, to) = (at.max(page * PAGE), end.min((page + 1) * PAGE));
+                let from = at.max(page * PAGE);
+                let to = end.min((page + 1) * PAGE);
                 if from < to
                     && *durability == Durability::Unsynced
                     && index < point(key.with(page as u64))

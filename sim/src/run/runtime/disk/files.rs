@@ -220,7 +220,8 @@ impl SimFiles {
     ///
     /// Returns the same errors as `rename(2)` on Linux.
     pub async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (absolute(from), absolute(to));
+        let from = absolute(from);
+        let to = absolute(to);
         let rename = |tree: &mut FileTree| tree.rename(&from, &to).map(|()| (0, ()));
         let call = FileCall::new("rename", StorageOperation::Replace);
         self.perform(call, &to, rename).await
@@ -470,7 +471,8 @@ impl SimFile {
     pub async fn write_at(&self, at: u64, data: &[u8]) -> io::Result<u64> {
         let runtime = &self.files.0;
         runtime.note_write(&self.path.to_string_lossy(), data);
-        let (now, key) = (runtime.0.shared.now(), self.files.key("background write"));
+        let now = runtime.0.shared.now();
+        let key = self.files.key("background write");
         let write = |tree: &mut FileTree| {
             tree.background.complete(self.handle);
             let at = match (self.entry.is_folder(), self.flags.append, self.flags.write) {

@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn crash_keeps_only_synced_data() {
-        let (mut disk, file) = (Disk::new(), name("log"));
+        let mut disk = Disk::new();
+        let file = name("log");
         disk.content(&file).append(b"kept ");
         sync(&mut disk, &file);
         disk.content(&file).append(b"lost");
@@ -197,7 +198,8 @@ mod tests {
 
     #[test]
     fn crash_removes_a_file_that_was_never_synced() {
-        let (mut disk, file) = (Disk::new(), name("a"));
+        let mut disk = Disk::new();
+        let file = name("a");
         disk.content(&file).replace(b"x");
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), None);
@@ -206,7 +208,8 @@ mod tests {
 
     #[test]
     fn crash_undoes_an_unsynced_replace_or_removal() {
-        let (mut disk, file) = (Disk::new(), name("a"));
+        let mut disk = Disk::new();
+        let file = name("a");
         disk.content(&file).replace(b"old");
         sync(&mut disk, &file);
         disk.content(&file).replace(b"new");
@@ -224,7 +227,8 @@ mod tests {
 
     #[test]
     fn sync_covers_only_earlier_writes() {
-        let (mut disk, file) = (Disk::new(), name("a"));
+        let mut disk = Disk::new();
+        let file = name("a");
         disk.content(&file).append(b"1");
         let point = disk.content(&file).begin_sync();
         disk.content(&file).append(b"2");
@@ -235,7 +239,8 @@ mod tests {
 
     #[test]
     fn sync_after_a_failed_sync_covers_only_later_writes() {
-        let (mut disk, file) = (Disk::new(), name("a"));
+        let mut disk = Disk::new();
+        let file = name("a");
         disk.content(&file).append(b"12");
         let point = disk.content(&file).begin_sync();
         disk.content(&file).fail_sync(point);
@@ -254,7 +259,8 @@ mod tests {
     fn torn_tail_is_a_prefix_of_the_changes() {
         let mut seen = SortedSet::new();
         for seed in 0..400 {
-            let (mut disk, file) = (Disk::new(), name("a"));
+            let mut disk = Disk::new();
+            let file = name("a");
             disk.content(&file).replace(b"old");
             sync(&mut disk, &file);
             disk.content(&file).append(b"abc");
@@ -272,7 +278,8 @@ mod tests {
 
     #[test]
     fn wipe_deletes_files_but_keeps_operation_counts() {
-        let (mut disk, file) = (Disk::new(), name("a"));
+        let mut disk = Disk::new();
+        let file = name("a");
         assert!(!disk.wipe());
         assert_eq!(disk.next_operation(&file), 1);
         disk.content(&file).append(b"1");

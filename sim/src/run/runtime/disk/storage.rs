@@ -57,7 +57,8 @@ impl Storage for SimRuntime {
     async fn append(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
         let operation = StorageOperation::Append;
         if let Some(real) = self.0.shared.real() {
-            let (work, len) = (real.runtime.append(file, data), data.len() as u64);
+            let work = real.runtime.append(file, data);
+            let len = data.len() as u64;
             return real.perform(self, operation, file, work, |()| len).await;
         }
         self.note_write(file.as_str(), data);
@@ -82,7 +83,8 @@ impl Storage for SimRuntime {
     async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
         let operation = StorageOperation::Replace;
         if let Some(real) = self.0.shared.real() {
-            let (work, len) = (real.runtime.replace(file, data), data.len() as u64);
+            let work = real.runtime.replace(file, data);
+            let len = data.len() as u64;
             return real.perform(self, operation, file, work, |()| len).await;
         }
         self.note_write(file.as_str(), data);
@@ -102,7 +104,8 @@ impl Storage for SimRuntime {
     async fn append_synced(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
         if let Some(real) = self.0.shared.real() {
             let operation = StorageOperation::Append;
-            let (work, len) = (real.runtime.append_synced(file, data), data.len() as u64);
+            let work = real.runtime.append_synced(file, data);
+            let len = data.len() as u64;
             return real.perform(self, operation, file, work, |()| len).await;
         }
         self.append(file, data).await?;
@@ -111,7 +114,8 @@ impl Storage for SimRuntime {
 
     async fn sync(&self, file: &FileName) -> Result<(), StorageError> {
         if let Some(real) = self.0.shared.real() {
-            let (operation, work) = (StorageOperation::Sync, real.runtime.sync(file));
+            let operation = StorageOperation::Sync;
+            let work = real.runtime.sync(file);
             return real.perform(self, operation, file, work, |()| 0).await;
         }
         let (point, len) = self.begin_sync(file)?;
@@ -136,7 +140,8 @@ impl Storage for SimRuntime {
 
     async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
         if let Some(real) = self.0.shared.real() {
-            let (operation, work) = (StorageOperation::List, real.runtime.list(prefix));
+            let operation = StorageOperation::List;
+            let work = real.runtime.list(prefix);
             let len = |files: &Vec<FileName>| files.len() as u64;
             return real
                 .perform_at(self, operation, prefix, None, work, len)
@@ -257,7 +262,8 @@ impl Operation<'_> {
         &mut self,
         result: Result<(u64, T), StorageError>,
     ) -> Result<T, StorageError> {
-        let (operation, file) = (self.kind, Label::from(self.file));
+        let operation = self.kind;
+        let file = Label::from(self.file);
         let (event, result) = match result {
             Ok((len, result)) => {
                 let event = DiskEvent::Done {
@@ -407,7 +413,8 @@ impl SimRuntime {
     /// its length.
     pub(super) fn note_write(&self, file: &str, data: &[u8]) {
         if NOTES_PAYLOADS.load(Ordering::Relaxed) {
-            let (len, hash) = (data.len(), xxh3_64(data));
+            let len = data.len();
+            let hash = xxh3_64(data);
             self.note(format!("write of {len} bytes to {file}, hash {hash:016x}"));
         }
     }

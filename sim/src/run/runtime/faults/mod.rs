@@ -160,7 +160,8 @@ pub(crate) fn crash(
 
 /// Discards the unsynced data of a node, and returns whether it had any.
 fn lose_page_cache(state: &mut State, now: u64, node: NodeId, incarnation: u32) -> bool {
-    let (seed, model) = (state.seed, state.model);
+    let seed = state.seed;
+    let model = state.model;
     let node_state = state.node_mut(node);
     let torn = !node_state.faults.torn_tail.is_empty();
     let key = Key::new(seed, "crash")
@@ -265,7 +266,8 @@ fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
         state.node_mut(node).program.undisturbed_since = now;
         let next = &state.node(node).faults;
         let starts = !last.crash.is_empty() && next.crash.is_empty();
-        let (was_paused, is_paused) = (!last.pause.is_empty(), !next.pause.is_empty());
+        let was_paused = !last.pause.is_empty();
+        let is_paused = !next.pause.is_empty();
         let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
         if disk_recovers {
             let mut waiting = std::mem::take(&mut state.node_mut(node).disk_waiting);
@@ -329,7 +331,8 @@ pub(crate) fn apply_clock_faults(state: &mut State, now: u64, node: NodeId) {
         state.released.append(&mut node_state.clock_waiting);
         state.event_queue.wake_pump();
     }
-    let (rate, slow) = (node_state.faults.rate, node_state.faults.slow_factor);
+    let rate = node_state.faults.rate;
+    let slow = node_state.faults.slow_factor;
     let changed = node_state.clock.set_rates(now, rate, slow);
     if let Some(instance) = &node_state.instance {
         instance.set_clock_offset(node_state.clock.ahead());

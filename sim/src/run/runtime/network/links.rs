@@ -112,7 +112,8 @@ impl Links {
 
     pub(crate) fn new(plan: &Plan) -> Self {
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(0);
-        let (min, max) = (plan.topology.delay_min, plan.topology.delay_max);
+        let min = plan.topology.delay_min;
+        let max = plan.topology.delay_max;
         Self {
             // The last row belongs to the workload's host.
             rows: vec![Vec::new(); plan.topology.nodes as usize + 1],
@@ -138,7 +139,8 @@ impl Links {
     /// Assigns the next message id on a link and returns the link's state. Both nodes must
     /// exist.
     pub(crate) fn next(&mut self, from: NodeId, to: NodeId, injector: &Injector) -> Submission<'_> {
-        let (delay_min, delay_span) = (self.delay_min, self.delay_span);
+        let delay_min = self.delay_min;
+        let delay_span = self.delay_span;
         let link = self.link(from, to);
         link.ordinal += 1;
         let ordinal = link.ordinal;

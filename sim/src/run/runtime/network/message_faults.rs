@@ -108,7 +108,8 @@ pub(crate) fn decide(
 pub(crate) fn delay_time(key: Key, delay: Delay) -> u64 {
     match delay {
         Delay::Uniform { min, max } => {
-            let (min, max) = (nanoseconds(min), nanoseconds(max));
+            let min = nanoseconds(min);
+            let max = nanoseconds(max);
             min.saturating_add(key.below(max.saturating_sub(min).saturating_add(1)))
         }
         Delay::Exponential { mean } => {

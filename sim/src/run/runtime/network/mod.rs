@@ -106,7 +106,9 @@ impl State {
         let is_down = receiver.instance.is_none();
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);
-        let (id, is_full, delay) = (submission.id, submission.is_full, submission.delay);
+        let id = submission.id;
+        let is_full = submission.is_full;
+        let delay = submission.delay;
         let effect = (!submission.faults.is_empty())
             .then(|| decide(self.seed, id, submission.faults, copy_delay_max));
         let len_max = Links::PAYLOAD_LEN_MAX;
@@ -155,7 +157,9 @@ impl State {
         }
         let copy_delay_max = self.links.copy_delay_max();
         let submission = self.links.next(from, to, &self.injector);
-        let (id, is_full, delay) = (submission.id, submission.is_full, submission.delay);
+        let id = submission.id;
+        let is_full = submission.is_full;
+        let delay = submission.delay;
         let (delay, effect) = if from == to {
             (LOOPBACK_DELAY, None)
         } else {
@@ -179,8 +183,10 @@ impl State {
         } else if NOTES_PAYLOADS.load(Ordering::Relaxed)
             && let Some((port, bytes)) = packet.content()
         {
-            let (from, to) = (self.host_name(from), self.host_name(to));
-            let (len, hash) = (bytes.len(), xxh3_64(bytes));
+            let from = self.host_name(from);
+            let to = self.host_name(to);
+            let len = bytes.len();
+            let hash = xxh3_64(bytes);
             let text = format!("{from} sent {len} bytes to {to}:{port}, hash {hash:016x}").into();
             self.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
         }

@@ -236,7 +236,8 @@ impl<'a> Kernel<'a> {
         reuses: bool,
     ) -> io::Result<(SocketAddr, u64)> {
         let ip = self.check_bindable(host, address)?;
-        let (model, number) = (self.state.model, self.state.sockets.next_number());
+        let model = self.state.model;
+        let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
         let port = sockets.tcp_port(model, (address.port(), ip), reuses)?;
         if model >= SimulationModel::V2 {
@@ -261,7 +262,8 @@ impl<'a> Kernel<'a> {
         backlog: u32,
     ) -> io::Result<(SocketAddr, u64)> {
         let ip = self.check_bindable(host, address)?;
-        let (model, number) = (self.state.model, self.state.sockets.next_number());
+        let model = self.state.model;
+        let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
         let port = sockets.tcp_port(model, (address.port(), ip), true)?;
         let listener = Listener {
@@ -432,7 +434,9 @@ impl<'a> Kernel<'a> {
                 },
             };
             let port = end.remote.port();
-            let (host, peer_host, arrival) = (end.host, end.peer_host, end.arrival);
+            let host = end.host;
+            let peer_host = end.peer_host;
+            let arrival = end.arrival;
             let packet = SocketPacket::Tcp(TcpPacket {
                 from: id,
                 to,
@@ -528,7 +532,8 @@ impl<'a> Kernel<'a> {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };
-        let (was_open, was_broken) = (end.connection.is_open(), end.connection.is_broken());
+        let was_open = end.connection.is_open();
+        let was_broken = end.connection.is_broken();
         change(&mut end.connection, now);
         if end.connection.is_readable() {
             end.readers.wake(self.wakers);
@@ -724,7 +729,8 @@ impl<'a> Kernel<'a> {
         };
         let connection = &mut end.connection;
         if !connection.is_broken() {
-            let (written, received) = (connection.written(), connection.received());
+            let written = connection.written();
+            let received = connection.received();
             let what = format!("closed after {written} bytes sent and {received} received");
             self.note(id, &what);
         }
@@ -751,10 +757,13 @@ impl<'a> Kernel<'a> {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };
-        let (host, peer_host) = (end.host, end.peer_host);
-        let (local, remote) = (end.local.port(), end.remote.port());
+        let host = end.host;
+        let peer_host = end.peer_host;
+        let local = end.local.port();
+        let remote = end.remote.port();
         let task = end.task.clone();
-        let (host_name, peer_name) = (self.state.host_name(host), self.state.host_name(peer_host));
+        let host_name = self.state.host_name(host);
+        let peer_name = self.state.host_name(peer_host);
         let text = format!("tcp {host_name}:{local} to {peer_name}:{remote} {what}, task {task}");
         annotate_endpoint(self.state, self.now, id, |end, peer| {
             ProgramEvent::Connection {

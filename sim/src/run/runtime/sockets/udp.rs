@@ -61,7 +61,8 @@ impl UdpSocket {
         let host = runtime.node();
         with_kernel(runtime, |kernel| {
             let ip = kernel.check_bindable(host, address)?;
-            let (model, number) = (kernel.state.model, kernel.state.sockets.next_number());
+            let model = kernel.state.model;
+            let number = kernel.state.sockets.next_number();
             let sockets = kernel.state.sockets.host(host);
             let port = match address.port() {
                 0 => sockets.free_port(|sockets, port| has_port(&sockets.udp, port))?,
@@ -121,7 +122,8 @@ impl UdpSocket {
             if let Some(error) = socket.error.take() {
                 return Err(error.into());
             }
-            let (local, peer) = (socket.local, socket.peer);
+            let local = socket.local;
+            let peer = socket.peer;
             let (peer_host, to) = match (to, peer) {
                 (Some(to), _) => (kernel.udp_host(self, to)?, to),
                 (None, Some(peer)) => peer,
@@ -169,7 +171,8 @@ impl UdpSocket {
                 socket.readers.add(context.waker(), kernel.wakers);
                 return Ok(None);
             };
-            let (from, len) = (*from, bytes.len().min(max));
+            let from = *from;
+            let len = bytes.len().min(max);
             take(&bytes[..len]);
             if !keep && let Some((_, bytes)) = socket.queue.pop_front() {
                 socket.len -= bytes.len() + BoundUdp::OVERHEAD;

@@ -237,7 +237,8 @@ pub(super) fn task_waker<'a>(
     };
     // madsim uses the same waker for the whole lifetime of a task.
     cached.get_or_insert_with(|| {
-        let (task, runtime) = (task.clone(), runtime.clone());
+        let task = task.clone();
+        let runtime = runtime.clone();
         Arc::new(TaskWaker { task, runtime }).into()
     })
 }
@@ -259,7 +260,8 @@ impl Future for Driver {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let (instance, tokio_runtime) = (&this.instance, &this.tokio_runtime);
+        let instance = &this.instance;
+        let tokio_runtime = &this.tokio_runtime;
         let Some(runtime) = this.runtime.as_ref().filter(|_| instance.is_alive()) else {
             return Poll::Pending;
         };

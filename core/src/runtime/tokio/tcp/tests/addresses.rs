@@ -62,7 +62,8 @@ fn nodes_discover_each_other_through_a_seed() {
         let address = seed.local_address();
         let seed = build(ONE, seed);
         let mut at_seed = seed.bind(PORT, 64).unwrap();
-        let (two, three) = (advertised().await, advertised().await);
+        let two = advertised().await;
+        let three = advertised().await;
         let two = build(TWO, two.peer(ONE, address));
         let three = build(NodeId(3), three.peer(ONE, address));
         let mut at_three = three.bind(PORT, 64).unwrap();

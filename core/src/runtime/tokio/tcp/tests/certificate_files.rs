@@ -101,7 +101,8 @@ fn byte_order_marks_are_ignored() {
 #[test]
 fn nodes_connect_with_a_wildcard_certificate() {
     on_tokio(async {
-        let (directory, root) = (tempfile::tempdir().unwrap(), Authority::new("ours"));
+        let directory = tempfile::tempdir().unwrap();
+        let root = Authority::new("ours");
         let issued = issue(&root.issuer, &named("*.shop"));
         let files = |node| install(directory.path(), node, &root, &issued);
         let networks = [
@@ -116,7 +117,8 @@ fn nodes_connect_with_a_wildcard_certificate() {
 
 #[test]
 fn renewed_certificate_for_one_role_is_rejected_and_the_old_one_stays_in_use() {
-    let (directory, root) = (tempfile::tempdir().unwrap(), Authority::new("ours"));
+    let directory = tempfile::tempdir().unwrap();
+    let root = Authority::new("ours");
     let tls = Tls::load(root.files(directory.path(), ONE), ONE, "shop".into()).unwrap();
     for purpose in [ClientAuth, ServerAuth] {
         let issued = issue(&root.issuer, &for_purpose(purpose));

@@ -23,7 +23,8 @@ fn poll_once<T>(work: impl Future<Output = T>) -> T {
 
 /// Feeds corrupted inputs to a decoder, which must accept some but not all.
 fn fuzz_decoder(valid: &[Vec<u8>], decode: impl Fn(&[u8]) -> bool) {
-    let (mut inputs, mut accepted) = (0, 0);
+    let mut inputs = 0;
+    let mut accepted = 0;
     read_damaged(valid, |input| {
         inputs += 1;
         accepted += u32::from(decode(input));

@@ -118,8 +118,8 @@ impl Relay {
                 let (near, _) = listener.accept().await.unwrap();
                 relay.connections.fetch_add(1, Ordering::Relaxed);
                 let far = TcpStream::connect(target).await.unwrap();
-                let ((near_out, near_in), (far_out, far_in)) =
-                    (near.into_split(), far.into_split());
+                let (near_out, near_in) = near.into_split();
+                let (far_out, far_in) = far.into_split();
                 drop(Handle::current().spawn(relay.clone().forward(near_out, far_in)));
                 drop(Handle::current().spawn(relay.clone().forward(far_out, near_in)));
             }

@@ -211,7 +211,8 @@ fn node_id_is_reusable_after_its_holder_closes() {
             let network = TcpNetwork::bind(ANY).await.unwrap();
             build(TWO, network.peer(ONE, address))
         };
-        let (first, second) = (start().await, start().await);
+        let first = start().await;
+        let second = start().await;
         send_until_received(&first, ONE, &mut inbox).await;
         first.close().await;
         send_until_received(&second, ONE, &mut inbox).await;

@@ -58,7 +58,8 @@ async fn connect(cluster: &Exchange, client: ClientConfig) {
 fn client_without_a_valid_certificate_is_rejected_with_a_reason() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
-        let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
+        let authority = Authority::new("ours");
+        let other = Authority::new("theirs");
         let mut cluster = cluster(&authority, files.path()).await;
         let wrong = [
             (None, "there is no certificate"),
@@ -109,7 +110,8 @@ async fn foreign_node(files: &TempDir, own: &Authority, known: &Authority) -> Tc
 fn nodes_with_mismatched_tls_settings_receive_the_reason() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
-        let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
+        let authority = Authority::new("ours");
+        let other = Authority::new("theirs");
         let mut cluster = cluster(&authority, files.path()).await;
         let address = cluster.address;
 
@@ -147,7 +149,8 @@ async fn send_until_logged(cluster: &mut Exchange, log: &Log, node: &TokioRuntim
 fn mismatched_tls_files_fail_the_build() {
     on_tokio(async {
         let files = tempfile::tempdir().unwrap();
-        let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
+        let authority = Authority::new("ours");
+        let other = Authority::new("theirs");
         let [certificate, key] = authority.issue("n1.shop", YEAR);
         let [expired, its_key] = authority.issue("n1.shop", 2000);
         let [_, other_key] = authority.issue("n1.shop", YEAR);
@@ -195,7 +198,8 @@ fn mismatched_tls_files_fail_the_build() {
 fn certificates_are_replaced_while_the_nodes_run() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
-        let (old, new) = (Authority::new("old"), Authority::new("new"));
+        let old = Authority::new("old");
+        let new = Authority::new("new");
         let mut cluster = cluster(&old, files.path()).await;
         // Invalid files have no effect.
         let broken = write(files.path(), ONE, &old.certificate, "nothing", "nothing");
@@ -221,7 +225,8 @@ fn certificates_are_replaced_while_the_nodes_run() {
                 log.count(&["link.renewed", "peer=n1"])
                     .min(log.count(&["link.renewed", "peer=n2"]))
             };
-            let (before, begin) = (renewed(), cluster.one.now());
+            let before = renewed();
+            let begin = cluster.one.now();
             while renewed() == before {
                 let waited = cluster.one.now().since(begin);
                 assert!(waited < Duration::from_secs(60), "{}", log.text());
@@ -281,7 +286,8 @@ fn cluster_migrates_to_tls_node_by_node() {
                     Some(files) => network.tls(files),
                 }
             };
-            let (one, two) = (network(one).await, network(two).await);
+            let one = network(one).await;
+            let two = network(two).await;
             let addresses = [one.local_address(), two.local_address()];
             let one = build(ONE, one.peer(TWO, addresses[1]));
             let two = build(TWO, two.peer(ONE, addresses[0]));

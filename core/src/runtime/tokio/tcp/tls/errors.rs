@@ -125,10 +125,8 @@ fn wrong_name(expected: &str, presented: &[String]) -> String {
             "the certificate has no DNS name, and its common name is ignored: {remedy}"
         );
     }
-    let (listed, more) = (
-        listed.join(", "),
-        names.next().map_or("", |_| " and others"),
-    );
+    let listed = listed.join(", ");
+    let more = names.next().map_or("", |_| " and others");
     format!("the certificate is valid for {listed}{more}, not for `{expected}`: {remedy}")
 }
 

@@ -244,7 +244,9 @@ fn load(
     let clients = clients.map_err(|error| unusable(&files.authority, error.to_string()))?;
     let servers = Arc::new(NodeVerifier::new(roots, &provider));
     // Peers verify the certificate in both roles.
-    let (own, intermediates, now) = (&chain[0], &chain[1..], UnixTime::now());
+    let own = &chain[0];
+    let intermediates = &chain[1..];
+    let now = UnixTime::now();
     let verify = |time| {
         clients
             .verify_client_cert(own, intermediates, time)

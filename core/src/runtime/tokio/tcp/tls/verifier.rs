@@ -43,7 +43,8 @@ impl ServerCertVerifier for NodeVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(certificate)?;
-        let (roots, algorithms) = (&self.roots, self.algorithms.all);
+        let roots = &self.roots;
+        let algorithms = self.algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)?;
         verify_name(certificate, name)?;
         Ok(ServerCertVerified::assertion())

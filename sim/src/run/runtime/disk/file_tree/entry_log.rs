@@ -138,7 +138,8 @@ impl EntryLog {
     /// surviving changes created.
     pub(super) fn crash(&mut self, persists: impl Fn(u64) -> bool) -> (Names, SortedSet<PathBuf>) {
         let mut created = SortedSet::new();
-        let (mut folders, mut links) = (SortedSet::new(), SortedSet::new());
+        let mut folders = SortedSet::new();
+        let mut links = SortedSet::new();
         for (index, change) in (0..).zip(std::mem::take(&mut self.pending).into_values()) {
             let is_lost = |link: &Link| links.contains(link);
             let is_blocked = change.links().chain(&change.route).any(is_lost)
@@ -163,7 +164,8 @@ impl EntryLog {
     /// Discards the entries of directories that have no name, and returns all other paths.
     fn keep_reachable(&mut self) -> Names {
         let mut unvisited = std::mem::take(&mut self.durable);
-        let (mut names, mut folders) = (Names::new(), vec![(ROOT, PathBuf::from("/"))]);
+        let mut names = Names::new();
+        let mut folders = vec![(ROOT, PathBuf::from("/"))];
         while let Some((id, folder)) = folders.pop() {
             let inside = (id, OsString::new())..(id + 1, OsString::new());
             for (link, entry) in unvisited.extract_if(inside, |_, _| true) {

@@ -413,7 +413,8 @@ impl FileTree {
             Some(key) if reorders && key.with_text("order").chance(0.6) => Survivors::Subset(key),
             Some(key) => Survivors::Prefix(key),
         };
-        let (entries, unsynced) = (survivors("/"), self.log.unsynced());
+        let entries = survivors("/");
+        let unsynced = self.log.unsynced();
         let is_journaled = self.file_system.is_journaled();
         let (names, created) = self.log.crash(|index| match entries {
             Survivors::Nothing => false,
@@ -447,7 +448,8 @@ impl FileTree {
             let lost = |left: &Entry| left.with_bytes(|left| lost_bytes(old, left));
             let len = left.map_or(old.len() as u64, lost);
             if len > 0 || left.is_none() {
-                let (file, torn) = (trace_name(&path), torn_paths.contains(&path));
+                let file = trace_name(&path);
+                let torn = torn_paths.contains(&path);
                 let path = path.display().to_string();
                 losses.push(Loss {
                     file,

@@ -46,7 +46,8 @@ fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
             sync(&mut tree, synced);
         }
         let losses = tree.crash(None);
-        let (state, new) = (read(&tree, "/state").unwrap(), read(&tree, "/new"));
+        let state = read(&tree, "/state").unwrap();
+        let new = read(&tree, "/new");
         match synced {
             None => {
                 assert_eq!((state.as_str(), new.as_deref()), ("old", Some("new")));
@@ -138,7 +139,8 @@ fn entry_survives_only_if_every_directory_on_its_path_is_synced() {
 
 #[test]
 fn directory_sync_covers_only_changes_made_before_it_started() {
-    let (mut tree, root) = (v2(), Entry::Folder(ROOT));
+    let mut tree = v2();
+    let root = Entry::Folder(ROOT);
     write(&mut tree, "/early", b"");
     let point = tree.begin_sync(Path::new("/"), &root);
     write(&mut tree, "/late", b"");

@@ -25,7 +25,8 @@ fn read(episodes: impl IntoIterator<Item = Episode>) -> (Run, Readings) {
                 world.sleep_until(ms(100 * step + 50)).await;
                 for id in [NodeId(1), NodeId(2)] {
                     let node = world.node(id).expect("every node is up");
-                    let (clock, wall) = (node.runtime().now(), node.runtime().unix_time());
+                    let clock = node.runtime().now();
+                    let wall = node.runtime().unix_time();
                     let time = world.time().as_nanos() as u64;
                     assert_eq!(node.runtime().node(), id);
                     seen.lock().unwrap().push((id, time, clock, wall));
@@ -51,7 +52,8 @@ fn active_offset_moves_only_the_wall_clock_of_its_node() {
     let offset = Fault::ClockOffset { offset_ms: -5_000 };
     let (run, readings) = read([episode(offset, node(2), 200, 600)]);
     assert!(run.report.episodes[0].effective);
-    let (healthy, off) = (of(&readings, 1), of(&readings, 2));
+    let healthy = of(&readings, 1);
+    let off = of(&readings, 2);
     let start = off[0].1;
     for (step, ((time, _, wall), (_, clock, other))) in healthy.iter().zip(&off).enumerate() {
         let behind = if (2..6).contains(&step) {
@@ -74,7 +76,8 @@ fn active_drift_changes_the_clock_rate_of_its_node() {
     let drift = Fault::ClockDrift { rate_ppm: 100_000 };
     let (run, readings) = read([episode(drift, node(2), 200, 600)]);
     assert!(run.report.episodes[0].effective);
-    let (healthy, fast) = (of(&readings, 1), of(&readings, 2));
+    let healthy = of(&readings, 1);
+    let fast = of(&readings, 2);
     for (step, pair) in fast.windows(2).enumerate() {
         let simulated = pair[1].0 - pair[0].0;
         let shown = pair[1].1.since(pair[0].1).as_nanos() as u64;

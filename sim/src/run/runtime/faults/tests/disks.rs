@@ -200,7 +200,8 @@ fn sync_interrupted_by_a_crash_makes_nothing_durable() {
         // A sync takes half a millisecond; the crash comes in the middle of it.
         let begin = ms(500) - Duration::from_micros(250);
         world.sleep_until(begin).await;
-        let (file_a, interrupted) = (file("a"), world.sleep(ms(200)));
+        let file_a = file("a");
+        let interrupted = world.sleep(ms(200));
         let mut sync = std::pin::pin!(before.sync(&file_a));
         let mut interrupted = std::pin::pin!(interrupted);
         let synced = std::future::poll_fn(|context| {
@@ -221,7 +222,8 @@ fn sync_interrupted_by_a_crash_makes_nothing_durable() {
 
 /// Runs one operation of each kind on an existing file and returns their durations.
 async fn one_of_each(world: &World, id: u32) -> Result<[Duration; 6], StorageError> {
-    let (disk, name) = (disk(world, id), file("a"));
+    let disk = disk(world, id);
+    let name = file("a");
     let mut times = [Duration::ZERO; 6];
     for (operation, time) in times.iter_mut().enumerate() {
         let began = world.time();
@@ -268,7 +270,8 @@ fn sync_on_a_stalled_disk_makes_nothing_durable() {
     run([stall(1, 200, 900), crash(false)], |world| async move {
         disk(&world, 1).append(&file("a"), b"x").await?;
         world.sleep_until(ms(201)).await;
-        let (before, name) = (disk(&world, 1), file("a"));
+        let before = disk(&world, 1);
+        let name = file("a");
         let mut sync = std::pin::pin!(before.sync(&name));
         let mut crashed = std::pin::pin!(world.sleep_until(ms(700)));
         std::future::poll_fn(|context| {
@@ -288,7 +291,8 @@ fn sync_on_a_stalled_disk_makes_nothing_durable() {
 
 #[test]
 fn slow_disk_adds_a_seeded_delay_to_each_operation() {
-    let (min, max) = (ms(2), ms(9));
+    let min = ms(2);
+    let max = ms(9);
     let slow = || {
         let delay = Fault::Delay(Delay::Uniform { min, max });
         episode(delay, Target::disk(NodeId(1)), 200, 800)

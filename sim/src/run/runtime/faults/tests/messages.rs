@@ -51,7 +51,8 @@ fn without_faults_every_message_arrives_once_after_a_healthy_delay() {
     for (from, to) in LINKS {
         assert_healthy(&observed, from, to);
         let delays = observed.delays(from, to, 0..1_000);
-        let (min, max) = (delays.iter().min().unwrap(), delays.iter().max().unwrap());
+        let min = delays.iter().min().unwrap();
+        let max = delays.iter().max().unwrap();
         assert!(*min < 600_000 && *max > 1_900_000, "{min} {max}");
     }
 }
@@ -106,7 +107,8 @@ fn under_delay(delay: Delay) -> Vec<u64> {
 
 #[test]
 fn uniform_delay_stays_within_its_bounds() {
-    let (min, max) = (ms(20), ms(40));
+    let min = ms(20);
+    let max = ms(40);
     let delays = under_delay(Delay::Uniform { min, max });
     for after in &delays {
         assert!((20_500_000..=42_000_000).contains(after), "{after}");
@@ -406,7 +408,8 @@ fn full_link_rejects_and_full_inbox_drops_messages() {
             let node = world.node(NodeId(id)).expect("the node is up");
             node.runtime().clone()
         };
-        let (sender, receiver) = (runtime(1), runtime(2));
+        let sender = runtime(1);
+        let receiver = runtime(2);
         let _inbox = receiver.bind(Port(1), 3).expect("the port is free");
         world.sleep_until(ms(250)).await;
         let most = 4_096;

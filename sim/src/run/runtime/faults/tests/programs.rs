@@ -67,7 +67,8 @@ fn unsynced_data_survives_a_kill_but_not_a_later_crash() {
     let script = script().process(move |context| {
         let found = found.clone();
         async move {
-            let (disk, file) = (context.runtime(), FileName::new("log").unwrap());
+            let disk = context.runtime();
+            let file = FileName::new("log").unwrap();
             if disk.node() != NodeId(2) {
                 return;
             }

@@ -164,7 +164,8 @@ fn stream_over_a_slow_link_runs_at_its_rate() {
         poll_fn(|task| sender.poll_connected(task)).await?;
         let (receiver, _) = poll_fn(|task| listener.poll_accept(task)).await?;
         let sent: Vec<u8> = (0..LEN).map(|index| (index % 251) as u8).collect();
-        let (mut written, mut received) = (0, Vec::<u8>::new());
+        let mut written = 0;
+        let mut received = Vec::<u8>::new();
         let transfer = async {
             while received.len() < LEN {
                 if written < LEN && written - received.len() < 60_000 {
@@ -184,7 +185,8 @@ fn stream_over_a_slow_link_runs_at_its_rate() {
 #[test]
 fn slow_disk_charges_reads_writes_and_syncs_by_size() {
     let run = run(&[episode(DISK, node(1), 50, 900)], |world| async move {
-        let (disk, file) = (runtime(&world, 1), FileName::new("a")?);
+        let disk = runtime(&world, 1);
+        let file = FileName::new("a")?;
         timed(&world, 40..=40, disk.replace(&file, &[1; 40_000])).await?;
         timed(&world, 10..=10, disk.append(&file, &[1; 10_000])).await?;
         timed(&world, 50..=50, disk.sync(&file)).await?;
@@ -215,8 +217,10 @@ fn slow_disk_charges_reads_writes_and_syncs_by_size() {
 #[test]
 fn concurrent_operations_share_a_slow_disk_until_the_limit_ends() {
     run(&[episode(DISK, node(1), 50, 400)], |world| async move {
-        let (disk, file) = (runtime(&world, 1), FileName::new("small")?);
-        let (writer, large) = (disk.clone(), FileName::new("large")?);
+        let disk = runtime(&world, 1);
+        let file = FileName::new("small")?;
+        let writer = disk.clone();
+        let large = FileName::new("large")?;
         let is_written = Arc::new(AtomicBool::new(false));
         let written = is_written.clone();
         let _task = disk.spawn("large".into(), async move {

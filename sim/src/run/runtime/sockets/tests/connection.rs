@@ -103,7 +103,8 @@ impl<'a> Wire<'a> {
 
     /// Reads all available bytes; returns `None` at the end of the stream.
     fn read(&mut self, side: usize) -> Option<Result<Vec<u8>, Errno>> {
-        let (now, mut bytes) = (self.now, Vec::new());
+        let now = self.now;
+        let mut bytes = Vec::new();
         let read = self
             .end(side)
             .read(now, usize::MAX, false, |part| bytes.extend(part));
@@ -287,7 +288,8 @@ proptest! {
             let key = Key::new(seed, "bytes").with(side);
             (0..lengths[side as usize]).map(|at| key.with(at as u64).bits() as u8).collect()
         });
-        let (mut written, mut read) = ([0; 2], [Vec::new(), Vec::new()]);
+        let mut written = [0; 2];
+        let mut read = [Vec::new(), Vec::new()];
         let mut ended = [false; 2];
         let until = 9_000 * SECOND;
         while wire.now < until && !(ended[0] && ended[1]) {
