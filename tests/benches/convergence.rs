@@ -41,7 +41,8 @@ struct Traffic {
 
 impl Traffic {
     fn read(&self) -> (u64, u64) {
-        let [messages, bytes] = [&self.messages, &self.bytes].map(|it| it.load(Ordering::Relaxed));
+        let [messages, bytes] =
+            [&self.messages, &self.bytes].map(|counter| counter.load(Ordering::Relaxed));
         (messages, bytes)
     }
 }
@@ -161,7 +162,7 @@ fn agree(replicas: &[Replica]) -> bool {
             let name = format!("both/{number}");
             let holders = replicas
                 .iter()
-                .map(|it| it.backend.whereis(SCOPE, &name).ok());
+                .map(|replica| replica.backend.whereis(SCOPE, &name).ok());
             let mut holders: Vec<_> = holders.collect();
             holders.dedup();
             holders.len() == 1
@@ -189,11 +190,13 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
         |side: usize| (0..NAMES).filter(move |number| (number % count < count / 2) == (side == 0));
     let [lefts, rights] = [0, 1].map(|side| own(side).count() + CONTESTED);
     let ready = || {
-        left.iter().all(|it| has_entries(it, lefts))
-            && right.iter().all(|it| has_entries(it, rights))
+        left.iter().all(|replica| has_entries(replica, lefts))
+            && right.iter().all(|replica| has_entries(replica, rights))
     };
     if !world.until(LIMIT, ready).await {
-        let seen = replicas.iter().map(|it| it.backend.health().entries);
+        let seen = replicas
+            .iter()
+            .map(|replica| replica.backend.health().entries);
         let seen: Vec<_> = seen.collect();
         return Err(format!("the sides see {seen:?}, not {lefts} and {rights}"));
     }

@@ -133,7 +133,11 @@ fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
             .faults(move |_| vec![crash.clone()])
             .run(|world| async move {
                 run_clients(&world).await?;
-                let starts = NODES.map(|node| world.incarnation(node).map_or(0, |it| it.0));
+                let starts = NODES.map(|node| {
+                    world
+                        .incarnation(node)
+                        .map_or(0, |incarnation| incarnation.0)
+                });
                 match starts.iter().sum::<u32>() {
                     4 => Ok(()),
                     _ => Err(

@@ -62,7 +62,10 @@ async fn with_first_as_leader(world: &World) -> Result<[SimReplica; 3], TestErro
     put(world, NODES[0], "first").await?;
     for replica in replicas(world)? {
         replica.raft.store().get("first").await?;
-        until_status(world, replica.node(), "data", |it| it.cluster.is_some()).await?;
+        until_status(world, replica.node(), "data", |status| {
+            status.cluster.is_some()
+        })
+        .await?;
     }
     replicas(world)
 }
@@ -97,7 +100,7 @@ async fn overwrite(replica: &SimReplica, files: &Files) -> Result<(), TestError>
 async fn damaged_log(replica: &SimReplica) -> Result<Files, TestError> {
     let mut log = copy(replica, "store/log").await?;
     let (_, bytes) = log.last_mut().ok_or("there is no log")?;
-    let paid = bytes.windows(4).rposition(|it| it == b"paid");
+    let paid = bytes.windows(4).rposition(|window| window == b"paid");
     bytes[paid.ok_or("the write is not in the log")?] ^= 4;
     Ok(log)
 }
@@ -112,7 +115,10 @@ async fn backup_files(replica: &SimReplica) -> Result<Files, TestError> {
 
 async fn until_problem(world: &World, node: NodeId, words: &str) -> Result<(), TestError> {
     until_status(world, node, words, |status| {
-        status.problem.as_ref().is_some_and(|it| it.contains(words))
+        status
+            .problem
+            .as_ref()
+            .is_some_and(|problem| problem.contains(words))
     })
     .await
 }
@@ -163,8 +169,8 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
         stop(&second).await?;
         overwrite(&second, &older).await?;
         start(&second).await?;
-        until_status(&world, NODES[1], "a snapshot", |it| {
-            it.snapshot_index.is_some()
+        until_status(&world, NODES[1], "a snapshot", |status| {
+            status.snapshot_index.is_some()
         })
         .await?;
         expect_write_everywhere(&world).await

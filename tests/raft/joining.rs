@@ -168,13 +168,13 @@ const LATE: Duration = Duration::from_secs(4);
 /// Removes the leader while the fifth node joins. The transfer of leadership fails, which
 /// leaves time for a promotion in the middle of the removal.
 async fn remove_during_a_join(world: World) -> Result<(), TestError> {
-    until(&world, 1, "three voters", |it| {
-        it.voters.len() == 3 && it.changing_to.is_none()
+    until(&world, 1, "three voters", |status| {
+        status.voters.len() == 3 && status.changing_to.is_none()
     })
     .await?;
     make_leader(&world, FIRST).await?;
     world.sleep_until(LATE).await;
-    let has_joined = || status(&world, FIRST).is_ok_and(|it| it.learners.len() == 2);
+    let has_joined = || status(&world, FIRST).is_ok_and(|status| status.learners.len() == 2);
     ensure!(world.until(LIMIT, has_joined).await, "n5 did not join");
     // Some seeds start the removal shortly before its request for promotion.
     world
@@ -184,8 +184,8 @@ async fn remove_during_a_join(world: World) -> Result<(), TestError> {
     world.note(format!("cut {}", last.ok_or("no voter")?));
     let first = replica_of(&world, FIRST)?;
     first.raft.remove_node(FIRST, LIMIT).await?;
-    until(&world, 2, "all other nodes as members", |it| {
-        &it.voters | &it.learners == nodes(2..=5) && it.changing_to.is_none()
+    until(&world, 2, "all other nodes as members", |status| {
+        &status.voters | &status.learners == nodes(2..=5) && status.changing_to.is_none()
     })
     .await
 }
@@ -265,7 +265,7 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
         .boot(|node| boot_among(node, 3))
         .faults(|_| {
             [1, 2]
-                .map(|it| replaced(Target::Node(NodeId(it)), "lose two"))
+                .map(|node| replaced(Target::Node(NodeId(node)), "lose two"))
                 .into()
         })
         .run(|world| async move {

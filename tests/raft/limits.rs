@@ -32,7 +32,10 @@ fn quota_of_the_leader_applies_to_all_nodes() {
             for (next, quota) in [(NODES[0], 100), (NODES[2], 300)] {
                 make_leader(&world, next).await?;
                 for node in NODES {
-                    until_status(&world, node, "the quota", |it| it.bytes_max == quota).await?;
+                    until_status(&world, node, "the quota", |status| {
+                        status.bytes_max == quota
+                    })
+                    .await?;
                 }
                 let put = replicas(&world)?[1]
                     .raft
@@ -68,7 +71,7 @@ fn removed_node_reports_its_removal_after_a_restart_and_can_read_large_values() 
             status
                 .problem
                 .as_ref()
-                .is_some_and(|it| it.contains("n3 was removed"))
+                .is_some_and(|problem| problem.contains("n3 was removed"))
         })
         .await
     });

@@ -136,7 +136,7 @@ fn settled(world: &World) -> Option<Vec<NodeId>> {
 /// Starts a voter change at the leader and cancels it between its two steps.
 async fn cancel_midway(world: &World, first: &Replica<SimRuntime>, voters: &[NodeId]) {
     let mut change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
-    let midway = || status(world, first.node()).is_ok_and(|it| it.changing_to.is_some());
+    let midway = || status(world, first.node()).is_ok_and(|status| status.changing_to.is_some());
     let mut midway = pin!(world.until(LIMIT, midway));
     std::future::poll_fn(|task| {
         assert!(
@@ -309,7 +309,7 @@ async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
     let rejected = first.raft.change_voters(absent, LIMIT).await;
     let message = rejected.as_ref().err().map(ToString::to_string);
     ensure!(
-        message.is_some_and(|it| it.contains("n4, n5 do not respond")),
+        message.is_some_and(|message| message.contains("n4, n5 do not respond")),
         "a change to nodes that are down: {rejected:?}"
     );
     put(&world, first.node(), "b").await?;

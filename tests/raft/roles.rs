@@ -203,7 +203,9 @@ async fn recover(world: World) -> Result<(), TestError> {
     }
     let agreed = || {
         let known = replicas.statuses();
-        let known = known.iter().map(|(_, it)| (it.leader, it.last_index));
+        let known = known
+            .iter()
+            .map(|(_, status)| (status.leader, status.last_index));
         let known: Vec<_> = known.collect();
         known.len() == NODES.len() && known.iter().all(|one| *one == known[0])
     };
@@ -263,7 +265,10 @@ async fn read_large_response(world: World) -> Result<(), TestError> {
         let store = replica_of(&world, node)?.raft.store();
         let all = (0..many).map(|number| Operation::read(key(number)));
         let response = store.transact(Transaction::of(all)).await?;
-        let found: usize = response.readings().map(|it| it.entries.len()).sum();
+        let found: usize = response
+            .readings()
+            .map(|reading| reading.entries.len())
+            .sum();
         ensure!(found == many, "{node} received {found} entries");
     }
     Ok(())

@@ -142,7 +142,7 @@ async fn stay_available(world: World) -> Result<(), TestError> {
     let another = || {
         let led = leaders(&world);
         led.iter()
-            .all(|leader| *leader == led[0] && leader.is_some_and(|it| it != first))
+            .all(|leader| *leader == led[0] && leader.is_some_and(|leader| leader != first))
     };
     ensure!(
         world.until(ELECTIONS, another).await,

@@ -99,7 +99,7 @@ fn join_that_makes_progress_outlasts_the_start_limit() {
     })
     .faults(move |_| {
         joiners
-            .map(|it| restart(it, true, slow, SECOND * 50))
+            .map(|joiner| restart(joiner, true, slow, SECOND * 50))
             .concat()
     })
     .run(move |world| async move {

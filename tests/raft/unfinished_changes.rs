@@ -216,9 +216,17 @@ async fn hand_over_in_vain(world: World) -> Result<(), TestError> {
     begin_change(&world, &[4]).await?;
     world.note("cut");
     world.sleep(ms(10_000)).await;
-    let before = leader(&world).await?.raft.status().map(|it| it.term);
+    let before = leader(&world)
+        .await?
+        .raft
+        .status()
+        .map(|status| status.term);
     world.sleep(ms(5_000)).await;
-    let after = leader(&world).await?.raft.status().map(|it| it.term);
+    let after = leader(&world)
+        .await?
+        .raft
+        .status()
+        .map(|status| status.term);
     let terms = after.zip(before).map(|(after, before)| after - before);
     ensure!(terms <= Some(4), "{terms:?} terms have passed");
     Ok(())

@@ -88,7 +88,8 @@ fn literal(code: &str) -> Option<&str> {
 }
 
 fn is_snake_case_sentence(text: &str) -> bool {
-    let is_word = |word: &str| !word.is_empty() && word.bytes().all(|it| it.is_ascii_lowercase());
+    let is_word =
+        |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_lowercase());
     text.split('_').count() >= 3 && text.split('_').all(is_word)
 }
 

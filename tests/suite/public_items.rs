@@ -333,7 +333,9 @@ impl Source {
     fn without_group<'a>(&self, module: &'a [String]) -> &'a [String] {
         let is_private = |name: &String| {
             let mut names = self.modules[&Module::new()].iter();
-            names.any(|it| it.name == *name && !it.public && matches!(it.entry, Entry::Module))
+            names.any(|named| {
+                named.name == *name && !named.public && matches!(named.entry, Entry::Module)
+            })
         };
         match module {
             [first, rest @ ..] if is_private(first) => rest,

@@ -311,8 +311,9 @@ fn resolve(layers: &[&str], exports: &[Reference], path: &str) -> Option<usize> 
     layer_of(layers, path).or_else(|| {
         let matching = exports
             .iter()
-            .filter(|it| it.alias != it.target && is_within(path, &it.alias));
-        let targets = matching.map(|it| format!("{}{}", it.target, &path[it.alias.len()..]));
+            .filter(|export| export.alias != export.target && is_within(path, &export.alias));
+        let targets =
+            matching.map(|export| format!("{}{}", export.target, &path[export.alias.len()..]));
         targets
             .filter_map(|target| resolve(layers, exports, &target))
             .max()
@@ -326,7 +327,10 @@ fn modules_import_only_lower_layers() {
     for (root, layers) in LAYERED_CRATES {
         let mut exports = Vec::new();
         let mut imports = Vec::new();
-        for source in sources.iter().filter(|it| it.is_in(root) && !it.is_test()) {
+        for source in sources
+            .iter()
+            .filter(|source| source.is_in(root) && !source.is_test())
+        {
             let file = source.path[root.len()..].trim_end_matches(".rs");
             let module = if file == "lib" {
                 ""

@@ -58,7 +58,7 @@ pub(crate) struct Overview {
 fn session(entry: &Entry) -> Option<SessionView> {
     let text = std::str::from_utf8(&entry.value).ok()?;
     let (member, path) = text.split_once(' ').unwrap_or((text, ""));
-    let node = member.strip_prefix('n').and_then(|it| it.split_once('.'));
+    let node = member.strip_prefix('n').and_then(|id| id.split_once('.'));
     Some(SessionView {
         session: entry.lease?,
         node: node.and_then(|(node, _)| node.parse().ok()).map(NodeId),

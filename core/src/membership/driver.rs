@@ -523,7 +523,8 @@ impl Drop for Driver {
 /// and whether it is reported as running.
 fn outranking_identity(own: Identity, decoded: &Packet) -> Option<(Identity, bool)> {
     let members = decoded.members.iter();
-    let others = members.filter(|it| it.id().node == own.node && it.id().rank() > own.rank());
+    let others =
+        members.filter(|member| member.id().node == own.node && member.id().rank() > own.rank());
     let latest = others.max_by_key(|member| *member.id())?;
     Some((*latest.id(), latest.state() != State::Down))
 }

@@ -51,7 +51,9 @@ impl Queues {
                 let leader = holders.into_iter().next();
                 elections.push(ElectionStatus {
                     name,
-                    value: leader.as_ref().map_or("".into(), |it| it.value.clone()),
+                    value: leader
+                        .as_ref()
+                        .map_or("".into(), |leader| leader.value.clone()),
                     leader: leader.map(entry),
                     candidates: waiting,
                 });

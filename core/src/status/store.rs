@@ -60,7 +60,8 @@ impl StoreHealth {
             }
             let own = sources.node.runtime().node();
             let has_read = unavailable.is_none();
-            status = Some(raft.map_or_else(|| empty("raft"), |it| replicated(it, own, has_read)));
+            status =
+                Some(raft.map_or_else(|| empty("raft"), |raft| replicated(raft, own, has_read)));
         }
         Self::of(status, unavailable)
     }
@@ -71,7 +72,9 @@ impl StoreHealth {
         health
             .failures
             .extend(problem.into_iter().chain(unavailable));
-        let size = status.as_ref().and_then(|it| it.bytes.zip(it.bytes_max));
+        let size = status
+            .as_ref()
+            .and_then(|status| status.bytes.zip(status.bytes_max));
         if let Some((bytes, quota)) = size {
             let free = quota.saturating_sub(bytes);
             let size = format!("{bytes} of {quota} bytes are used");

@@ -129,8 +129,11 @@ async fn almost_full_store_warns_and_full_store_is_not_ready() {
         let found = ready
             .reasons
             .first()
-            .and_then(|it| it.split([',', ':']).next());
-        assert_eq!(found.and_then(|it| it.strip_prefix("the store ")), reason);
+            .and_then(|reason| reason.split([',', ':']).next());
+        assert_eq!(
+            found.and_then(|clause| clause.strip_prefix("the store ")),
+            reason
+        );
     }
     system.stop().await;
 }

@@ -452,7 +452,11 @@ impl SystemBuilder {
         let Some(spec) = &self.messaging else {
             return Ok(());
         };
-        let configured = self.config.registry.iter().flat_map(|it| it.scopes.keys());
+        let configured = self
+            .config
+            .registry
+            .iter()
+            .flat_map(|registry| registry.scopes.keys());
         let scopes = self.config.scopes.keys().chain(configured).collect();
         spec.validate(&scopes).map_err(|(field, problem)| {
             let problem = problem.into();

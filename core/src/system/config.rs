@@ -229,7 +229,10 @@ impl SystemConfig {
     fn shared_address(&self) -> Option<(&'static str, String)> {
         let mut nodes = BTreeMap::new();
         // With port 0, each node gets a port of its own.
-        let mut fixed = self.peers.iter().filter(|(_, it)| !it.ends_with(":0"));
+        let mut fixed = self
+            .peers
+            .iter()
+            .filter(|(_, address)| !address.ends_with(":0"));
         fixed.find_map(|(node, address)| {
             let other = nodes.insert(address.trim().to_ascii_lowercase(), node.0)?;
             let problem = format!(
@@ -260,7 +263,7 @@ impl SystemConfig {
         let is_static = self.start == StartMode::Found && !self.peers.is_empty();
         let unknown = voters
             .iter()
-            .find(|it| is_static && !self.peers.contains_key(it));
+            .find(|voter| is_static && !self.peers.contains_key(voter));
         if let Some(voter) = unknown {
             let problem = format!("has the voter {}, which is not in `peers`", voter.0);
             Some(("store", problem))

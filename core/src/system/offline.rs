@@ -138,7 +138,9 @@ fn replace(path: &Path, backup: Backup) -> io::Result<()> {
     }
     // Only Unix can sync a directory.
     if cfg!(unix) {
-        let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+        let parent = path
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty());
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()?;
     }
     Ok(())

@@ -74,7 +74,7 @@ fn audit(data: &Path) -> (usize, usize) {
                 duplicates += usize::from(running.insert(name, node).is_some());
             }
             ["end", _, name] => drop(running.remove(name)),
-            ["killed", node, _] => running.retain(|_, it| *it != node),
+            ["killed", node, _] => running.retain(|_, host| *host != node),
             _ => panic!("invalid line: {line}"),
         }
     }
@@ -117,11 +117,11 @@ async fn call_all(cluster: Cluster, count: usize, is_done: Arc<AtomicBool>) -> C
         });
     }
     let all = callers.join_all().await.into_iter();
-    all.fold(Calls::default(), |sum, it| Calls {
-        total: sum.total + it.total,
-        failed: sum.failed + it.failed,
-        reset: sum.reset + it.reset,
-        longest: sum.longest.max(it.longest),
+    all.fold(Calls::default(), |sum, calls| Calls {
+        total: sum.total + calls.total,
+        failed: sum.failed + calls.failed,
+        reset: sum.reset + calls.reset,
+        longest: sum.longest.max(calls.longest),
     })
 }
 
@@ -198,7 +198,9 @@ pub(crate) async fn run(data: &Path, count: usize) {
     is_done.store(true, Ordering::Relaxed);
     println!("rolling restart: {:?}", calls.await.unwrap());
 
-    let busiest = placement(cluster).into_iter().max_by_key(|(_, it)| *it);
+    let busiest = placement(cluster)
+        .into_iter()
+        .max_by_key(|(_, count)| *count);
     let (victim, lost) = busiest.unwrap();
     let program = &mut programs[victim.0 as usize - 1].0;
     program.kill().unwrap();

@@ -86,7 +86,10 @@ impl Nodes {
     }
 
     fn builder(&self, id: u32) -> SystemBuilder {
-        let peers = self.ports.split(',').map(|it| format!("127.0.0.1:{it}"));
+        let peers = self
+            .ports
+            .split(',')
+            .map(|port| format!("127.0.0.1:{port}"));
         let mut config = SystemConfig::default();
         config.store = self.data.is_some().then(|| StoreSettings::Raft {
             voters: [1, 2, 3].map(NodeId).into(),
@@ -105,7 +108,10 @@ impl Nodes {
 
     /// Starts a node in another process.
     fn spawn(&self, id: u32) -> Program {
-        let data = self.data.as_deref().map_or("", |it| it.to_str().unwrap());
+        let data = self
+            .data
+            .as_deref()
+            .map_or("", |path| path.to_str().unwrap());
         Program::start(&["node", &id.to_string(), &self.ports, data])
     }
 }
@@ -164,7 +170,7 @@ async fn flood(data: &Path, length: Duration) {
     let [receiver, _third] = [2, 3].map(|id| nodes.spawn(id));
     let system = nodes.builder(1).start().await.unwrap();
     let cluster = system.cluster().unwrap();
-    let [stopped, counter] = ["stopped-2", "counter-2"].map(|it| cluster.address("names", it));
+    let [stopped, counter] = ["stopped-2", "counter-2"].map(|name| cluster.address("names", name));
     counter.call(LIMIT, Request::Get).await.unwrap();
     let term = async || system.status().await.store.unwrap().term;
     let first_term = term().await;

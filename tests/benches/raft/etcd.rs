@@ -64,19 +64,19 @@ impl Cluster {
         let authority = certificates.authority();
         let url = |port: u16| format!("https://127.0.0.1:{port}");
         let peers: Vec<String> = (0..3)
-            .map(|it| format!("m{it}={}", url(ports[it])))
+            .map(|member| format!("m{member}={}", url(ports[member])))
             .collect();
         let mut members = Vec::new();
-        for (it, port) in ports[3..].iter().enumerate() {
-            let name = format!("m{it}");
+        for (member, port) in ports[3..].iter().enumerate() {
+            let name = format!("m{member}");
             let [certificate, key] = certificates.issue(&name, &["127.0.0.1"])?;
             let process = Command::new(program)
                 .env_clear()
                 .args(["--name", &name, "--log-level", "error"])
                 .arg("--data-dir")
                 .arg(files.path().join(&name))
-                .args(["--listen-peer-urls", &url(ports[it])])
-                .args(["--initial-advertise-peer-urls", &url(ports[it])])
+                .args(["--listen-peer-urls", &url(ports[member])])
+                .args(["--initial-advertise-peer-urls", &url(ports[member])])
                 .args(["--listen-client-urls", &url(*port)])
                 .args(["--advertise-client-urls", &url(*port)])
                 .args(["--initial-cluster", &peers.join(",")])

@@ -158,7 +158,7 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F>
         let suspects = run
             .mutants
             .iter()
-            .filter(|it| baseline.reached.contains(it));
+            .filter(|mutant| baseline.reached.contains(mutant));
         let culprits = self.culprits(&run, &Vec::from_iter(suspects.copied()))?;
         if culprits.is_empty() {
             self.split(&run, reached);
@@ -209,7 +209,7 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F>
     /// Splits a group that fails only with several mutants enabled. One may be at fault
     /// while the others change the schedule, so testing continues in two groups.
     fn split(&mut self, run: &Run<'a>, reached: &BTreeSet<u32>) {
-        let suspects = run.mutants.iter().filter(|it| reached.contains(it));
+        let suspects = run.mutants.iter().filter(|mutant| reached.contains(mutant));
         let half: Vec<u32> = suspects.skip(1).step_by(2).copied().collect();
         if half.is_empty() {
             // The rerun passed, so the watchdog killed the first run on a busy machine.
@@ -235,7 +235,7 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F>
                 let result = (self.run)(&runs[index]);
                 if !result
                     .as_ref()
-                    .is_ok_and(|it| !fail_fast || it.failure.is_none())
+                    .is_ok_and(|ended| !fail_fast || ended.failure.is_none())
                 {
                     end.fetch_min(index + 1, Ordering::Relaxed);
                 }
@@ -246,7 +246,7 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F>
             let workers: Vec<_> = (0..self.jobs.max(1)).map(|_| scope.spawn(work)).collect();
             let ended = workers.into_iter().map(thread::ScopedJoinHandle::join);
             ended
-                .flat_map(|it| it.expect("a worker does not panic"))
+                .flat_map(|joined| joined.expect("a worker does not panic"))
                 .collect()
         });
         results.into_values().take(end.into_inner()).collect()
@@ -312,6 +312,10 @@ mod tests {
         let (findings, _) = detect(2, |run| run.scenario == "b" && run.seed == 3);
         assert_eq!(caught(&findings), []);
         let alarms = findings.false_alarms.iter();
-        assert!(alarms.map(|it| (&*it.scenario, it.seed)).eq([("b", 3)]));
+        assert!(
+            alarms
+                .map(|alarm| (&*alarm.scenario, alarm.seed))
+                .eq([("b", 3)])
+        );
     }
 }

@@ -32,7 +32,9 @@ impl Driver {
         command.env("RUST_BACKTRACE", "0");
         let text = output(&mut command)?;
         let after = |word| text.lines().filter_map(move |line| line.strip_prefix(word));
-        let reached: BTreeSet<u32> = after("reached ").filter_map(|it| it.parse().ok()).collect();
+        let reached: BTreeSet<u32> = after("reached ")
+            .filter_map(|number| number.parse().ok())
+            .collect();
         let outcome = after("outcome ").next().ok_or_else(|| ToolError::Command {
             operation: format!("{command:?}"),
             text: "it printed no outcome".to_owned(),

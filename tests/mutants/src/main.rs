@@ -129,7 +129,8 @@ fn run(arguments: &Arguments) -> Result<(), ToolError> {
 fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Findings, ToolError> {
     let mut scenarios = driver.scenarios()?;
     let named = &arguments.scenario;
-    scenarios.retain(|(it, _)| named.is_empty() || named.iter().any(|named| it.starts_with(named)));
+    scenarios
+        .retain(|(name, _)| named.is_empty() || named.iter().any(|named| name.starts_with(named)));
     if scenarios.is_empty() {
         return Err(ToolError::NoScenarios);
     }

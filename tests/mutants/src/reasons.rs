@@ -53,7 +53,7 @@ impl Reasons {
                 && entry
                     .function
                     .as_ref()
-                    .is_none_or(|it| *it == mutant.function)
+                    .is_none_or(|function| *function == mutant.function)
         });
         entry.map(|entry| &*entry.reason)
     }

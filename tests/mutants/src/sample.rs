@@ -32,7 +32,10 @@ fn shuffled(mutants: &[Mutant]) -> impl Iterator<Item = Vec<&Mutant>> {
 fn is_selected(mutant: &Mutant, arguments: &Arguments) -> bool {
     let Arguments { domains, only, .. } = arguments;
     (domains.is_empty() || domains.contains(&mutant.domain))
-        && (only.is_empty() || only.iter().any(|it| mutant.to_string().starts_with(it)))
+        && (only.is_empty()
+            || only
+                .iter()
+                .any(|prefix| mutant.to_string().starts_with(prefix)))
 }
 
 /// Returns the mutants to run, if they compile. Different samples are disjoint.
@@ -92,7 +95,7 @@ mod tests {
         }));
         let [first, second] = ["0", "1"].map(|draw| {
             let arguments = Arguments::parse_from(["mutants", "--each", "5", "--draw", draw]);
-            BTreeSet::from_iter(select(&all, &arguments).iter().map(|it| it.number))
+            BTreeSet::from_iter(select(&all, &arguments).iter().map(|mutant| mutant.number))
         });
         for draw in [&first, &second] {
             assert_eq!((draw.range(..=10).count(), draw.len()), (5, 10));

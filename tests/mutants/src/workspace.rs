@@ -131,7 +131,7 @@ impl Workspace {
         let known = self
             .rejected
             .get(file)
-            .filter(|it| it.source == xxh3_64(source.as_bytes()));
+            .filter(|rejected| rejected.source == xxh3_64(source.as_bytes()));
         let rejected = known.map_or(&[][..], |known| &known.starts);
         let mut numbered = Vec::with_capacity(found.len());
         for mutation in found {

@@ -97,8 +97,12 @@ fn messaging(builder: SystemBuilder) -> SystemBuilder {
         .names("names")
         .groups("groups")
         .task(|_, Forever| pending::<Result<(), ExitReason>>())
-        .worker("waits", |it| server(it, "waits", FullPolicy::Wait))
-        .worker("rejects", |it| server(it, "rejects", FullPolicy::Reject))
+        .worker("waits", |context| {
+            server(context, "waits", FullPolicy::Wait)
+        })
+        .worker("rejects", |context| {
+            server(context, "rejects", FullPolicy::Reject)
+        })
         .worker("member", member)
 }
 
@@ -164,7 +168,7 @@ fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
             assert!(matches!(cause, Rejection::Undecodable(_)), "{cause}");
         }
         foreign.cast(LIMIT, Foreign(9)).await?;
-        let result = to.call(LIMIT, |it| Request::Text(1 << 20, it)).await;
+        let result = to.call(LIMIT, |reply| Request::Text(1 << 20, reply)).await;
         let Err(RemoteError::Failed(ReceiverError::InvalidResult(_))) = result else {
             panic!("an oversized reply was not rejected");
         };
@@ -199,7 +203,9 @@ fn local_and_remote_receivers_give_the_same_results() {
         let absent = cluster.address("names", "absent").send(SECOND, ()).await;
         assert!(matches!(rejection(absent), Rejection::NotFound(_)));
         let results = cluster.address("groups", "all").dispatch(LIMIT, ()).await?;
-        let nodes = results.into_iter().map(|(it, sent)| (it.node.0, sent));
+        let nodes = results
+            .into_iter()
+            .map(|(process, sent)| (process.node.0, sent));
         assert_eq!(Vec::from_iter(nodes), [1, 2, 3].map(|node| (node, Ok(()))));
         Ok(())
     });

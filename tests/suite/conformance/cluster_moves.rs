@@ -154,7 +154,10 @@ async fn assert_balances(cluster: &Cluster, count: usize, balance: usize) -> Res
 fn count_on(cluster: &Cluster, node: u32) -> usize {
     let location = ChildLocation::Node(NodeId(node));
     let children = cluster.children();
-    children.iter().filter(|it| it.location == location).count()
+    children
+        .iter()
+        .filter(|child| child.location == location)
+        .count()
 }
 
 fn is_given_up(cluster: &Cluster, name: &str) -> bool {
@@ -195,7 +198,10 @@ fn singleton_runs_again_after_a_database_outage_and_readiness_warns_while_it_is_
                 scheduler.is_database_down.store(true, Relaxed);
                 world.sleep(outage).await;
                 let ready = all[0].ready().await;
-                let warns = ready.reasons.iter().any(|it| it.contains("given up: 1"));
+                let warns = ready
+                    .reasons
+                    .iter()
+                    .any(|reason| reason.contains("given up: 1"));
                 assert_eq!((ready.ok, warns), (true, gives_up), "{ready:?}");
                 scheduler.is_database_down.store(false, Relaxed);
                 let before = scheduler.rounds.load(Relaxed);
@@ -227,7 +233,10 @@ fn singleton_runs_again_after_each_of_four_network_outages() {
             } else {
                 1
             };
-            let leader = all[other - 1].raft()?.status().and_then(|it| it.leader);
+            let leader = all[other - 1]
+                .raft()?
+                .status()
+                .and_then(|status| status.leader);
             let leader = world.system(leader.unwrap()).await;
             leader
                 .raft()?

@@ -241,7 +241,8 @@ impl Driver {
             Ok(len) => {
                 stream.drain(..len);
                 self.streams.insert(node, stream);
-                self.incoming.extend(incoming.map(|it| (node, it)));
+                self.incoming
+                    .extend(incoming.map(|incoming| (node, incoming)));
             }
             Err(reason) => {
                 // Without the last acknowledgements, a stopping peer reports delivered casts as lost.
@@ -341,7 +342,12 @@ impl Driver {
     fn respond(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
         let mut deadline = Timestamp::MAX;
         for (node, incoming) in &mut self.incoming {
-            let queued = self.hub.lock().peers.get(node).map(|it| it.link.queued());
+            let queued = self
+                .hub
+                .lock()
+                .peers
+                .get(node)
+                .map(|peer| peer.link.queued());
             let frames = incoming.poll(&self.hub, now, queued.unwrap_or(0), task);
             if !frames.is_empty()
                 && let Some(peer) = self.hub.lock().peers.get_mut(node)
@@ -365,7 +371,8 @@ impl Driver {
                 ended.push((*node, CloseReason::TimedOut));
                 continue;
             }
-            peer.link.transmit(now, |it| packets.push((*node, it)));
+            peer.link
+                .transmit(now, |packet| packets.push((*node, packet)));
             peer.wake_if_room(&mut self.effects);
             deadline = deadline.min(peer.link.deadline());
         }

@@ -134,7 +134,9 @@ mod tests {
             Frame::Rejected(2, Lane(3), Rejection::UnknownType("x".into())),
         ];
         let mut valid = Vec::new();
-        frames.iter().for_each(|it| it.write(b"body", &mut valid));
+        frames
+            .iter()
+            .for_each(|frame| frame.write(b"body", &mut valid));
         let mut stream = &valid[..];
         for frame in frames {
             assert_eq!(Frame::read(&mut stream), Ok(Some((frame, &b"body"[..]))));

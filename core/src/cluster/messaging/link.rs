@@ -226,7 +226,9 @@ impl Link {
                 send(self.packet(Some(number), &segment.data));
                 has_sent = true;
             }
-            self.in_flight.iter_mut().for_each(|it| it.is_resent = true);
+            self.in_flight
+                .iter_mut()
+                .for_each(|segment| segment.is_resent = true);
             self.schedule_ack(now);
             self.retries += u32::from(self.is_established);
             self.retry_at = now + self.retry_delay();

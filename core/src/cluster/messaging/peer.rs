@@ -121,7 +121,9 @@ impl Peer {
     /// `credit` unsettled messages.
     pub(crate) fn blocked_on(&self, lane: Lane, credit: usize) -> Option<Lane> {
         match self.lanes.get(&lane) {
-            Some(it) if it.messages.len() >= credit || it.len >= Lane::BYTES_MAX => Some(lane),
+            Some(backlog) if backlog.messages.len() >= credit || backlog.len >= Lane::BYTES_MAX => {
+                Some(lane)
+            }
             Some(_) | None => (!self.has_room()).then_some(Lane::NONE),
         }
     }

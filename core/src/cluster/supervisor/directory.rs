@@ -59,7 +59,9 @@ pub(crate) struct Directory {
 
 impl Directory {
     pub(crate) fn new(coordinator: Coordinator, types: Vec<ChildType>) -> Arc<Self> {
-        let types = types.into_iter().map(|it| (it.name().clone(), it));
+        let types = types
+            .into_iter()
+            .map(|child_type| (child_type.name().clone(), child_type));
         Arc::new(Self {
             coordinator,
             child_types: types.collect(),
@@ -231,8 +233,8 @@ impl Directory {
             }
             let put = entries
                 .iter()
-                .filter_map(|it| view.apply(&it.key, Some(it)));
-            put.filter(|(key, it)| before.get(key) != Some(it))
+                .filter_map(|entry| view.apply(&entry.key, Some(entry)));
+            put.filter(|(key, child)| before.get(key) != Some(child))
                 .collect()
         });
         Ok(revision)

@@ -545,7 +545,7 @@ impl<'a> Host<'a> {
         let mut stored = directory.view.lock().children.get(key).cloned();
         let owned = stored
             .as_ref()
-            .filter(|it| it.record.owner == Some(self.session.id()));
+            .filter(|child| child.record.owner == Some(self.session.id()));
         if owned.is_none() {
             self.backoffs.remove(key);
         }
@@ -560,7 +560,9 @@ impl<'a> Host<'a> {
         {
             stored = Some(found.clone());
         }
-        let revision = stored.as_ref().map_or(Revision::NONE, |it| it.modified);
+        let revision = stored
+            .as_ref()
+            .map_or(Revision::NONE, |child| child.modified);
         let can_wait = self.leaving.is_none() || instance.is_none();
         if self.writes.is_pending(key, revision, can_wait) {
             return;
@@ -641,8 +643,8 @@ impl<'a> Host<'a> {
             is_on_demand: child_type.state_type.is_none(),
             is_started: instance.is_some(),
             has_run: instance.is_some_and(Instance::has_run),
-            is_stable: instance.is_some_and(|it| now >= it.stable_at),
-            termination: instance.and_then(|it| it.termination.as_ref()),
+            is_stable: instance.is_some_and(|instance| now >= instance.stable_at),
+            termination: instance.and_then(|instance| instance.termination.as_ref()),
         };
         (plan::step(record, &conditions), candidates)
     }

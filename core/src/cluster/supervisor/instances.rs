@@ -287,7 +287,11 @@ impl<'a> Instances<'a> {
     }
 
     pub(super) fn kill(&self, key: &Key) {
-        if let Some(endpoint) = self.by_key.get(key).and_then(|it| it.endpoint.as_ref()) {
+        if let Some(endpoint) = self
+            .by_key
+            .get(key)
+            .and_then(|instance| instance.endpoint.as_ref())
+        {
             endpoint.inlet.hand_over();
             self.settings.hub().node.kill(endpoint.process);
         }
@@ -434,7 +438,12 @@ impl<'a> Instances<'a> {
 impl Drop for Instances<'_> {
     fn drop(&mut self) {
         let directory = &self.settings.directory;
-        self.count_losses(self.by_key.values().filter(|it| it.is_unsaved()).count());
+        self.count_losses(
+            self.by_key
+                .values()
+                .filter(|instance| instance.is_unsaved())
+                .count(),
+        );
         directory.view.lock().changed = None;
         directory.changed.notify_all();
         for (key, _) in self.running.values() {

@@ -97,7 +97,7 @@ impl BarrierClient {
         let read = Read::new(KeyRange::key(self.keys.generation()));
         let reading = backoff.read(operation, read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
-        let Some(generation) = reading.into_first().map(|it| it.create_revision) else {
+        let Some(generation) = reading.into_first().map(|entry| entry.create_revision) else {
             return Ok(None);
         };
         let mut retry = IdempotentRetry::default();

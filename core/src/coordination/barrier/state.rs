@@ -136,7 +136,9 @@ impl BarrierState {
     /// Returns the number of participants in the current generation.
     pub(super) fn arrived(&self) -> u64 {
         let current = self.current.iter();
-        current.flat_map(|it| self.members(it.since)).count() as u64
+        current
+            .flat_map(|generation| self.members(generation.since))
+            .count() as u64
     }
 
     /// Returns the next action of an entering participant that expects `expected`

@@ -113,7 +113,7 @@ impl ObserverState {
                     self.watch = None;
                     // If the error is permanent, the next read returns it.
                     self.stale |=
-                        matches!(&error, WatchError::Unavailable(it) if !it.is_retryable());
+                        matches!(&error, WatchError::Unavailable(cause) if !cause.is_retryable());
                     backoff.sleep(operation, error).await;
                 }
             }

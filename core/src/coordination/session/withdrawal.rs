@@ -101,7 +101,7 @@ impl Withdrawals {
     pub(crate) fn is_pending(&self, session: LeaseId, key: &Key) -> bool {
         let state = self.state.lock();
         let mut all = state.queues.iter().flatten();
-        all.any(|it| it.session.id() == session && it.keys.contains(key))
+        all.any(|withdrawal| withdrawal.session.id() == session && withdrawal.keys.contains(key))
     }
 
     fn push(&self, withdrawal: Withdrawal) {

@@ -127,7 +127,10 @@ impl Holders {
     }
 
     fn end(&mut self, name: &Name, holder: Holder) {
-        let held = self.holders.get_mut(name).and_then(|it| it.remove(&holder));
+        let held = self
+            .holders
+            .get_mut(name)
+            .and_then(|holders| holders.remove(&holder));
         assert!(held.is_some(), "{name:?} was not held by {holder:?}");
     }
 

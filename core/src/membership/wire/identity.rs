@@ -109,7 +109,14 @@ impl Rank {
 
 impl Ord for Identity {
     fn cmp(&self, other: &Self) -> Ordering {
-        let order = |it: &Self| (it.node, it.rank(), it.generation, it.departing);
+        let order = |identity: &Self| {
+            (
+                identity.node,
+                identity.rank(),
+                identity.generation,
+                identity.departing,
+            )
+        };
         order(self).cmp(&order(other))
     }
 }

@@ -271,7 +271,7 @@ impl Backend for Consistent {
             })
         });
         let mut entries: Vec<_> = own.collect();
-        entries.sort_by_key(|it| it.entry.revision);
+        entries.sort_by_key(|transfer| transfer.entry.revision);
         Ok(BackendSnapshot {
             scopes: view.table.scopes().collect(),
             revision: view.revision,

@@ -71,7 +71,9 @@ fn find_and_close(
     shared.exclusive(|backend| {
         let entries = backend.select(scope, &Query::all())?;
         let local = entries.iter().map(|entry| entry.process);
-        let local: Vec<_> = local.filter(|it| shared.host.is_local(*it)).collect();
+        let local: Vec<_> = local
+            .filter(|process| shared.host.is_local(*process))
+            .collect();
         let close = close || local.is_empty();
         let entries = if close { entries.len() } else { local.len() };
         let holders = local.into_iter().collect();

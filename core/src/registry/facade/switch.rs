@@ -398,7 +398,7 @@ impl Switch {
         let kept: SortedSet<_> = kept
             .map(|entry| (entry.key.clone(), entry.process))
             .collect();
-        let lost = remote.filter(|it| !kept.contains(&(it.key.clone(), it.process)));
+        let lost = remote.filter(|entry| !kept.contains(&(entry.key.clone(), entry.process)));
         Ok(Migration {
             from: old.kind(),
             entries,

@@ -48,11 +48,16 @@ pub(super) fn peer_stats(replica: &Replica, now: Timestamp) -> Vec<PeerStats> {
         .map(|peer| PeerStats {
             member: peer.member,
             up: peer.up,
-            entries: peer.holdings.as_ref().map_or(0, |it| it.rows.len()),
+            entries: peer
+                .holdings
+                .as_ref()
+                .map_or(0, |holdings| holdings.rows.len()),
             applied: peer.applied(),
             known: peer.head,
             pending: peer.pending.len(),
-            behind_for: peer.behind_since.map_or(Duration::ZERO, |it| now.since(it)),
+            behind_for: peer
+                .behind_since
+                .map_or(Duration::ZERO, |since| now.since(since)),
             snapshots: peer.snapshots,
         })
         .collect()
@@ -83,11 +88,13 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
         })
     });
     let mut entries: Vec<_> = own.collect();
-    entries.sort_by_key(|it| it.entry.revision);
+    entries.sort_by_key(|transfer| transfer.entry.revision);
     let scopes = replica.view.scopes().iter();
     let meta = replica.meta.present();
     BackendSnapshot {
-        scopes: scopes.map(|(name, it)| (name.clone(), it.keys)).collect(),
+        scopes: scopes
+            .map(|(name, scope)| (name.clone(), scope.keys))
+            .collect(),
         revision: replica.view.revision(),
         remote_entries: replica.view.visible_count() - entries.len(),
         entries,
@@ -154,7 +161,7 @@ pub(super) fn clear(replica: &mut Replica) -> impl Sized + use<> {
 
 fn contender<'a>(replica: &'a Replica, owner: NodeId, row: &Row) -> Option<&'a Contender> {
     let mut contenders = replica.view.contenders(&row.claim.key).iter();
-    contenders.find(|it| it.is(owner, row.number))
+    contenders.find(|contender| contender.is(owner, row.number))
 }
 
 /// Returns inconsistencies between the view and the owners' holdings, between visible
@@ -204,7 +211,10 @@ fn names(replica: &Replica) -> impl Iterator<Item = (Key, Keys, &[Contender])> {
 fn audit_names(replica: &Replica, problems: &mut Vec<Label>) {
     let mut visible = 0;
     for (key, keys, contenders) in names(replica) {
-        let seen = contenders.iter().filter(|it| it.entry().is_some()).count();
+        let seen = contenders
+            .iter()
+            .filter(|contender| contender.entry().is_some())
+            .count();
         visible += seen;
         let expected = match keys {
             Keys::Unique => 1,

@@ -176,7 +176,7 @@ impl Peer {
         if self
             .reassembly
             .as_ref()
-            .is_some_and(|it| it.sequence <= applied)
+            .is_some_and(|reassembly| reassembly.sequence <= applied)
         {
             self.reassembly = None;
         }

@@ -382,12 +382,18 @@ impl Replica {
             return;
         };
         peer.head = peer.head.max(sequence);
-        let same = |it: &Reassembly| it.sender == sender && it.sequence == sequence;
-        let newer = |it: &Reassembly| it.sequence < sequence;
+        let same = |reassembly: &Reassembly| {
+            reassembly.sender == sender && reassembly.sequence == sequence
+        };
+        let newer = |reassembly: &Reassembly| reassembly.sequence < sequence;
         if peer.reassembly.as_ref().is_none_or(newer) {
             peer.reassembly = Reassembly::new(sender, sequence, parts, Self::WINDOW);
         }
-        let Some(reassembly) = peer.reassembly.as_mut().filter(|it| same(it)) else {
+        let Some(reassembly) = peer
+            .reassembly
+            .as_mut()
+            .filter(|reassembly| same(reassembly))
+        else {
             return;
         };
         if !reassembly.insert(part, records) {
@@ -399,7 +405,10 @@ impl Replica {
         if reassembly.is_complete() {
             if let Some(reassembly) = peer.reassembly.take() {
                 let records: Vec<_> = reassembly.records().collect();
-                let before = peer.holdings.as_ref().map_or(0, |it| it.rows.len());
+                let before = peer
+                    .holdings
+                    .as_ref()
+                    .map_or(0, |holdings| holdings.rows.len());
                 let most = self.config.apply_batch_max;
                 if records.len().max(before) > most || self.is_departing(origin.node) {
                     self.arrive(Arrival::new(origin.node, sequence, records));
@@ -484,7 +493,7 @@ impl Replica {
             }
         }
         let peer = self.peers.get_mut(&node);
-        if let Some(holdings) = peer.and_then(|it| it.holdings.as_mut()) {
+        if let Some(holdings) = peer.and_then(|peer| peer.holdings.as_mut()) {
             holdings.rows = after;
         }
         changes
@@ -859,8 +868,13 @@ impl Replica {
             let sequence = snapshot.sequence;
             return self.send_first_parts(to, origin, sequence, now);
         }
-        let mut splitters = self.splitters.iter_mut().filter(|it| it.origin == origin);
-        if let Some(splitter) = splitters.find(|it| is_usable(it.sequence, it.created_at)) {
+        let mut splitters = self
+            .splitters
+            .iter_mut()
+            .filter(|splitter| splitter.origin == origin);
+        if let Some(splitter) =
+            splitters.find(|splitter| is_usable(splitter.sequence, splitter.created_at))
+        {
             if !splitter.requesters.contains(&to) {
                 splitter.requesters.push(to);
             }

@@ -558,7 +558,7 @@ impl Replica {
     /// local request is.
     fn own_entry(&self, key: &Key, number: u64) -> RegistryEntry {
         let own = self.view.contenders(key).iter();
-        let own = own.filter(|it| it.is(self.me.node, number));
+        let own = own.filter(|contender| contender.is(self.me.node, number));
         own.filter_map(Contender::entry)
             .next()
             .expect("a local row is visible in the view")
@@ -570,8 +570,10 @@ impl Replica {
         let keys = self.keys(&key.scope)?;
         let rows = self.view.contenders(key);
         let joined = |process| {
-            let joins = rows.iter().filter(|it| it.row.claim.process == process);
-            joins.min_by_key(|it| it.row.number)
+            let joins = rows
+                .iter()
+                .filter(|contender| contender.row.claim.process == process);
+            joins.min_by_key(|contender| contender.row.number)
         };
         let held = self
             .rules
@@ -709,7 +711,10 @@ impl Replica {
     /// Queues a node's complete snapshot to be applied.
     pub(super) fn arrive(&mut self, arrival: Arrival) {
         if let Some(peer) = self.peers.get_mut(&arrival.node) {
-            let scopes = peer.holdings.as_ref().map(|it| it.scopes.clone());
+            let scopes = peer
+                .holdings
+                .as_ref()
+                .map(|holdings| holdings.scopes.clone());
             peer.arriving = Some(scopes.unwrap_or_default());
             self.arrivals.push_back(arrival);
         }
@@ -747,7 +752,7 @@ impl Replica {
     /// Drops the pending snapshots of a departed node.
     pub(super) fn stop_arrival(&mut self, node: NodeId) {
         let front = self.arrivals.front();
-        if front.is_some_and(|it| it.started && it.node == node) {
+        if front.is_some_and(|arrival| arrival.started && arrival.node == node) {
             self.finish_arrival();
         }
         self.arrivals.retain(|arrival| arrival.node != node);
@@ -797,7 +802,10 @@ impl Replica {
         let mut scopes: Vec<_> = arrival.snapshot.scopes.keys().cloned().collect();
         if let Some(peer) = self.peers.get_mut(&arrival.node) {
             peer.arriving = Some(arrival.snapshot.scopes.clone());
-            let before = peer.holdings.iter().flat_map(|it| it.scopes.keys());
+            let before = peer
+                .holdings
+                .iter()
+                .flat_map(|holdings| holdings.scopes.keys());
             scopes.extend(before.cloned());
         }
         scopes.iter().for_each(|scope| self.recompute_scope(scope));
@@ -912,7 +920,9 @@ impl Replica {
 
     /// Returns `true` if the node's rows are still being removed.
     pub(super) fn is_departing(&self, node: NodeId) -> bool {
-        self.departures.iter().any(|it| it.member.node == node)
+        self.departures
+            .iter()
+            .any(|departure| departure.member.node == node)
     }
 
     /// Removes a departed holder of `key` ahead of the incremental removal, so that a new
@@ -922,8 +932,10 @@ impl Replica {
             return;
         }
         let holders = self.view.contenders(key).iter();
-        let departed = holders.filter(|it| self.is_departing(it.owner));
-        let departed: Vec<_> = departed.map(|it| (it.owner, it.row.clone())).collect();
+        let departed = holders.filter(|holder| self.is_departing(holder.owner));
+        let departed: Vec<_> = departed
+            .map(|holder| (holder.owner, holder.row.clone()))
+            .collect();
         for (owner, row) in departed {
             self.hide(owner, &row, Cause::NodeGone);
         }

@@ -216,7 +216,10 @@ impl View {
         let Some(contenders) = scope.names.get_mut(&key.name) else {
             return;
         };
-        let Some(index) = contenders.iter().position(|it| it.is(owner, row.number)) else {
+        let Some(index) = contenders
+            .iter()
+            .position(|contender| contender.is(owner, row.number))
+        else {
             return;
         };
         let removed = contenders.remove(index);
@@ -255,7 +258,10 @@ impl View {
         let Some(contenders) = contenders_mut(&mut self.scopes, key) else {
             return;
         };
-        for contender in contenders.iter_mut().filter(|it| it.rank.is_none()) {
+        for contender in contenders
+            .iter_mut()
+            .filter(|contender| contender.rank.is_none())
+        {
             let (rank, ranked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
             contender.rank = Some(rank);
             out.extend(ranked.err().map(|what| {
@@ -269,7 +275,10 @@ impl View {
             }));
         }
         contenders.sort_by(|one, other| compare(one, other).0);
-        let Some(visible_index) = contenders.iter().position(|it| it.revision.is_some()) else {
+        let Some(visible_index) = contenders
+            .iter()
+            .position(|contender| contender.revision.is_some())
+        else {
             return;
         };
         if visible_index == 0 {
@@ -304,7 +313,9 @@ impl View {
 
     fn find(&mut self, key: &Key, owner: NodeId, number: u64) -> Option<&mut Contender> {
         let contenders = contenders_mut(&mut self.scopes, key)?;
-        contenders.iter_mut().find(|it| it.is(owner, number))
+        contenders
+            .iter_mut()
+            .find(|contender| contender.is(owner, number))
     }
 }
 

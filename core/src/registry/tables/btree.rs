@@ -237,7 +237,11 @@ mod tests {
             return 1;
         }
         assert_eq!(node.children.len(), node.items.len() + 1);
-        let heights: BTreeSet<usize> = node.children.iter().map(|it| height(it, false)).collect();
+        let heights: BTreeSet<usize> = node
+            .children
+            .iter()
+            .map(|child| height(child, false))
+            .collect();
         assert_eq!(heights.len(), 1, "all leaves have the same depth");
         heights.first().map_or(0, |height| height + 1)
     }
@@ -271,7 +275,7 @@ mod tests {
                 if adds {
                     prop_assert_eq!(tree.insert(item).is_none(), model.insert(item));
                 } else {
-                    prop_assert_eq!(tree.remove(|it| it.cmp(&item)).is_some(), model.remove(&item));
+                    prop_assert_eq!(tree.remove(|stored| stored.cmp(&item)).is_some(), model.remove(&item));
                 }
                 if copy == 0 {
                     check(&tree, &model, item);
@@ -291,8 +295,8 @@ mod tests {
             tree.insert(item);
         }
         // The two leaves and their separator would now fit into one node.
-        assert_eq!(tree.remove(|it| it.cmp(&0)), Some(0));
-        assert_eq!(tree.remove(|it| it.cmp(&u16::MAX)), None);
+        assert_eq!(tree.remove(|stored| stored.cmp(&0)), Some(0));
+        assert_eq!(tree.remove(|stored| stored.cmp(&u16::MAX)), None);
         check(&tree, &(1..=ITEMS_MAX as u16).collect(), 0);
     }
 
@@ -305,7 +309,7 @@ mod tests {
         }
         let copy = tree.clone();
         for item in items.iter().filter(|item| ***item % 3 != 0) {
-            assert!(tree.remove(|it| it.cmp(item)).is_some());
+            assert!(tree.remove(|stored| stored.cmp(item)).is_some());
         }
         let kept = |item: &Arc<u32>| Arc::strong_count(item) > 1;
         assert!(items.iter().all(kept));

@@ -187,7 +187,7 @@ mod tests {
             }
             let texts: Vec<&str> = texts.iter().map(|text| &**text).collect();
             prop_assert_eq!(names(rows.iter()), texts.clone());
-            let (before, after): (Vec<_>, Vec<_>) = texts.into_iter().partition(|it| *it < &*from);
+            let (before, after): (Vec<_>, Vec<_>) = texts.into_iter().partition(|text| *text < &*from);
             prop_assert_eq!(names(rows.from(&from)), after.clone());
             let mut left = before.len() + after.len();
             for text in before.iter().chain(&after) {

@@ -111,7 +111,7 @@ impl Harness {
             Step::Unregister(removal) => {
                 let actual = backend.unregister(removal.clone()).await;
                 let expected = model.unregister(&removal.key, removal.process, removal.by);
-                assert_eq!(actual.map(|it| row(&it)).map_err(normalize), expected);
+                assert_eq!(actual.map(|entry| row(&entry)).map_err(normalize), expected);
             }
             Step::UnregisterMatching(scope, filter, owner) => {
                 let label = Label::from(*scope);
@@ -130,7 +130,7 @@ impl Harness {
                     ),
                     false => model.keys(&label).map(|_| Vec::new()),
                 };
-                assert_eq!(actual.map(|it| rows(&it)), expected.clone());
+                assert_eq!(actual.map(|entries| rows(&entries)), expected.clone());
                 model.remove(&expected.unwrap_or_default());
             }
             Step::Replace(target, new) => self.update(target, None, new).await,
@@ -158,10 +158,8 @@ impl Harness {
                 let expected = model.select(&Label::from(*scope), filter);
                 let count = expected.clone().map(|rows| rows.len());
                 assert_eq!(backend.count(scope, &query(filter)), count);
-                assert_eq!(
-                    backend.select(scope, &query(filter)).map(|it| rows(&it)),
-                    expected
-                );
+                let selected = backend.select(scope, &query(filter));
+                assert_eq!(selected.map(|entries| rows(&entries)), expected);
             }
         }
     }
@@ -197,7 +195,7 @@ impl Harness {
             assert_eq!(
                 self.backend
                     .select(scope, &Query::all())
-                    .map(|it| rows(&it)),
+                    .map(|entries| rows(&entries)),
                 expected
             );
             for name in NAMES {
@@ -207,7 +205,9 @@ impl Harness {
                 };
                 let members = self.model.select(&label, &filter);
                 assert_eq!(
-                    self.backend.members(scope, name).map(|it| rows(&it)),
+                    self.backend
+                        .members(scope, name)
+                        .map(|entries| rows(&entries)),
                     members
                 );
                 if keys == Keys::Unique {

@@ -161,7 +161,7 @@ mod tests {
             name in "[aé/\0]{0,8}",
         ) {
             let texts: SortedMap<Label, String> =
-                texts.into_iter().map(|it| (Label::from(&*it), it)).collect();
+                texts.into_iter().map(|text| (Label::from(&*text), text)).collect();
             let found: Vec<&String> = prefixes_of(&texts, &name).collect();
             let all = texts.values().rev();
             let expected: Vec<&String> = all.filter(|text| name.starts_with(&***text)).collect();

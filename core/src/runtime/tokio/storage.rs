@@ -276,7 +276,10 @@ fn create_private_directory(
     sync: &mut impl FnMut(&Path) -> io::Result<()>,
 ) -> io::Result<PathBuf> {
     let path = std::path::absolute(path)?;
-    let missing: Vec<_> = path.ancestors().take_while(|it| !it.is_dir()).collect();
+    let missing: Vec<_> = path
+        .ancestors()
+        .take_while(|ancestor| !ancestor.is_dir())
+        .collect();
     let mut sync_parent = |directory: &Path| {
         let directory = directory.canonicalize()?;
         directory.parent().map_or(Ok(()), &mut *sync)

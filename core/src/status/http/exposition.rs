@@ -230,17 +230,20 @@ fn messaging(r: &mut Registry, messaging: &MessagingStatus) {
 
 fn cluster_children(r: &mut Registry, status: &Status, child_types: &[ChildTypeStatus]) {
     let children = Family::<[(&'static str, String); 2], Gauge<f64, AtomicU64>>::default();
-    for it in child_types.iter().take(SCOPES_MAX) {
-        let here = it.running.get(&status.node).copied().unwrap_or(0);
-        let elsewhere = it.running.values().sum::<usize>() - here;
+    for child_type in child_types.iter().take(SCOPES_MAX) {
+        let here = child_type.running.get(&status.node).copied().unwrap_or(0);
+        let elsewhere = child_type.running.values().sum::<usize>() - here;
         let states = [
             ("here", here),
             ("elsewhere", elsewhere),
-            ("pending", it.pending),
-            ("given_up", it.given_up),
+            ("pending", child_type.pending),
+            ("given_up", child_type.given_up),
         ];
         for (state, value) in states {
-            let labels = [("type", it.name.to_string()), ("state", state.to_owned())];
+            let labels = [
+                ("type", child_type.name.to_string()),
+                ("state", state.to_owned()),
+            ];
             children.get_or_create(&labels).set(count(value));
         }
     }

@@ -68,7 +68,10 @@ async fn every_path_is_served_until_the_node_stops() {
         "steadfast_names{scope=\"shops\"} 1.0",
         "# TYPE steadfast_node_info gauge",
     ] {
-        assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
+        assert!(
+            metrics.lines().any(|exposed| exposed == line),
+            "{line}: {metrics}"
+        );
     }
     let accept = "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5";
     let response = send_request(

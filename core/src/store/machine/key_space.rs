@@ -191,7 +191,7 @@ impl KeySpace {
     /// Returns the number of keys in a range at a revision.
     pub(super) fn count_at(&self, range: &KeyRange, revision: Revision) -> usize {
         let rows = range.bounds().map(|bounds| self.versions.range(bounds));
-        let is_live = |row: &Row| at(row, revision).is_some_and(|it| it.live.is_some());
+        let is_live = |row: &Row| at(row, revision).is_some_and(|version| version.live.is_some());
         let rows = rows.into_iter().flatten();
         rows.filter(|(_, row)| is_live(row)).count()
     }
@@ -400,7 +400,10 @@ impl KeySpace {
         let leases = [before.and_then(lease), lease(&version)];
         let known = similar.and_then(|similar| {
             let (key, row) = similar.versions.get_key_value(key)?;
-            Some((key, at(row, version.revision).filter(|it| **it == version)?))
+            Some((
+                key,
+                at(row, version.revision).filter(|stored| **stored == version)?,
+            ))
         });
         match known {
             Some((key, version)) => self.push(key, version.clone()),

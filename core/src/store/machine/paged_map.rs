@@ -45,7 +45,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         let is_before = |page: &Arc<Vec<(K, V)>>| before(&page[page.len() - 1].0);
         let page = self.pages.partition_point(is_before);
         let entries = self.pages.get(page);
-        let offset = entries.map_or(0, |it| it.partition_point(|(key, _)| before(key)));
+        let offset = entries.map_or(0, |entries| entries.partition_point(|(key, _)| before(key)));
         (page, offset)
     }
 

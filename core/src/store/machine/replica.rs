@@ -109,9 +109,10 @@ impl Machine {
                 spans.sum()
             }
             Command::Revoke(lease) => self.leases.key_count(*lease),
-            Command::Expire { leases, .. } => {
-                leases.iter().map(|it| self.leases.key_count(*it)).sum()
-            }
+            Command::Expire { leases, .. } => leases
+                .iter()
+                .map(|lease| self.leases.key_count(*lease))
+                .sum(),
             Command::Compact(_) => self.keys.history_len(),
             Command::Grant { .. } | Command::OpenSession => 0,
         }

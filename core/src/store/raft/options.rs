@@ -293,38 +293,44 @@ mod tests {
     fn invalid_option_is_rejected_with_its_name() {
         let millis = Duration::from_millis;
         assert_eq!(invalid_option(|_| {}), None);
-        assert_eq!(invalid_option(|it| it.port = Port(u16::MAX)), Some("port"));
         assert_eq!(
-            invalid_option(|it| it.files = "../other".into()),
-            Some("files")
-        );
-        assert_eq!(invalid_option(|it| it.files = "".into()), Some("files"));
-        assert_eq!(
-            invalid_option(|it| it.files = "a".repeat(190).into()),
-            Some("files")
+            invalid_option(|options| options.port = Port(u16::MAX)),
+            Some("port")
         );
         assert_eq!(
-            invalid_option(|it| it.heartbeat = Duration::ZERO),
+            invalid_option(|options| options.files = "../other".into()),
+            Some("files")
+        );
+        assert_eq!(
+            invalid_option(|options| options.files = "".into()),
+            Some("files")
+        );
+        assert_eq!(
+            invalid_option(|options| options.files = "a".repeat(190).into()),
+            Some("files")
+        );
+        assert_eq!(
+            invalid_option(|options| options.heartbeat = Duration::ZERO),
             Some("heartbeat")
         );
         assert_eq!(
-            invalid_option(|it| it.heartbeat = millis(1) / 2),
+            invalid_option(|options| options.heartbeat = millis(1) / 2),
             Some("heartbeat")
         );
         assert_eq!(
-            invalid_option(|it| it.heartbeat = Duration::MAX),
+            invalid_option(|options| options.heartbeat = Duration::MAX),
             Some("election")
         );
         assert_eq!(
-            invalid_option(|it| it.election = Duration::ZERO),
+            invalid_option(|options| options.election = Duration::ZERO),
             Some("election")
         );
         assert_eq!(
-            invalid_option(|it| it.election = it.heartbeat),
+            invalid_option(|options| options.election = options.heartbeat),
             Some("election")
         );
         assert_eq!(
-            invalid_option(|it| it.in_flight_max = 0),
+            invalid_option(|options| options.in_flight_max = 0),
             Some("in_flight_max")
         );
     }

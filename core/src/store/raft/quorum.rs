@@ -41,7 +41,7 @@ pub(crate) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Opt
 pub(crate) fn node_list<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
     let names: Vec<String> = nodes
         .into_iter()
-        .map(|it| NodeId(*it).to_string())
+        .map(|node| NodeId(*node).to_string())
         .collect();
     names.join(", ")
 }

@@ -62,7 +62,11 @@ impl Semaphore {
         let _waiter = Waiter(self, ticket);
         std::future::poll_fn(|task| {
             let mut state = self.0.lock();
-            let is_first = state.waiting.keys().next().is_none_or(|it| *it >= ticket);
+            let is_first = state
+                .waiting
+                .keys()
+                .next()
+                .is_none_or(|first| *first >= ticket);
             if is_first && (state.used == 0 || state.used + amount <= state.capacity) {
                 state.used += amount;
                 let semaphore = self.clone();

@@ -256,7 +256,9 @@ impl<F> Children<F> {
         if child.dependencies().next().is_some() {
             for (_, later) in self.entries.range_mut(key..) {
                 if later.state == State::Stopped
-                    && later.dependencies().any(|it| *it == child.label)
+                    && later
+                        .dependencies()
+                        .any(|dependency| *dependency == child.label)
                 {
                     later
                         .former_dependencies

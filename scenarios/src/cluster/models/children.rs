@@ -383,7 +383,7 @@ impl Client {
             let waited = self.world.time() - failed_at;
             let shortest = if is_given_up { delay } else { delay * 3 / 4 };
             let expected = shortest - ms(20)..delay + ms(30);
-            expect_matches!("the delay of a restart", waited, it if expected.contains(it))?;
+            expect_matches!("the delay of a restart", waited, delay if expected.contains(delay))?;
         }
         Ok(())
     }

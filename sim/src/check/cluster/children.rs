@@ -96,8 +96,8 @@ impl ClusterChildren {
             if rest.is_empty() {
                 self.parents.insert(*process, ());
             }
-            let is_instance = parent.is_some_and(|it| self.parents.contains_key(&it));
-            let name = rest.strip_prefix('/').and_then(|it| it.split_once('/'));
+            let is_instance = parent.is_some_and(|parent| self.parents.contains_key(&parent));
+            let name = rest.strip_prefix('/').and_then(|path| path.split_once('/'));
             let Some((child_type, name)) = name.filter(|_| is_instance) else {
                 return;
             };
@@ -105,7 +105,9 @@ impl ClusterChildren {
             self.missing.remove(&child);
             self.instances.insert(*process, child.clone());
             let previous = self.newest.insert(child, *process);
-            if let Some(previous) = previous.filter(|it| self.instances.contains_key(it)) {
+            if let Some(previous) =
+                previous.filter(|previous| self.instances.contains_key(previous))
+            {
                 self.replaced.insert(previous, (*process, time));
             }
         } else if let Event::Coordination(CoordinationEvent::Session(event)) = event {
@@ -154,8 +156,11 @@ impl ClusterChildren {
         let before = std::mem::take(&mut self.missing);
         for (child, (_, is_retired)) in &self.wanted {
             let newest = self.newest.get(child);
-            let is_running = newest.is_some_and(|it| self.instances.contains_key(it));
-            let has_host = self.hosts.values().any(|it| it.contains(&child.scope));
+            let is_running = newest.is_some_and(|newest| self.instances.contains_key(newest));
+            let has_host = self
+                .hosts
+                .values()
+                .any(|scopes| scopes.contains(&child.scope));
             if *is_retired || is_running || !has_host {
                 continue;
             }

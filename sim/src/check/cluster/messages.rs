@@ -184,7 +184,7 @@ impl Checker for RemoteMessages {
                 self.violation
                     .get_or_insert(("in_order", detail, subject.clone()));
             }
-            if let Some(addressee) = addressee.filter(|it| *it != receiver) {
+            if let Some(addressee) = addressee.filter(|addressee| *addressee != receiver) {
                 let detail = format!("{receiver} received message {id} of {from} to {addressee}");
                 self.violation
                     .get_or_insert(("to_the_addressee", detail, subject));

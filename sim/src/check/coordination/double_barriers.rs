@@ -188,7 +188,11 @@ impl DoubleBarriers {
         // If the count exceeds the expected number, some participant has withdrawn without
         // confirmation yet, possibly one that appears to be waiting.
         let certain = counted.count() as u64 <= known.expected;
-        for (other, participant) in known.members.iter().filter(|(_, it)| it.blocks()) {
+        for (other, participant) in known
+            .members
+            .iter()
+            .filter(|(_, participant)| participant.blocks())
+        {
             let detail = format!("{session} left {barrier} {generation}, {other} {participant}");
             if *participant == Participant::Inside {
                 return findings.violated("nobody_leaves_before_all_do", detail);
@@ -294,7 +298,9 @@ impl DoubleBarriers {
             SessionEvent::Ended { session, .. } => {
                 // A crash can still come before a waiter is notified of the session's end.
                 let mut generations = self.barriers.values().flat_map(SortedMap::values);
-                if !generations.any(|it| it.members.get(session) == Some(&Participant::Waiting)) {
+                if !generations.any(|generation| {
+                    generation.members.get(session) == Some(&Participant::Waiting)
+                }) {
                     self.sessions.remove(session);
                 }
             }

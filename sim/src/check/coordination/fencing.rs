@@ -87,7 +87,7 @@ impl Checker for Fencing {
         let is_checked = |used: &Use<'_>| {
             self.granted
                 .as_ref()
-                .is_none_or(|it| it.contains(used.name))
+                .is_none_or(|granted| granted.contains(used.name))
         };
         let Some(used) = note_text(record).and_then(Use::of).filter(is_checked) else {
             return;

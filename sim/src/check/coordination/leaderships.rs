@@ -79,7 +79,7 @@ impl Leaderships {
             .map(|other| other.session);
         election
             .succeeded
-            .extend(predecessor.filter(|it| *it != session));
+            .extend(predecessor.filter(|predecessor| *predecessor != session));
         if let Some(other) = election.leader.filter(|other| !is_transferred(other)) {
             let Leadership {
                 node,

@@ -101,7 +101,9 @@ impl Receipts {
                 is_child_exit,
                 reason,
             } => self.signalled(*to, *from, *is_child_exit, reason),
-            E::Supervises(id) => self.update(*id, |it| it.failed_children = Some(Vec::new())),
+            E::Supervises(id) => {
+                self.update(*id, |process| process.failed_children = Some(Vec::new()));
+            }
             E::ReportsChildren(id) => {
                 self.reporters.insert(*id);
                 self.audit(&E::Supervises(*id));
@@ -119,9 +121,9 @@ impl Receipts {
                     }
                 });
             }
-            E::Interrupted(id) => self.update(*id, |it| it.is_interrupted = true),
-            E::BodyEnded(id) => self.update(*id, |it| it.body = Body::Ended),
-            E::ValueReturned(id) => self.update(*id, |it| it.has_returned_value = true),
+            E::Interrupted(id) => self.update(*id, |process| process.is_interrupted = true),
+            E::BodyEnded(id) => self.update(*id, |process| process.body = Body::Ended),
+            E::ValueReturned(id) => self.update(*id, |process| process.has_returned_value = true),
         }
     }
 
@@ -140,7 +142,7 @@ impl Receipts {
     ) {
         let exited = from.filter(|sender| self.last_exited == Some(*sender));
         let receiver = self.processes.get_mut(&to);
-        let Some(receiver) = receiver.filter(|it| it.body == Body::Running) else {
+        let Some(receiver) = receiver.filter(|receiver| receiver.body == Body::Running) else {
             return;
         };
         match from {

@@ -299,7 +299,10 @@ impl Signals {
                 reason,
             } => self.exit(record, process, (from, &reason, false)),
             SignalNote::Killed { process } => {
-                let has_children = self.processes.values().any(|it| it.parent == Some(process));
+                let has_children = self
+                    .processes
+                    .values()
+                    .any(|other| other.parent == Some(process));
                 if let Some(process) = self.processes.get_mut(&process) {
                     process.may_outlast_kill |= has_children && process.exit.is_some();
                     process.killed.get_or_insert(record.time);

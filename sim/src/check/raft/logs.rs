@@ -86,7 +86,10 @@ impl Log {
                 findings.violated("logs_match", detail);
             }
             let index = entry.at.index;
-            if let Some(committed) = self.committed.get(&index).filter(|it| it.at != entry.at)
+            if let Some(committed) = self
+                .committed
+                .get(&index)
+                .filter(|committed| committed.at != entry.at)
                 && Some(author(entry.at)) >= self.committers[&index]
             {
                 let new = at(entry.at);

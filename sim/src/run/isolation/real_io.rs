@@ -126,7 +126,9 @@ impl Monitor {
         let mut bytes = vec![0; WARNINGS_MAX];
         let len = file.read_at(&mut bytes, 0).unwrap_or(0);
         let text = String::from_utf8_lossy(&bytes[..len]);
-        let records = text.split('\0').filter_map(|it| it.split_once('\n'));
+        let records = text
+            .split('\0')
+            .filter_map(|record| record.split_once('\n'));
         let mut records: Vec<_> = records.map(|(a, b)| (a.to_owned(), b.to_owned())).collect();
         // Parallel runs may warn at the same time.
         records.compact_sort_by(|one, other| one.0.cmp(&other.0));
@@ -149,7 +151,12 @@ impl Monitor {
         };
         let node = runtime.0.node;
         // Code under test never runs under the lock.
-        let Some(workload) = runtime.0.shared.try_lock().map(|it| it.workload_host()) else {
+        let Some(workload) = runtime
+            .0
+            .shared
+            .try_lock()
+            .map(|state| state.workload_host())
+        else {
             return true;
         };
         let (resource, call) = match access {

@@ -60,7 +60,11 @@ fn disk(faults: &NodeFaults) -> DiskFaults {
         full: !faults.disk_full.is_empty(),
         stalled: !faults.disk_stall.is_empty(),
         errors: errors.fold(0.0, f64::max),
-        delays: faults.disk_delay.iter().map(|it| it.delay).collect(),
+        delays: faults
+            .disk_delay
+            .iter()
+            .map(|active| active.delay)
+            .collect(),
     }
 }
 
@@ -83,7 +87,8 @@ impl Controller<'_> {
             return;
         };
         let operations = self.plan.operations.iter();
-        let operations = operations.filter(|it| it.node == node && nanoseconds(it.at) >= now);
+        let operations = operations
+            .filter(|operation| operation.node == node && nanoseconds(operation.at) >= now);
         let begin = NodeConfig {
             parent: std::process::id().cast_signed(),
             plan: self.plan.clone(),
@@ -290,8 +295,16 @@ impl Controller<'_> {
         let episodes: Vec<u32> = match fault {
             DiskFault::Full => faults.disk_full.clone(),
             DiskFault::Stall => faults.disk_stall.clone(),
-            DiskFault::Error => faults.disk_error.iter().map(|it| it.episode).collect(),
-            DiskFault::Delay => faults.disk_delay.iter().map(|it| it.episode).collect(),
+            DiskFault::Error => faults
+                .disk_error
+                .iter()
+                .map(|active| active.episode)
+                .collect(),
+            DiskFault::Delay => faults
+                .disk_delay
+                .iter()
+                .map(|active| active.episode)
+                .collect(),
         };
         for episode in episodes {
             self.mark_effective(episode);

@@ -117,7 +117,9 @@ impl Capsule {
     /// Returns whether this build reads capsules with the given `format_version`.
     pub(crate) fn is_readable(version: &Value) -> bool {
         let readable = 1..=u64::from(Self::FORMAT_VERSION);
-        version.as_u64().is_some_and(|it| readable.contains(&it))
+        version
+            .as_u64()
+            .is_some_and(|version| readable.contains(&version))
     }
 
     /// Reads a capsule. If `build` is given, rejects a capsule from any other build.

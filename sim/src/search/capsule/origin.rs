@@ -82,7 +82,10 @@ pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) ->
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
             let episode = run.report.episodes.get(episode as usize);
-            if let Some(fault) = episode.filter(|it| it.effective).map(|it| &it.fault) {
+            if let Some(fault) = episode
+                .filter(|episode| episode.effective)
+                .map(|episode| &episode.fault)
+            {
                 let events = kinds
                     .iter()
                     .copied()

@@ -45,7 +45,10 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
 fn kept(plan: &Plan, count: u32) -> SortedMap<NodeId, NodeId> {
     let mut references: SortedMap<NodeId, u64> = SortedMap::new();
     let operations = plan.operations.iter().map(|operation| operation.node);
-    let targets = plan.episodes.iter().flat_map(|it| it.target.nodes());
+    let targets = plan
+        .episodes
+        .iter()
+        .flat_map(|episode| episode.target.nodes());
     for node in operations.chain(targets) {
         *references.entry(node).or_default() += 1;
     }
@@ -159,7 +162,11 @@ mod tests {
         };
         let disks = [Target::disk(two), Target::disk(Target::LEADER)];
         assert_eq!(targets(&smaller), [vec![link], disks.to_vec()].concat());
-        let nodes: Vec<_> = smaller.operations.iter().map(|it| it.node.0).collect();
+        let nodes: Vec<_> = smaller
+            .operations
+            .iter()
+            .map(|operation| operation.node.0)
+            .collect();
         assert_eq!(nodes, [2, 2, 1]);
     }
 

@@ -108,7 +108,11 @@ pub(super) struct Search {
 impl Search {
     /// Starts a search from this plan.
     pub(super) fn new(plan: &Plan) -> Self {
-        let values: SortedSet<_> = plan.operations.iter().map(|it| it.value).collect();
+        let values: SortedSet<_> = plan
+            .operations
+            .iter()
+            .map(|operation| operation.value)
+            .collect();
         Self {
             stage: 0,
             step: 0,
@@ -168,7 +172,9 @@ impl Search {
     /// Reports that the last candidate did not reproduce the failure. `smallest` is
     /// unchanged.
     pub(super) fn rejected(&mut self, smallest: &Plan) {
-        let schedulers = STAGES.get(self.stage).map_or(0, |it| it.schedulers.len());
+        let schedulers = STAGES
+            .get(self.stage)
+            .map_or(0, |stage| stage.schedulers.len());
         if self.scheduler + 1 < schedulers {
             self.scheduler += 1;
         } else {
@@ -193,7 +199,7 @@ impl Search {
     fn len(&self, plan: &Plan) -> usize {
         let step = STAGES
             .get(self.stage)
-            .and_then(|it| it.steps.get(self.step));
+            .and_then(|stage| stage.steps.get(self.step));
         match step {
             Some(Step::Episodes) => plan.episodes.len(),
             Some(_) | None => plan.operations.len(),

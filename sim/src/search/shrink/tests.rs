@@ -131,12 +131,16 @@ fn required_faults_and_operations_are_kept_and_simplified() {
     });
     assert!(finished);
     assert!(runs < 200, "{runs} runs");
-    let targets: Vec<_> = plan.episodes.iter().map(|it| it.target.nodes()).collect();
+    let targets: Vec<_> = plan
+        .episodes
+        .iter()
+        .map(|episode| episode.target.nodes())
+        .collect();
     assert_eq!(targets, [[NodeId(2)], [NodeId(4)]]);
     assert!(
         plan.episodes
             .iter()
-            .all(|it| it.duration == Some(SECOND / 1_000))
+            .all(|episode| episode.duration == Some(SECOND / 1_000))
     );
     let [write] = plan.operations.as_slice() else {
         panic!("{:?}", plan.operations);
@@ -154,10 +158,10 @@ fn rate_shrinks_to_the_mildest_round_one_that_fails() {
         let mut rates = plan
             .episodes
             .iter()
-            .filter_map(|it| it.fault.extended()?.rate());
+            .filter_map(|episode| episode.fault.extended()?.rate());
         rates.any(|rate| rate < 5_000_000)
     });
-    let faults: Vec<_> = plan.episodes.iter().map(|it| it.fault).collect();
+    let faults: Vec<_> = plan.episodes.iter().map(|episode| episode.fault).collect();
     assert_eq!((faults, finished), (vec![limit(1_000_000)], true));
 }
 
@@ -209,7 +213,9 @@ fn values_that_identify_operations_are_kept() {
     }
     let (plan, ..) = reduced(named, u64::MAX, |plan| plan.operations.len() > 1);
     assert!(
-        plan.operations.iter().all(|it| it.value >= 1_000),
+        plan.operations
+            .iter()
+            .all(|operation| operation.value >= 1_000),
         "{plan:?}"
     );
 }
@@ -221,7 +227,7 @@ fn smaller_cluster_that_fails_without_faults_is_rejected() {
             || plan
                 .episodes
                 .iter()
-                .any(|it| it.target.covers_node(NodeId(1)))
+                .any(|episode| episode.target.covers_node(NodeId(1)))
     });
     assert_eq!((plan.episodes.len(), plan.topology.nodes), (1, 3));
 }
@@ -238,7 +244,11 @@ fn brittle() -> Arc<dyn Scenario> {
         .drive(|world| async move {
             for operation in &world.plan().operations {
                 world.sleep_until(operation.at).await;
-                let has_crashed = |node| world.incarnation(NodeId(node)).is_some_and(|it| it.0 > 1);
+                let has_crashed = |node| {
+                    world
+                        .incarnation(NodeId(node))
+                        .is_some_and(|incarnation| incarnation.0 > 1)
+                };
                 if &*operation.action == "write" && has_crashed(2) && has_crashed(4) {
                     return Err(format!("{} was written", operation.value).into());
                 }
@@ -269,9 +279,17 @@ fn shrunk_run_fails_for_the_same_reason() {
         panic!("{:?}", run.report.outcome);
     };
     assert!(violation.detail.ends_with("was written"), "{violation}");
-    let targets: Vec<_> = plan.episodes.iter().map(|it| it.target.nodes()).collect();
+    let targets: Vec<_> = plan
+        .episodes
+        .iter()
+        .map(|episode| episode.target.nodes())
+        .collect();
     assert_eq!(targets, [[NodeId(2)], [NodeId(4)]]);
-    let actions: Vec<_> = plan.operations.iter().map(|it| &*it.action).collect();
+    let actions: Vec<_> = plan
+        .operations
+        .iter()
+        .map(|operation| &*operation.action)
+        .collect();
     assert_eq!(actions, ["write"]);
     assert!(plan.limits.safety < SECOND, "{:?}", plan.limits);
     assert!(shrunk.finished);

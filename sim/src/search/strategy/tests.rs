@@ -64,7 +64,12 @@ fn failing_test_shrinks_to_the_relevant_crash() {
 fn failing_plan_shrinks_to_the_relevant_operation() {
     let scenario = ScenarioBuilder::new("writes", "no value exceeds 7")
         .drive(|world| async move {
-            match world.plan().operations.iter().find(|it| it.value > 7) {
+            match world
+                .plan()
+                .operations
+                .iter()
+                .find(|operation| operation.value > 7)
+            {
                 Some(operation) => Err(format!("{} is too much", operation.action).into()),
                 None => Ok(()),
             }
@@ -123,7 +128,10 @@ fn extended_episodes_are_valid_and_shrink_to_the_mildest_failing_rate() {
         let mut plan = Plan::new("extended", 1, 3);
         plan.episodes = episodes;
         assert_eq!(plan.validate(), Ok(()));
-        let mut faults = plan.episodes.iter().filter_map(|it| it.fault.extended());
+        let mut faults = plan
+            .episodes
+            .iter()
+            .filter_map(|episode| episode.fault.extended());
         let is_slow_disk = |fault: ExtendedFault| {
             matches!(
                 fault,
@@ -137,7 +145,10 @@ fn extended_episodes_are_valid_and_shrink_to_the_mildest_failing_rate() {
         }
         Ok(())
     });
-    let faults: Vec<_> = smallest.iter().map(|it| it.fault.extended()).collect();
+    let faults: Vec<_> = smallest
+        .iter()
+        .map(|episode| episode.fault.extended())
+        .collect();
     let bytes_per_second = 800_000;
     assert_eq!(
         faults,

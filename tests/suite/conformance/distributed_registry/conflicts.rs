@@ -57,7 +57,7 @@ async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
     assert!(both.contains(&winner));
-    let loser = both.into_iter().find(|it| *it != winner).unwrap();
+    let loser = both.into_iter().find(|process| *process != winner).unwrap();
     let gone = fixture.node(loser.node.0).exited(loser).await;
     let has_lost = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));
     assert!(has_lost || gone == ExitReason::NoProcess, "{gone:?}");
@@ -105,7 +105,7 @@ async fn exit_of_the_loser_does_not_affect_the_winner(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
-    let loser = both.into_iter().find(|it| *it != winner).unwrap();
+    let loser = both.into_iter().find(|process| *process != winner).unwrap();
     assert!(
         fixture.node(loser.node.0).is_alive(loser),
         "it was only notified"
@@ -137,12 +137,15 @@ async fn winner_exit_during_a_merge_leaves_no_stale_entry(fixture: Fixture) {
     let both = both_register(&fixture).await;
     let is_replicated = || {
         both.iter()
-            .any(|it| fixture.holder(3, "k") == Some(*it) && it.node.0 == 1)
+            .any(|process| fixture.holder(3, "k") == Some(*process) && process.node.0 == 1)
     };
     fixture
         .world
         .until(20 * SECOND, || {
-            is_replicated() || fixture.common_holder("k").is_some_and(|it| it.is_some())
+            is_replicated()
+                || fixture
+                    .common_holder("k")
+                    .is_some_and(|holder| holder.is_some())
         })
         .await;
     let winner = both[0];

@@ -57,7 +57,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
     let received = registry.dispatch(GROUPS, "g", &7_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
-        .map(|it| (it.process, it.outcome))
+        .map(|dispatched| (dispatched.process, dispatched.outcome))
         .collect();
     assert_eq!(
         received,
@@ -66,7 +66,11 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
     let received = || last_message.load(Ordering::Acquire) == 7;
     assert!(fixture.world.until(Duration::from_secs(1), received).await);
     let results = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
-    let results: Vec<_> = results.unwrap().into_iter().map(|it| it.done).collect();
+    let results: Vec<_> = results
+        .unwrap()
+        .into_iter()
+        .map(|result| result.done)
+        .collect();
     assert_eq!(results, [Ok(local)], "remote members are skipped");
 }
 

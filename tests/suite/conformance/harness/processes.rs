@@ -345,7 +345,7 @@ impl Bench {
     ) -> usize {
         self.count(
             mark,
-            |event| matches!(event, Event::Supervision(it) if predicate(it)),
+            |event| matches!(event, Event::Supervision(event) if predicate(event)),
         )
     }
 

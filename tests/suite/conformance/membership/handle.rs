@@ -77,14 +77,17 @@ fn driver_crash_loses_no_member_or_subscriber() {
     for seed in 0..10 {
         let observations = cluster.run(seed).observations();
         // No node declared a member down.
-        let early = observations.iter().filter(|it| it.at < 12 * SECOND);
+        let early = observations
+            .iter()
+            .filter(|observation| observation.at < 12 * SECOND);
         let down = |event: &MembershipEvent| matches!(event, MembershipEvent::MemberDown { .. });
         assert!(
-            !early.clone().any(|it| down(&it.event)),
+            !early.clone().any(|observation| down(&observation.event)),
             "{observations:#?}"
         );
-        let renewals = early.filter(|it| {
-            it.observer == NodeId(3) && matches!(it.event, MembershipEvent::IdentityRenewed { .. })
+        let renewals = early.filter(|observation| {
+            observation.observer == NodeId(3)
+                && matches!(observation.event, MembershipEvent::IdentityRenewed { .. })
         });
         assert_eq!(renewals.count(), 5, "seed {seed}");
     }
@@ -207,10 +210,9 @@ fn foreign_cluster_is_rejected_and_reported_once() {
     for seed in 0..5 {
         let history = cluster.run(seed);
         assert_eq!(incidents(&history, "n4 belongs to another cluster"), 1);
-        let named = history
-            .observations()
-            .into_iter()
-            .filter(|it| it.event == MembershipEvent::ForeignCluster { peer: NodeId(4) });
+        let named = history.observations().into_iter().filter(|observation| {
+            observation.event == MembershipEvent::ForeignCluster { peer: NodeId(4) }
+        });
         assert_eq!(named.count(), 1);
     }
 }
@@ -252,7 +254,7 @@ fn malformed_messages_are_counted_and_ignored() {
     let downs = history
         .observations()
         .into_iter()
-        .filter(|it| matches!(it.event, MembershipEvent::MemberDown { .. }));
+        .filter(|observation| matches!(observation.event, MembershipEvent::MemberDown { .. }));
     assert_eq!(downs.count(), 0);
 }
 
@@ -283,8 +285,11 @@ fn graceful_shutdown_is_seen_as_a_leave() {
         });
     for seed in 0..10 {
         let observations = cluster.run(seed).observations();
-        let early = observations.iter().filter(|it| it.at < 7 * SECOND);
-        let left = early.filter(|it| matches!(it.event, MembershipEvent::MemberLeft { .. }));
+        let early = observations
+            .iter()
+            .filter(|observation| observation.at < 7 * SECOND);
+        let left = early
+            .filter(|observation| matches!(observation.event, MembershipEvent::MemberLeft { .. }));
         assert_eq!(left.count(), 2, "seed {seed}: {observations:#?}");
     }
 }

@@ -37,7 +37,7 @@ fn observations_of(
     let mut events: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
     for observation in observations
         .iter()
-        .filter(|it| (from..until).contains(&it.at))
+        .filter(|observation| (from..until).contains(&observation.at))
     {
         if let Some((word, about, incarnation)) = about(&observation.event)
             && about == NodeId(node)
@@ -50,8 +50,10 @@ fn observations_of(
 }
 
 fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
-    let early = observations.iter().filter(|it| it.at < until);
-    let words = early.filter_map(|it| about(&it.event));
+    let early = observations
+        .iter()
+        .filter(|observation| observation.at < until);
+    let words = early.filter_map(|observation| about(&observation.event));
     words.filter(|(kind, _, _)| *kind == word).count()
 }
 
@@ -99,10 +101,10 @@ fn member_falsely_declared_down_rejoins_automatically() {
         });
     for seed in 0..SEEDS {
         let observations = cluster.run(seed).observations();
-        let renewed = observations.iter().any(|it| {
-            it.observer == NodeId(3)
+        let renewed = observations.iter().any(|observation| {
+            observation.observer == NodeId(3)
                 && matches!(
-                    it.event,
+                    observation.event,
                     MembershipEvent::IdentityRenewed { generation: 1, .. }
                 )
         });
@@ -111,7 +113,7 @@ fn member_falsely_declared_down_rejoins_automatically() {
         for observer in [1, 2, 4, 5] {
             let events: Vec<_> = events[&NodeId(observer)]
                 .iter()
-                .filter(|it| !it.starts_with("suspected") && !it.starts_with("refuted"))
+                .filter(|event| !event.starts_with("suspected") && !event.starts_with("refuted"))
                 .collect();
             // Its incarnation is the same: it never restarted.
             assert_eq!(
@@ -141,7 +143,7 @@ fn restarted_member_replaces_its_old_incarnation() {
             for observer in [1, 2, 4, 5] {
                 let events: Vec<_> = events[&NodeId(observer)]
                     .iter()
-                    .filter(|it| *it != "suspected 1" && *it != "refuted 1")
+                    .filter(|event| *event != "suspected 1" && *event != "refuted 1")
                     .collect();
                 assert_eq!(
                     events,

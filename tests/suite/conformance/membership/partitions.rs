@@ -16,7 +16,9 @@ fn nodes(range: std::ops::RangeInclusive<u32>) -> Vec<NodeId> {
 }
 
 fn downs(observations: &[Observation], until: Duration) -> usize {
-    let early = observations.iter().filter(|it| it.at < until);
+    let early = observations
+        .iter()
+        .filter(|observation| observation.at < until);
     let down = |observation: &&Observation| {
         matches!(observation.event, MembershipEvent::MemberDown { .. })
     };
@@ -40,9 +42,9 @@ fn indirect_probes_bridge_a_cut_link() {
             });
         for seed in 0..20 {
             let observations = cluster.run(seed).observations();
-            let suspicions = observations.iter().filter(|it| {
-                let event = &it.event;
-                it.at < end
+            let suspicions = observations.iter().filter(|observation| {
+                let event = &observation.event;
+                observation.at < end
                     && (matches!(event, MembershipEvent::MemberSuspected { .. })
                         || matches!(event, MembershipEvent::MemberDown { .. }))
             });
@@ -130,7 +132,10 @@ fn lossy_network_detects_a_crash_without_false_positives() {
                 "{size} nodes, seed {seed}"
             );
             let mut seen = BTreeMap::new();
-            for observation in observations.iter().filter(|it| it.at < 45 * SECOND) {
+            for observation in observations
+                .iter()
+                .filter(|observation| observation.at < 45 * SECOND)
+            {
                 if let MembershipEvent::MemberDown { member } = observation.event {
                     assert_eq!(member.node, NodeId(2), "seed {seed}: {observation:?}");
                     seen.insert(observation.observer, observation.at - crash_time);

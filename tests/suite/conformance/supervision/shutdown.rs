@@ -33,7 +33,9 @@ cases_on_threads! {
 /// Counts the errors reported since `mark`.
 fn errors(bench: &Bench, mark: Mark) -> usize {
     let severities = bench.severities(mark).into_iter();
-    severities.filter(|it| *it == Severity::Error).count()
+    severities
+        .filter(|severity| *severity == Severity::Error)
+        .count()
 }
 
 /// Counts how often a supervisor observed the exit of a process, expected or not.

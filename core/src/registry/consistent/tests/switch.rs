@@ -45,8 +45,8 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
         let view = || {
             let of = |scope| {
                 let entries = registry.list(scope).unwrap().into_iter();
-                let parts = |it: crate::registry::RegistryEntry| {
-                    (it.key.clone(), it.process, it.metadata.clone())
+                let parts = |entry: crate::registry::RegistryEntry| {
+                    (entry.key.clone(), entry.process, entry.metadata.clone())
                 };
                 let entries = entries.map(parts);
                 entries.collect::<Vec<_>>()
@@ -58,7 +58,7 @@ fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
                 .list("s")
                 .unwrap()
                 .into_iter()
-                .map(|it| it.revision)
+                .map(|entry| entry.revision)
         };
         let before = view();
         let mut watch = fixture.watch();
@@ -199,7 +199,7 @@ fn exit_during_the_claim_leaves_no_entry_and_is_reported_once() {
         fixture.node.exited(killer).await;
         let left: Vec<_> = processes
             .iter()
-            .filter(|it| fixture.node.is_alive(**it))
+            .filter(|process| fixture.node.is_alive(**process))
             .collect();
         assert_eq!(left.len(), 33);
         assert_eq!(fixture.registry.names("s").unwrap().len(), 33);

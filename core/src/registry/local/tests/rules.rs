@@ -42,7 +42,10 @@ fn registering_again_keeps_the_priority() {
         let again = named("a", 1).metadata(metadata).priority(7);
         assert!(!ready(backend.register(again)).unwrap().fresh);
         let exported = backend.export().unwrap();
-        let priorities = exported.entries.iter().map(|it| it.entry.priority);
+        let priorities = exported
+            .entries
+            .iter()
+            .map(|transfer| transfer.entry.priority);
         assert_eq!(priorities.collect::<Vec<_>>(), [3]);
     }
 }
@@ -145,7 +148,10 @@ fn query_scans_a_snapshot_without_holding_locks() {
             assert_eq!(removed.len(), 50);
             assert_ne!(backend.select("s", &query), before);
             assert_eq!(Ok(candidates.select("s", &query)), before);
-            assert_eq!(Ok(candidates.count("s", &query)), before.map(|it| it.len()));
+            assert_eq!(
+                Ok(candidates.count("s", &query)),
+                before.map(|entries| entries.len())
+            );
             for entry in removed {
                 let request = named(&entry.key.name, 2).metadata(tier.clone());
                 ready(backend.register(request)).unwrap();

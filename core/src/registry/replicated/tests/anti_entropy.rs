@@ -221,7 +221,11 @@ fn buffer_overflow_is_reported_and_repaired() {
         network.claim(1, &format!("k{number}"));
         network.flush(1);
     }
-    while let Some(index) = network.in_flight.iter().position(|it| it.from == 1) {
+    while let Some(index) = network
+        .in_flight
+        .iter()
+        .position(|message| message.from == 1)
+    {
         network.deliver(index);
     }
     let replica = network.replica(2);

@@ -137,7 +137,8 @@ fn third_node_sees_the_loser_until_its_release_arrives() {
             network.flush(node);
             network.tick(node);
         }
-        let between = |it: &Message| [(3, other), (other, 3)].contains(&(it.from, it.to));
+        let between =
+            |message: &Message| [(3, other), (other, 3)].contains(&(message.from, message.to));
         while let Some(index) = network.in_flight.iter().position(between) {
             network.deliver(index);
         }

@@ -81,7 +81,7 @@ fn name_registered_while_a_snapshot_is_applied_is_resolved_as_a_conflict() {
     let holder = network.holder(1, "k0").expect("the name is held");
     let is_refused = matches!(
         rejected,
-        Err(RegistryError::AlreadyRegistered { holder: it, .. }) if it == holder
+        Err(RegistryError::AlreadyRegistered { holder: actual, .. }) if actual == holder
     );
     assert!(is_refused, "{rejected:?}");
     assert_eq!(network.holder(2, "k3"), Some(early));
@@ -257,7 +257,7 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                     let count = backend.count("s", &theirs).expect("the scope is open");
                     assert!(count == 0 || count == MANY, "{count} of {MANY}");
                     if first.is_some() {
-                        assert!(others.iter().all(|it| matches!(it, Ok(Some(_)))));
+                        assert!(others.iter().all(|lookup| matches!(lookup, Ok(Some(_)))));
                         assert!(entry.is_some() && count == MANY);
                     }
                 }

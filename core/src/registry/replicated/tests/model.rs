@@ -20,8 +20,8 @@ type Seen = BTreeSet<(Key, ProcessId, Metadata, usize)>;
 
 fn counted(all: impl Iterator<Item = (Key, ProcessId, Metadata)>) -> Seen {
     let mut counts = BTreeMap::new();
-    for it in all {
-        *counts.entry(it).or_insert(0) += 1;
+    for item in all {
+        *counts.entry(item).or_insert(0) += 1;
     }
     let all = counts.into_iter();
     all.map(|((key, process, metadata), count)| (key, process, metadata, count))
@@ -83,7 +83,9 @@ impl Network {
                 continue;
             };
             let entries = test_node.seen.values();
-            let seen = counted(entries.map(|it| (it.key.clone(), it.process, it.metadata.clone())));
+            let seen = counted(
+                entries.map(|entry| (entry.key.clone(), entry.process, entry.metadata.clone())),
+            );
             if seen != expected_view {
                 return Some(format!("n{node} sees {seen:?}, expected {expected_view:?}"));
             }

@@ -123,7 +123,7 @@ fn scope_exists_while_any_member_has_it_open() {
     // It is now open on both nodes, so losing the first changes nothing.
     network.report_down(2, 1);
     let mut entries = network.node(2).seen.values();
-    assert!(entries.any(|it| it.process == process));
+    assert!(entries.any(|entry| entry.process == process));
 }
 
 #[test]

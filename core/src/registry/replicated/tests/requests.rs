@@ -40,7 +40,10 @@ fn registering_again_replaces_metadata_and_handle() {
         .expect("the process holds the name");
     assert!(!same.fresh && network.changes(1).is_empty());
     assert_eq!(
-        same.entry.handle.as_ref().and_then(|it| it.get().copied()),
+        same.entry
+            .handle
+            .as_ref()
+            .and_then(|handle| handle.get().copied()),
         Some(7_u32)
     );
     let other = request.metadata(Metadata::new().with("a", 1));
@@ -57,8 +60,10 @@ fn registering_again_replaces_metadata_and_handle() {
         .node(2)
         .seen
         .values()
-        .find(|it| it.process == process);
-    assert!(remote.is_some_and(|it| it.handle.is_none() && it.metadata.get("a").is_some()));
+        .find(|entry| entry.process == process);
+    assert!(
+        remote.is_some_and(|entry| entry.handle.is_none() && entry.metadata.get("a").is_some())
+    );
 }
 
 #[test]
@@ -161,10 +166,10 @@ fn each_limit_is_reported_in_its_error() {
     assert!(
         network
             .register(1, SCOPE, "b")
-            .is_err_and(|it| full(1)(&it))
+            .is_err_and(|error| full(1)(&error))
     );
     let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), Keys::Unique));
-    assert!(opened.is_some_and(|it| it.is_err_and(|it| full(2)(&it))));
+    assert!(opened.is_some_and(|result| result.is_err_and(|error| full(2)(&error))));
     let mut put = |field: &str| {
         let field = field.into();
         let value = Some(Value::Null);
@@ -172,7 +177,7 @@ fn each_limit_is_reported_in_its_error() {
     };
     assert_eq!(put("f"), Ok(None));
     assert_eq!(put("f"), Ok(Some(Value::Null)));
-    assert!(put("g").is_err_and(|it| full(1)(&it)));
+    assert!(put("g").is_err_and(|error| full(1)(&error)));
 }
 
 #[test]

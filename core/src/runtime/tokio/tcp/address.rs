@@ -66,7 +66,8 @@ impl Address {
 
     /// Returns `false` for a wildcard address, which other nodes cannot connect to.
     pub(super) fn is_specified(&self) -> bool {
-        self.literal().is_none_or(|it| !it.ip().is_unspecified())
+        self.literal()
+            .is_none_or(|address| !address.ip().is_unspecified())
     }
 }
 

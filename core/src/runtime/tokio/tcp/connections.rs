@@ -67,8 +67,12 @@ struct State {
 
 impl State {
     fn identify(&mut self, number: u64, peer: PeerIdentity) {
-        if let Some(it) = self.connections.iter_mut().find(|it| it.number == number) {
-            it.peer = Some(peer);
+        if let Some(connection) = self
+            .connections
+            .iter_mut()
+            .find(|connection| connection.number == number)
+        {
+            connection.peer = Some(peer);
         }
     }
 }
@@ -88,12 +92,18 @@ impl Connections {
     /// Removes all connections and returns their tasks.
     pub(super) fn take(&self) -> Vec<TaskHandle> {
         let connections = std::mem::take(&mut self.0.lock().connections);
-        connections.into_iter().map(|it| it.task).collect()
+        connections
+            .into_iter()
+            .map(|connection| connection.task)
+            .collect()
     }
 
     /// Removes finished connections and closes idle ones.
     pub(super) fn prune(&self, now: Timestamp) {
-        self.0.lock().connections.retain(|it| !it.is_expired(now));
+        self.0
+            .lock()
+            .connections
+            .retain(|connection| !connection.is_expired(now));
     }
 
     /// Adds a connection, whose task `start` spawns. Returns `false` if the table is full
@@ -108,15 +118,21 @@ impl Connections {
         self.prune(now);
         let mut state = self.0.lock();
         let connections = &mut state.connections;
-        let unidentified = connections.iter().filter(|it| it.peer.is_none());
+        let unidentified = connections
+            .iter()
+            .filter(|connection| connection.peer.is_none());
         if unidentified.count() >= UNIDENTIFIED_MAX {
-            if let Some(oldest) = connections.iter().position(|it| it.peer.is_none()) {
+            if let Some(oldest) = connections
+                .iter()
+                .position(|connection| connection.peer.is_none())
+            {
                 drop(connections.remove(oldest));
             }
         } else if connections.len() >= CONNECTIONS_MAX {
             let each = connections.iter().enumerate();
-            let oldest = each.min_by_key(|(_, it)| it.last_read());
-            let Some((oldest, _)) = oldest.filter(|(_, it)| it.silence(now) >= silence_limit)
+            let oldest = each.min_by_key(|(_, connection)| connection.last_read());
+            let Some((oldest, _)) =
+                oldest.filter(|(_, connection)| connection.silence(now) >= silence_limit)
             else {
                 return false;
             };
@@ -166,19 +182,22 @@ impl ConnectionHandle {
     /// Claims the node id for the peer's run. If another run of that node is connected and
     /// may still be alive, returns it and changes nothing.
     pub(super) fn claim(&self, now: Timestamp, peer: PeerIdentity) -> Option<Holder> {
-        let other = |it: &Connection| {
-            let known = it.peer.filter(|it| it.node == peer.node);
-            known.is_some_and(|it| it.run.is_some() && it.run != peer.run)
+        let other = |connection: &Connection| {
+            let known = connection.peer.filter(|known| known.node == peer.node);
+            known.is_some_and(|known| known.run.is_some() && known.run != peer.run)
         };
         self.with(|state, number| {
-            let mut others = state.connections.iter().filter(|it| other(it));
-            if let Some(it) = others.find(|it| !it.is_expired(now)) {
-                let from = it.from;
-                let last_read = it.last_read();
+            let mut others = state
+                .connections
+                .iter()
+                .filter(|connection| other(connection));
+            if let Some(connection) = others.find(|connection| !connection.is_expired(now)) {
+                let from = connection.from;
+                let last_read = connection.last_read();
                 return Some(Holder { from, last_read });
             }
             // A run that was paused must not resume on its old connection.
-            state.connections.retain(|it| !other(it));
+            state.connections.retain(|connection| !other(connection));
             state.identify(number, peer);
             None
         })
@@ -189,11 +208,15 @@ impl ConnectionHandle {
     pub(super) fn long_message(&self, since: Option<Timestamp>) {
         self.with(|state, number| {
             let connections = &mut state.connections;
-            if let Some(it) = connections.iter_mut().find(|it| it.number == number) {
-                it.long_message = since;
+            if let Some(connection) = connections
+                .iter_mut()
+                .find(|connection| connection.number == number)
+            {
+                connection.long_message = since;
             }
             let long = connections.iter().enumerate();
-            let long = long.filter_map(|(index, it)| Some((it.long_message?, index)));
+            let long =
+                long.filter_map(|(index, connection)| Some((connection.long_message?, index)));
             if long.clone().count() > LONG_MESSAGES_MAX
                 && let Some((_, oldest)) = long.min()
             {

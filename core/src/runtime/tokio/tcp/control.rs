@@ -51,7 +51,9 @@ pub(super) enum Control {
 impl Control {
     pub(super) fn encode(&self) -> Vec<u8> {
         let encoded = match self {
-            Self::Introduction(it) => postcard::to_allocvec(&(INTRODUCTION, VERSIONS, it)),
+            Self::Introduction(introduction) => {
+                postcard::to_allocvec(&(INTRODUCTION, VERSIONS, introduction))
+            }
             Self::Addresses(known) => postcard::to_allocvec(&(ADDRESSES, known)),
         };
         encoded.expect("encoding a note into memory cannot fail")

@@ -128,7 +128,9 @@ impl Dialer {
             addresses.rotate_left(begin);
             attempts.push(Box::pin(self.attempt(addresses)));
             let responded = std::future::poll_fn(|context| {
-                let polled = attempts.iter_mut().map(|it| it.as_mut().poll(context));
+                let polled = attempts
+                    .iter_mut()
+                    .map(|attempt| attempt.as_mut().poll(context));
                 let mut responded = polled.filter(Poll::is_ready);
                 responded.next().unwrap_or(Poll::Pending)
             });
@@ -148,14 +150,16 @@ impl Dialer {
         let mut found = Vec::new();
         let mut problem = None;
         for address in named {
-            let known = resolvers.iter().position(|it| *it.address() == address);
+            let known = resolvers
+                .iter()
+                .position(|resolver| *resolver.address() == address);
             let index = known.unwrap_or_else(|| {
                 resolvers.push(Resolver::new(address.clone()));
                 resolvers.len() - 1
             });
             match resolvers[index].resolve(&self.clock).await {
                 Ok(addresses) => {
-                    let new = addresses.iter().filter(|it| !found.contains(*it));
+                    let new = addresses.iter().filter(|address| !found.contains(*address));
                     let new: Vec<_> = new.copied().collect();
                     found.extend(new);
                 }

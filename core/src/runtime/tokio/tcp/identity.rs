@@ -42,16 +42,16 @@ impl NodeIdentity {
         from: NodeId,
         introduction: Option<&Introduction>,
     ) -> Result<(), Rejection> {
-        if let Some(it) = introduction {
-            if it.run == self.run {
-                return Err(Rejection::Itself(it.to));
+        if let Some(introduction) = introduction {
+            if introduction.run == self.run {
+                return Err(Rejection::Itself(introduction.to));
             }
-            if it.to != self.node {
-                let wanted = it.to;
+            if introduction.to != self.node {
+                let wanted = introduction.to;
                 let here = self.node;
                 return Err(Rejection::OtherNode { wanted, here });
             }
-            if let (Some(ours), Some(theirs)) = (&self.cluster, &it.cluster)
+            if let (Some(ours), Some(theirs)) = (&self.cluster, &introduction.cluster)
                 && **ours != **theirs
             {
                 let ours = ours.to_string();
@@ -86,7 +86,7 @@ mod tests {
     fn only_peers_that_address_this_node_and_cluster_are_admitted() {
         let own = node(1, 10, Some("shop"));
         let admit = |other: &NodeIdentity, to| match other.introduction(NodeId(to)) {
-            Control::Introduction(it) => own.admit(other.node, Some(&it)),
+            Control::Introduction(introduction) => own.admit(other.node, Some(&introduction)),
             Control::Addresses(_) => panic!("no introduction"),
         };
         assert_eq!(admit(&node(2, 20, Some("shop")), 1), Ok(()));

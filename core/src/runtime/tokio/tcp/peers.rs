@@ -150,7 +150,8 @@ impl Peers {
             node, incarnation, ..
         } = *known;
         let address = Address::parse(&known.address).ok();
-        let Some(address) = address.filter(|it| node != self.own && it.is_specified()) else {
+        let Some(address) = address.filter(|address| node != self.own && address.is_specified())
+        else {
             return;
         };
         let mut state = self.state.lock();

@@ -140,7 +140,7 @@ async fn resume(
     if let Some(vote) = content
         .vote
         .as_mut()
-        .filter(|it| it.leader_id.node_id == own.0)
+        .filter(|vote| vote.leader_id.node_id == own.0)
     {
         vote.committed = false;
     }

@@ -360,7 +360,9 @@ fn check_followers(
     if term.is_some() {
         let members = replica.membership();
         let responding = replica.responding(replica.timeouts.election);
-        let is_degraded = members.voter_ids().any(|it| !responding.contains(&it));
+        let is_degraded = members
+            .voter_ids()
+            .any(|voter| !responding.contains(&voter));
         replica.peers.marks.set_degraded(is_degraded);
         // openraft does not see the heartbeats that accompany a transfer.
         if is_majority(members.membership().get_joint_config(), &responding) {

@@ -171,9 +171,11 @@ async fn await_replication(replica: &Replica, nodes: &BTreeSet<u32>, limit: Dura
             let is_pending = {
                 let metrics = metrics.borrow_and_update();
                 let members = metrics.membership_config.membership();
-                let mut learners = members.learner_ids().filter(|it| nodes.contains(it));
+                let mut learners = members
+                    .learner_ids()
+                    .filter(|learner| nodes.contains(learner));
                 metrics.replication.as_ref().is_some_and(|progress| {
-                    learners.any(|it| !progress.get(&it).is_some_and(Option::is_some))
+                    learners.any(|learner| !progress.get(&learner).is_some_and(Option::is_some))
                 })
             };
             if !is_pending || metrics.changed().await.is_err() {

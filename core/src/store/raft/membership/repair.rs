@@ -83,14 +83,24 @@ pub(crate) async fn receive_part(
     let damaged_cluster = replica.health.damaged_cluster();
     if own != run
         || !theirs.is_established()
-        || damaged_cluster.is_some_and(|it| Some(it) != theirs.cluster())
+        || damaged_cluster.is_some_and(|cluster| Some(cluster) != theirs.cluster())
     {
         return None;
     }
-    let (vote, last, is_first, is_last) = if let Request::Piece(it) = &part {
-        (it.vote, it.meta.last_log_id, it.number == 0, it.is_last)
-    } else if let Request::Restore(_, it) = &part {
-        (it.vote, it.meta.last_log_id, it.offset == 0, it.done)
+    let (vote, last, is_first, is_last) = if let Request::Piece(piece) = &part {
+        (
+            piece.vote,
+            piece.meta.last_log_id,
+            piece.number == 0,
+            piece.is_last,
+        )
+    } else if let Request::Restore(_, chunk) = &part {
+        (
+            chunk.vote,
+            chunk.meta.last_log_id,
+            chunk.offset == 0,
+            chunk.done,
+        )
     } else {
         return None;
     };

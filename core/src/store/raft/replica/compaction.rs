@@ -63,7 +63,7 @@ async fn compact(replica: &Replica, policy: Policy, writer: &SharedLog) -> Optio
     let mut purge = None;
     // The first index after the segments that the next snapshot is to include.
     let mut sealed = None;
-    let next = |log_id: Option<LogId>| log_id.map_or(0, |it| it.index + 1);
+    let next = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index + 1);
     loop {
         let (applied, saved) = {
             let metrics = metrics.borrow_and_update();

@@ -107,7 +107,11 @@ pub(crate) async fn run(replica: Arc<Replica>, delay: Duration) -> ExitReason {
                 .await
                 .map_or(Wake::Stopped, |()| Wake::Changed)
         };
-        let timer = wait(&replica, active.as_ref().map(|it| it.next), term.is_some());
+        let timer = wait(
+            &replica,
+            active.as_ref().map(|active| active.next),
+            term.is_some(),
+        );
         match first(changed, timer).await {
             Wake::Stopped => return ExitReason::Normal,
             Wake::Changed => {}

@@ -205,7 +205,10 @@ impl Proposals {
             (waiting, std::mem::take(&mut queue.in_flight))
         };
         drop(in_flight);
-        let senders = waiting.into_iter().map(|it| (it.sender, None)).collect();
+        let senders = waiting
+            .into_iter()
+            .map(|proposal| (proposal.sender, None))
+            .collect();
         self.complete(senders, std::iter::repeat(Err(RpcError::NotLeader(None))));
     }
 }

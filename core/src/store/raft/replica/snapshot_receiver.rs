@@ -76,7 +76,11 @@ impl Incoming {
 
     /// Drops a transfer that has made no progress since `since`.
     pub(crate) fn expire(&self, since: Timestamp) {
-        if !self.receiver.is_in_use() && self.progress().is_some_and(|it| it.updated < since) {
+        if !self.receiver.is_in_use()
+            && self
+                .progress()
+                .is_some_and(|progress| progress.updated < since)
+        {
             self.reset();
         }
     }
@@ -87,8 +91,11 @@ impl Incoming {
             (state.unfinished.take(), state.progress.take())
         };
         // The writer is dropped here, so that the next transfer can remove its files.
-        let assembler = unfinished.map(|it| it.assembler);
-        discard(assembler, Weight(progress.map_or(0, |it| it.received)));
+        let assembler = unfinished.map(|unfinished| unfinished.assembler);
+        discard(
+            assembler,
+            Weight(progress.map_or(0, |progress| progress.received)),
+        );
     }
 }
 
@@ -109,8 +116,8 @@ pub(crate) async fn receive(replica: &Replica, piece: Piece) -> Option<PieceStat
         }
         let unfinished = state.unfinished.as_ref();
         unfinished
-            .filter(|it| it.transfer == piece.transfer)
-            .map(|it| it.pieces)
+            .filter(|unfinished| unfinished.transfer == piece.transfer)
+            .map(|unfinished| unfinished.pieces)
     };
     // Taking the transfer out abandons it if this future is dropped or fails.
     let mut unfinished = match expected {

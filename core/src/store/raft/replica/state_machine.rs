@@ -71,7 +71,7 @@ impl RaftStateMachine<Types> for StateMachine {
         // The first membership entry of a cluster is not committed by a leader.
         if entries
             .last()
-            .is_some_and(|it| it.log_id.leader_id.term > 0)
+            .is_some_and(|entry| entry.log_id.leader_id.term > 0)
         {
             let finalized = self.identity.committed().await;
             finalized.map_err(|error| snapshot_error(&error))?;
@@ -115,9 +115,12 @@ impl RaftStateMachine<Types> for StateMachine {
     ) -> Result<(), RaftStorageError> {
         let data = snapshot.into_inner();
         let (saved, machine) = match self.incoming.take(&data) {
-            Some(it) => (
-                it.writer.finish(meta.clone(), it.last_piece).await,
-                it.machine,
+            Some(assembled) => (
+                assembled
+                    .writer
+                    .finish(meta.clone(), assembled.last_piece)
+                    .await,
+                assembled.machine,
             ),
             None => {
                 let decoded = offload(move || Machine::from_snapshot(&data)).await;

@@ -75,7 +75,10 @@ impl Followers {
     /// has made progress since `since`.
     pub(crate) fn purge_limit(&self, since: Timestamp) -> u64 {
         let state = self.0.lock();
-        let needs = state.followers.values().filter_map(|it| it.needs);
+        let needs = state
+            .followers
+            .values()
+            .filter_map(|follower| follower.needs);
         let needs = needs.filter(|(_, progressed)| *progressed >= since);
         needs.map(|(index, _)| index).min().unwrap_or(u64::MAX)
     }

@@ -96,7 +96,11 @@ impl Peers {
         if let Some(latest) = self.superseded(vote)? {
             return Ok(AppendEntriesResponse::HigherVote(latest));
         }
-        let last = rpc.entries.last().map(|it| it.log_id.index).or(previous);
+        let last = rpc
+            .entries
+            .last()
+            .map(|entry| entry.log_id.index)
+            .or(previous);
         let committed = rpc.leader_commit.map(|log_id| log_id.index);
         let metadata = Metadata {
             is_degraded: self.marks.is_degraded(),
@@ -212,7 +216,7 @@ impl Peers {
         let higher = first(Box::pin(transfer.run()), abandoned).await?;
         if higher.is_none() {
             let now = self.node.runtime().now();
-            let index = needed.map(|it| it.index);
+            let index = needed.map(|log_id| log_id.index);
             self.followers.responded(vote, target.0, now, index);
         }
         Ok(higher)
@@ -287,7 +291,8 @@ impl Peer {
         let last = rpc.entries.last().map(|entry| entry.log_id);
         // The log may have grown since the transfer began.
         let in_flight = self.large.take();
-        let in_flight = in_flight.filter(|it| it.previous == previous && it.last <= last);
+        let in_flight =
+            in_flight.filter(|request| request.previous == previous && request.last <= last);
         let large = self.large.insert(in_flight.unwrap_or_else(|| {
             let (sender, result) = reply();
             let transfer = self.peers.clone().append_large(self.target, rpc, sender);
@@ -338,7 +343,9 @@ impl Peer {
                     let state = peers.shared.lock();
                     (state.applied, state.membership.clone())
                 };
-                let mut logged = peers.log.voters_since(applied.map_or(0, |it| it.index + 1));
+                let mut logged = peers
+                    .log
+                    .voters_since(applied.map_or(0, |log_id| log_id.index + 1));
                 let applied = || members.membership().get_joint_config().clone();
                 let voters = logged.pop().unwrap_or_else(applied);
                 peers.ballot.safe(vote, self.target.0, &voters).await;

@@ -52,7 +52,10 @@ impl LogReader {
     /// weigh at most `weight`.
     pub(crate) fn start_of_last(&self, last: u64, count: u64, weight: u64) -> u64 {
         let content = self.0.lock();
-        let end = content.entries.get(&last).map_or(0, |it| it.weight.end);
+        let end = content
+            .entries
+            .get(&last)
+            .map_or(0, |stored| stored.weight.end);
         let entries = content.entries.range(..=last).rev();
         let kept = entries.take_while(|(index, stored)| {
             last - **index < count && end.saturating_sub(stored.weight.start) <= weight
@@ -63,7 +66,9 @@ impl LogReader {
     /// Returns the committed entry of this log that `other` would replace, if any.
     pub(crate) fn committed_conflict(&self, other: LogId) -> Option<LogId> {
         let content = self.0.lock();
-        content.committed.filter(|it| other.index <= it.index)?;
+        content
+            .committed
+            .filter(|committed| other.index <= committed.index)?;
         log_id_at(&content, other.index).filter(|own| *own != other)
     }
 
@@ -126,8 +131,11 @@ impl LogReader {
 }
 
 fn log_id_at(content: &LogContent, index: u64) -> Option<LogId> {
-    let stored = content.entries.get(&index).map(|it| it.entry.log_id);
-    stored.or(content.purged.filter(|it| it.index == index))
+    let stored = content
+        .entries
+        .get(&index)
+        .map(|stored| stored.entry.log_id);
+    stored.or(content.purged.filter(|purged| purged.index == index))
 }
 
 fn is_empty(start: Bound<u64>, end: Bound<u64>) -> bool {

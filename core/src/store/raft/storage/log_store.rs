@@ -91,7 +91,9 @@ impl LogStore {
         if content.vote.is_none() && content.last().is_none() && snapshot.is_none() {
             return Ok(log);
         }
-        if let Some(snapshot) = snapshot.filter(|it| index(content.last()) < Some(it.index)) {
+        if let Some(snapshot) =
+            snapshot.filter(|snapshot| index(content.last()) < Some(snapshot.index))
+        {
             content.apply(Record::Purged(snapshot));
         }
         // Always rewrite: data that an earlier run failed to sync may be readable but not

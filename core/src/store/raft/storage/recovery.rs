@@ -139,7 +139,9 @@ pub(crate) async fn load(
     {
         content.vote = Some(vote);
     }
-    let last = snapshot.as_ref().and_then(|it| it.meta.last_log_id);
+    let last = snapshot
+        .as_ref()
+        .and_then(|snapshot| snapshot.meta.last_log_id);
     if let Some(last) = last {
         content.purge_missing(last);
     }
@@ -166,7 +168,8 @@ pub(crate) async fn load(
         }
         Err(loss) => loss,
     };
-    let established = affiliation.filter(|it| matches!(it, Affiliation::Member(_)));
+    let established =
+        affiliation.filter(|affiliation| matches!(affiliation, Affiliation::Member(_)));
     Ok(Recovered::Lost {
         loss,
         cluster: established.and_then(Affiliation::cluster),
@@ -179,8 +182,10 @@ pub(crate) async fn load(
 fn has_peers(snapshot: Option<&LoadedSnapshot>, log: &LogContent) -> bool {
     let logged = log.entries.values();
     let logged = logged.filter_map(|stored| stored.entry.get_membership());
-    let saved = snapshot.map(|it| it.meta.last_membership.membership());
-    logged.chain(saved).any(|it| it.nodes().nth(1).is_some())
+    let saved = snapshot.map(|snapshot| snapshot.meta.last_membership.membership());
+    logged
+        .chain(saved)
+        .any(|membership| membership.nodes().nth(1).is_some())
 }
 
 #[cfg(test)]

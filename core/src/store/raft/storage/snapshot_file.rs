@@ -202,7 +202,10 @@ impl SnapshotFiles {
     async fn commit(&self, manifest: &Manifest) -> Result<(), StorageError> {
         let _exclusive = self.manifests.acquire().await;
         let last = manifest.meta.last_log_id;
-        if self.current().is_some_and(|it| it.last_log_id > last) {
+        if self
+            .current()
+            .is_some_and(|current| current.last_log_id > last)
+        {
             return Ok(());
         }
         // Zero-padded, so that the newest file sorts last.

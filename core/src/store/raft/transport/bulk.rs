@@ -70,7 +70,7 @@ impl Links {
             .links
             .lock()
             .values()
-            .filter(|it| it.chunks.is_in_use())
+            .filter(|link| link.chunks.is_in_use())
             .count();
         let (chunks, size) = self.with(peer, |link| {
             change(&mut link.window, busy);

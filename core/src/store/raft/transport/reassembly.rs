@@ -37,7 +37,7 @@ impl Partial {
             && self
                 .ahead
                 .get(&offset)
-                .is_none_or(|it| it.len() < chunk.len())
+                .is_none_or(|stored| stored.len() < chunk.len())
         {
             self.ahead.insert(offset, chunk);
         }

@@ -37,24 +37,24 @@ impl Trace {
     }
 
     fn signalled(self, from: u64, to: u64) -> Self {
-        self.evidence(|it| FailureEvidence::Signalled {
-            to: it.process(to),
-            from: Some(it.process(from)),
+        self.evidence(|trace| FailureEvidence::Signalled {
+            to: trace.process(to),
+            from: Some(trace.process(from)),
             is_child_exit: to == 1,
             reason: reason(),
         })
     }
 
     fn body_ended(self, process: u64) -> Self {
-        self.evidence(|it| FailureEvidence::BodyEnded(it.process(process)))
+        self.evidence(|trace| FailureEvidence::BodyEnded(trace.process(process)))
     }
 
     fn interrupted(self, process: u64) -> Self {
-        self.evidence(|it| FailureEvidence::Interrupted(it.process(process)))
+        self.evidence(|trace| FailureEvidence::Interrupted(trace.process(process)))
     }
 
     fn supervises(self) -> Self {
-        self.evidence(|it| FailureEvidence::Supervises(it.process(1)))
+        self.evidence(|trace| FailureEvidence::Supervises(trace.process(1)))
     }
 }
 
@@ -70,7 +70,7 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
     assert!(violated(escalated().exited(2, reason())).is_empty());
     assert!(exits(escalated().signalled(2, 3)).is_empty());
     assert!(exits(escalated().interrupted(2)).is_empty());
-    let value = |it: &Trace| FailureEvidence::ValueReturned(it.process(2));
+    let value = |trace: &Trace| FailureEvidence::ValueReturned(trace.process(2));
     assert!(exits(escalated().evidence(value)).is_empty());
 }
 
@@ -103,7 +103,7 @@ fn error_in_a_reply_must_be_read_or_reported() {
     };
     let stops = |trace: Trace| violated(trace.stopped(true));
     assert_eq!(stops(sent()), ["a_returned_failure_is_received"]);
-    assert!(stops(sent().evidence(|it| FailureEvidence::Received(it.failure(1)))).is_empty());
+    assert!(stops(sent().evidence(|trace| FailureEvidence::Received(trace.failure(1)))).is_empty());
     assert!(stops(sent().incident(1, Severity::Error)).is_empty());
     assert!(stops(sent().crashed()).is_empty());
 }
@@ -141,9 +141,9 @@ fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
 
 #[test]
 fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
-    let longer = |it: &Trace| FailureEvidence::Signalled {
-        to: it.process(1),
-        from: Some(it.process(3)),
+    let longer = |trace: &Trace| FailureEvidence::Signalled {
+        to: trace.process(1),
+        from: Some(trace.process(3)),
         is_child_exit: true,
         reason: ExitReason::failed("failure 12"),
     };

@@ -55,7 +55,10 @@ fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
         duration: generator.duration(key),
     };
     // Most programs read their files only when they start.
-    let may_crash = swarm.kinds.iter().any(|it| it.0 == FaultKind::Crash);
+    let may_crash = swarm
+        .kinds
+        .iter()
+        .any(|(kind, _)| *kind == FaultKind::Crash);
     if fault.corrupts() && may_crash && key.with_text("crash").chance(0.75) {
         let crash = Episode {
             fault: Fault::Crash { wipe_disk: false },

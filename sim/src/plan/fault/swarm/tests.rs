@@ -285,7 +285,8 @@ fn rolling_restart_stops_each_node_after_the_previous_one_is_back() {
     let rolling = Vec::from_iter(plans.filter(|episodes| episodes.len() > 1));
     assert!(!rolling.is_empty());
     for episodes in rolling {
-        let nodes = SortedSet::from_iter(episodes.iter().flat_map(|it| it.target.nodes()));
+        let nodes =
+            SortedSet::from_iter(episodes.iter().flat_map(|episode| episode.target.nodes()));
         assert_eq!((nodes.len(), episodes.len()), (5, 5));
         for pair in episodes.windows(2) {
             let (Start::At(first), Start::At(second)) = (&pair[0].start, &pair[1].start) else {

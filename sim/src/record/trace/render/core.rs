@@ -51,7 +51,7 @@ impl CoreRenderer<'_> {
     fn boot_event(&self, event: &BootEvent) -> String {
         use BootEvent as E;
         templates! { event;
-            E::Planned { order } => "boot planned: {}", join(order.iter().map(|it| Name(it)), ", ");
+            E::Planned { order } => "boot planned: {}", join(order.iter().map(|service| Name(service)), ", ");
             E::PhaseStarted { phase } => "boot phase {} started", Name(phase);
             E::ServiceStarted { service, process } =>
                 "boot service {} started as {}", Name(service), self.process(*process);

@@ -242,7 +242,10 @@ impl<'a> Describer<'a> {
             Value::String(text) if is_variant(text) => words(text),
             Value::String(text) => format!("\"{text}\""),
             Value::Array(items) => {
-                let items: Vec<_> = items.iter().map(|it| self.value("", it, node)).collect();
+                let items: Vec<_> = items
+                    .iter()
+                    .map(|item| self.value("", item, node))
+                    .collect();
                 format!("[{}]", items.join(", "))
             }
             Value::Object(fields) => match Duration::deserialize(value) {

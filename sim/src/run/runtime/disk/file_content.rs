@@ -127,7 +127,7 @@ impl FileContent {
 
     /// Returns the number of bytes written since the last sync.
     pub(super) fn unsynced_len(&self) -> u64 {
-        let written = self.changes.iter().filter_map(|it| it.0.written(0));
+        let written = self.changes.iter().filter_map(|change| change.0.written(0));
         written.map(|range| range.len() as u64).sum()
     }
 

@@ -595,7 +595,10 @@ impl SimFile {
             }
             tree.begin_sync(&self.path, &self.entry)
         });
-        let len = self.entry.content().map_or(0, |it| it.unsynced_len());
+        let len = self
+            .entry
+            .content()
+            .map_or(0, |content| content.unsynced_len());
         runtime.wait_for_transfer(len).await;
         // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.wait_for_latency(SYNC_TIME, &text, None).await;

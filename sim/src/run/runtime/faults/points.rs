@@ -35,7 +35,7 @@ pub(crate) fn fault_point(state: &mut State, now: u64, node: NodeId, name: &'sta
         .points
         .iter()
         .find(fires)
-        .map(|it| it.episode)
+        .map(|point| point.episode)
     else {
         return false;
     };

@@ -138,7 +138,11 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
 /// Records that a node is being stopped. Returns `false` if it is down or already stopping.
 pub(crate) fn begin_stop(state: &mut State, now: u64, node: NodeId) -> bool {
     let node_state = state.node_mut(node);
-    let Some(incarnation) = node_state.instance.as_ref().map(|it| it.incarnation) else {
+    let Some(incarnation) = node_state
+        .instance
+        .as_ref()
+        .map(|instance| instance.incarnation)
+    else {
         return false;
     };
     if std::mem::replace(&mut node_state.program.is_stopping, true) {

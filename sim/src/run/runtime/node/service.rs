@@ -124,7 +124,7 @@ pub(crate) fn describe_outage(state: &State, node: NodeId) -> String {
     let name = program
         .service
         .as_ref()
-        .map_or("the program", |it| &it.name);
+        .map_or("the program", |service| &service.name);
     let outage = match (program.has_failed, program.restarts) {
         (true, 0) => "exited with an error and stayed down".to_owned(),
         (true, restarts) => format!("exited with an error and used up its restarts ({restarts})"),

@@ -309,7 +309,11 @@ fn with_drop_marker(handle: TaskHandle, instance: &Arc<NodeInstance>, ordinal: u
 
 impl Drop for HandleDropMarker {
     fn drop(&mut self) {
-        let Some(instance) = self.instance.upgrade().filter(|it| it.is_alive()) else {
+        let Some(instance) = self
+            .instance
+            .upgrade()
+            .filter(|instance| instance.is_alive())
+        else {
             return;
         };
         // The simulator itself may drop a handle while it holds the lock.

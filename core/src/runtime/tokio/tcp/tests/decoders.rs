@@ -117,7 +117,7 @@ fn corrupted_responses_yield_no_control_characters() {
 #[test]
 fn corrupted_addresses_do_not_panic() {
     let valid = ["n1.example:7100", "[::1]:7100", "10.0.0.1:7100"];
-    fuzz_decoder(&valid.map(|it| it.as_bytes().to_vec()), |input| {
+    fuzz_decoder(&valid.map(|address| address.as_bytes().to_vec()), |input| {
         Address::parse(&String::from_utf8_lossy(input)).is_ok()
     });
 }

@@ -286,7 +286,9 @@ fn load(
 
 /// Returns `true` if the error suggests that the peer does not use TLS.
 pub(super) fn is_plain(error: &io::Error) -> bool {
-    let error = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
+    let error = error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<Error>());
     error.is_none_or(|error| matches!(error, Error::InvalidMessage(_)))
 }
 

@@ -208,6 +208,6 @@ fn corruption_without_synced_data_has_no_effect() {
         run.report
             .episodes
             .iter()
-            .all(|it| it.fired && !it.effective)
+            .all(|episode| episode.fired && !episode.effective)
     );
 }

@@ -111,7 +111,7 @@ fn some_fault_points_fire_on_the_target_during_the_episode() {
                 for node in [1, 2].map(|id| world.node(NodeId(id)).unwrap()) {
                     for name in POINTS
                         .into_iter()
-                        .filter(|it| node.runtime().fault_point(it))
+                        .filter(|point| node.runtime().fault_point(point))
                     {
                         assert!((200..700).contains(&time), "{name} fires at {time}");
                         assert_eq!(node.runtime().node(), NodeId(2));

@@ -70,7 +70,7 @@ fn assert_queued(episodes: &[Episode], messages: &'static [(u32, u32, usize, u64
     for (index, &(from, to, _, queued)) in messages.iter().enumerate() {
         let earlier = messages[..index]
             .iter()
-            .filter(|it| (it.0, it.1) == (from, to));
+            .filter(|other| (other.0, other.1) == (from, to));
         let (_, effects) = observed.link(from, to).nth(earlier.count()).unwrap();
         let [Effect::Delivered { copy: 0, after }] = effects else {
             panic!("message {index}: {effects:?}");
@@ -171,7 +171,8 @@ fn stream_over_a_slow_link_runs_at_its_rate() {
                 if written < LEN && written - received.len() < 60_000 {
                     written += poll_fn(|task| sender.poll_write(task, &[&sent[written..]])).await?;
                 } else {
-                    poll_fn(|task| receiver.poll_read(task, LEN, |it| received.extend(it))).await?;
+                    poll_fn(|task| receiver.poll_read(task, LEN, |bytes| received.extend(bytes)))
+                        .await?;
                 }
             }
             std::io::Result::Ok(())
