@@ -1,8 +1,10 @@
-//! OTP-style supervision, a process registry, and distributed locks and leader election for
-//! async Rust.
+//! Supervised actors, a process registry, and distributed locks and leader election for async
+//! Rust.
 //!
 //! Steadfast provides the building blocks of a fault-tolerant service:
 //!
+//! - [Actors](actor) that restart after a failure, on one node or with their state kept across a
+//!   cluster.
 //! - [Supervision trees](supervision) that restart failed [processes](process), with the
 //!   semantics of Erlang/OTP.
 //! - A [registry] that maps names to processes, on one node or across a cluster.
@@ -13,23 +15,33 @@
 //!
 //! # Example
 //!
-//! [`System`] assembles and runs a whole node. This program starts one supervised worker,
-//! which registers a name, and then looks that name up:
+//! An actor is a struct that handles one message at a time. This program starts a [`System`],
+//! which runs a whole node, spawns an actor under its supervision, and calls it:
 //!
 //! ```
-//! use std::time::Duration;
-//! use steadfast::{Context, System, SystemError};
+//! use steadfast::System;
+//! use steadfast::actor::{Actor, ActorContext, ActorResult};
 //!
-//! async fn shop(context: Context) -> Result<(), SystemError> {
-//!     context.register("shops", "tea").await?;
-//!     std::future::pending().await
+//! struct Counter(u64);
+//!
+//! impl Actor for Counter {
+//!     type Message = u64;
+//!     type Reply = u64;
+//!
+//!     async fn handle(&mut self, amount: u64, _: &mut ActorContext<Self>) -> ActorResult<u64> {
+//!         self.0 += amount;
+//!         Ok(self.0)
+//!     }
 //! }
 //!
 //! #[tokio::main]
-//! async fn main() -> Result<(), SystemError> {
-//!     let system = System::builder().names("shops").worker("shop", shop).start().await?;
-//!     let found = system.registry()?.await_registered("shops", "tea", Duration::from_secs(5));
-//!     println!("{}", found.await?.process);
+//! async fn main() -> ActorResult {
+//!     let system = System::builder().start().await?;
+//!
+//!     let counter = system.spawn(|| Counter(0)).await?;
+//!     assert_eq!(counter.call(2).await?, 2);
+//!     assert_eq!(counter.call(3).await?, 5);
+//!
 //!     system.stop().await;
 //!     Ok(())
 //! }
@@ -93,7 +105,7 @@
 //! Tasks, time, randomness, the network and storage are accessed through the traits in
 //! [`runtime`]. The `steadfast-sim` crate implements them in a deterministic simulator that
 //! injects crashes, partitions, clock drift and disk faults, and replays a failing run from
-//! its seed. Code that does not name a runtime type, like `shop` above, runs unchanged on
+//! its seed. Code that does not name a runtime type, like `Counter` above, runs unchanged on
 //! both.
 //!
 //! # Feature flags
