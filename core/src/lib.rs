@@ -124,6 +124,7 @@
 
 #![forbid(unsafe_code)]
 #![warn(clippy::unused_result_ok)]
+#![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(steadfast_minimal))))]
 #![cfg_attr(
     steadfast_minimal,
     allow(unused, reason = "the omitted modules use these items")

@@ -81,6 +81,7 @@
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 
 #![warn(clippy::unused_result_ok)]
+#![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(steadfast_minimal))))]
 #![cfg_attr(
     steadfast_minimal,
     allow(unused, reason = "the omitted modules use these items")
