@@ -146,12 +146,15 @@ pub mod explain {
     //! [`explain()`] selects these in linear time.
 
     #[doc(hidden)]
-    pub use crate::diagnose::explain::objects;
-    pub use crate::diagnose::explain::{Divergence, Explanation, explain, parting, story_between};
-    pub use crate::search::{CurvePoint, Nearest, chance_after, curve, nearest_passing, steepest};
+    pub use crate::diagnose::explain::{Divergence, objects, parting, story_between};
+    pub use crate::diagnose::explain::{Explanation, explain};
+    #[doc(hidden)]
+    pub use crate::search::{CurvePoint, chance_after, curve, steepest};
+    pub use crate::search::{Nearest, nearest_passing};
 
     /// Renamed to [`Divergence`].
     #[deprecated(note = "renamed to `Divergence`")]
+    #[doc(hidden)]
     pub type Parting = Divergence;
 }
 

@@ -25,6 +25,9 @@ use syn::{
 const UPDATE: &str = "UPDATE_PUBLIC_ITEMS";
 const CRATES: [(&str, &str); 2] = [("steadfast", "core"), ("steadfast_sim", "sim")];
 
+/// Modules whose items were released under another path, which remains the canonical one.
+const ALIAS_MODULES: [&str; 3] = ["::prelude::", "::registry::backend::", "::check::builtin::"];
+
 /// The path of a module from the root of its crate.
 type Module = Vec<String>;
 
@@ -356,7 +359,8 @@ impl Source {
                     .skip(1)
                     .zip(self.without_group(&definition.0));
                 let same = parts.take_while(|(part, module)| part == module).count();
-                (same, !path.contains("::prelude::"), Reverse(path.len()))
+                let is_alias = ALIAS_MODULES.iter().any(|module| path.contains(module));
+                (!is_alias, same, Reverse(path.len()))
             };
             let path = paths.iter().max_by_key(closeness).expect("it has a path");
             self.list_item(path, item, &definition, lines);

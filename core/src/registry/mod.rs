@@ -103,7 +103,7 @@
 //! | directory | contents |
 //! |---|---|
 //! | `data/` | keys, metadata, entries, queries, requests and errors |
-//! | `backend/` | the interface that every backend implements |
+//! | [`backend`] | the interface that every backend implements |
 //! | `tables/` | data structures and access rules shared by all backends |
 //! | `local/`, `replicated/`, `consistent/` | the backends `memory` and `partitioned`; the backend `replicated`; the backend `consistent` |
 //! | `watch/` | delivery of changes to subscriptions |
@@ -112,7 +112,7 @@
 //!
 //! Each directory uses only those above it.
 
-mod backend;
+pub mod backend;
 mod config;
 pub mod consistent;
 mod data;
@@ -124,17 +124,15 @@ mod tables;
 mod tests;
 mod watch;
 
-pub use backend::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendSpec, BackendStats, Host, NameConflict,
-    PartitionStats, PrepareTakeover, ScopeStats, SharedHost, TransferEntry,
-};
+#[doc(inline)]
+pub use backend::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
 pub use config::{
     BackendConfig, FailOver, MonitorConfig, RegistryConfig, RegistryConfigError, StoreConfig,
 };
 pub use data::{
-    Caller, Cause, Condition, EntryParts, Handle, Key as RegistryKey, Keys, Metadata,
-    MetadataUpdate, Query, Registered, Registration, RegistryChange, RegistryEntry, RegistryError,
-    Removal, Rule, Update, Updated, Value as MetadataValue,
+    Caller, Cause, Condition, Handle, Key as RegistryKey, Keys, Metadata, MetadataUpdate, Query,
+    Registered, Registration, RegistryChange, RegistryEntry, RegistryError, Removal, Rule, Update,
+    Updated, Value as MetadataValue,
 };
 pub use facade::{
     CallResult, Cleared, Dispatched, KeyGuard, OperationStats, Outcome, RegisterAllError, Registry,
@@ -144,58 +142,72 @@ pub use facade::{
 pub use local::{Local, MemoryOptions};
 pub use watch::{Notice, Snapshot};
 
+// Released paths of the items that are documented in `backend`.
+#[doc(hidden)]
+pub use backend::{
+    Answer, Backend, BackendSnapshot, BackendSpec, EntryParts, Host, NameConflict, PrepareTakeover,
+    SharedHost, TransferEntry,
+};
+
 /// Renamed to [`Caller`].
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::Caller as Asker;
 
 /// Renamed to [`PrepareTakeover`].
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::PrepareTakeover as Claimant;
 
 /// Renamed to [`MetadataUpdate`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::MetadataUpdate as Revision;
 
 /// Renamed to [`NameConflict`].
 #[deprecated(note = "renamed to `NameConflict`")]
+#[doc(hidden)]
 pub type Taken = NameConflict;
 
 /// Renamed to [`BackendSnapshot`].
 #[deprecated(note = "renamed to `BackendSnapshot`")]
+#[doc(hidden)]
 pub type Transfer = BackendSnapshot;
 
 /// Renamed to [`CallResult`].
 #[deprecated(note = "renamed to `CallResult`")]
+#[doc(hidden)]
 pub type Acted<T> = CallResult<T>;
 
 /// Renamed to [`RegistryEntry`].
 #[deprecated(note = "renamed to `RegistryEntry`")]
+#[doc(hidden)]
 pub type Entry = RegistryEntry;
 
 /// Renamed to [`RegistryKey`].
 #[deprecated(note = "renamed to `RegistryKey`")]
+#[doc(hidden)]
 pub type Key = RegistryKey;
 
 /// Renamed to [`MetadataValue`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::MetadataValue as Value;
 
 /// Renamed to [`RegistryChange`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::RegistryChange as Change;
 
 /// Renamed to [`RegistryOperation`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::RegistryOperation as Operation;
 
 /// Renamed to [`MemoryOptions`].
 #[deprecated(note = "renamed to `MemoryOptions`")]
+#[doc(hidden)]
 pub type LocalOptions = MemoryOptions;
 
 /// Renamed to [`RegistrySubscription`].
 #[deprecated(note = "renamed to `RegistrySubscription`")]
+#[doc(hidden)]
 pub type Subscription = RegistrySubscription;
 
 /// Renamed to [`RegistryConfigError`]. A deprecated alias would hide its variants from imports.
-#[doc(no_inline)]
+#[doc(hidden)]
 pub use self::RegistryConfigError as ConfigError;

@@ -41,7 +41,7 @@
 //! | `limits.rs`, `check.rs` | limits and request validation |
 //! | `error.rs` | errors, which distinguish definite from indeterminate failures |
 //! | `keep_alive.rs`, `renewal.rs` | renewing leases |
-//! | [`machine`] | the replicated state machine, without I/O |
+//! | `machine/` | the replicated state machine, without I/O |
 //! | `lease_clock.rs`, `watchers.rs`, `response.rs` | I/O-free code shared by engines that use the state machine |
 //! | `readiness.rs` | tracking and awaiting an engine's readiness |
 //! | `permit.rs` | the bound on concurrent requests |
@@ -67,6 +67,7 @@ mod lease;
 mod lease_clock;
 mod limits;
 mod local;
+#[doc(hidden)]
 pub mod machine;
 mod permit;
 mod prefixed;

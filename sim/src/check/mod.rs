@@ -1,7 +1,12 @@
 //! Checkers. Each one verifies one guarantee, using only the trace.
+//!
+//! To check a guarantee of your own, implement [`Checker`] or build a [`NoteChecker`]. The
+//! checkers of the library's guarantees are in [`builtin`], and [`standard()`] returns those that
+//! every run uses.
 
 // Each domain has a directory with its checkers and their tests. All of them build on
 // `framework`, and `standard` lists the checkers that every scenario uses.
+pub mod builtin;
 #[cfg(not(steadfast_minimal))]
 mod cluster;
 #[cfg(not(steadfast_minimal))]
@@ -22,28 +27,24 @@ mod supervision;
 
 pub use crate::record::Subject;
 #[cfg(not(steadfast_minimal))]
-pub use cluster::{ClusterChildren, Membership, RemoteMessages, RemoteTasks};
-#[cfg(not(steadfast_minimal))]
-pub use coordination::{
-    Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,
-    LockHolders, Observers, RequestLifecycle, Use,
-};
+pub use coordination::Use;
 pub(crate) use framework::REAL_TIME;
 pub use framework::{Checker, Findings};
-pub use process::{ErrorAccounting, Exits, Orphans, Signals};
-#[cfg(not(steadfast_minimal))]
-pub use raft::{RaftLogs, RaftTerms};
-#[cfg(not(steadfast_minimal))]
-pub use registry::{
-    Agreement, Answers, Conflicts, Exclusive, Handover, Holders, NoDeadHolders, Refusals, Reports,
-    Watchers,
-};
-pub use run::{Claims, Liveness, NoteChecker};
+pub use run::NoteChecker;
 pub use standard::standard;
+
+// Released paths of the checkers in `builtin`.
+#[doc(hidden)]
 #[cfg(not(steadfast_minimal))]
-pub use supervision::{
-    Boots, ChildFailures, ChildOrder, RestartBudget, Shutdown, Significance, Supervisors,
+pub use builtin::{
+    Agreement, Answers, Barriers, Boots, ChildFailures, ChildOrder, ClusterChildren, Conflicts,
+    CounterBounds, CounterFacts, Decisions, DoubleBarriers, Exclusive, Fencing, Handover, Holders,
+    Leaderships, LockHolders, Membership, NoDeadHolders, Observers, RaftLogs, RaftTerms, Refusals,
+    RemoteMessages, RemoteTasks, Reports, RequestLifecycle, RestartBudget, Shutdown, Significance,
+    Supervisors, Watchers,
 };
+#[doc(hidden)]
+pub use builtin::{Claims, ErrorAccounting, Exits, Liveness, Orphans, Signals};
 
 // The notes that the built-in scenarios write for these checkers.
 #[doc(hidden)]
@@ -64,24 +65,29 @@ pub use supervision::{
 
 /// Renamed to [`ErrorAccounting`].
 #[deprecated(note = "renamed to `ErrorAccounting`")]
+#[doc(hidden)]
 pub type Books = ErrorAccounting;
 
 /// Renamed to [`DoubleBarriers`].
 #[deprecated(note = "renamed to `DoubleBarriers`")]
+#[doc(hidden)]
 #[cfg(not(steadfast_minimal))]
 pub type Assemblies = DoubleBarriers;
 
 /// Renamed to [`Barriers`].
 #[deprecated(note = "renamed to `Barriers`")]
+#[doc(hidden)]
 #[cfg(not(steadfast_minimal))]
 pub type Gates = Barriers;
 
 /// Renamed to [`RequestLifecycle`].
 #[deprecated(note = "renamed to `RequestLifecycle`")]
+#[doc(hidden)]
 #[cfg(not(steadfast_minimal))]
 pub type Places = RequestLifecycle;
 
 /// Renamed to [`NoDeadHolders`].
 #[deprecated(note = "renamed to `NoDeadHolders`")]
+#[doc(hidden)]
 #[cfg(not(steadfast_minimal))]
 pub type Endings = NoDeadHolders;

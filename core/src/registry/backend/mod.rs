@@ -1,4 +1,10 @@
-//! The interface between the facade and a backend.
+//! The interface for authors of registry backends.
+//!
+//! A program that uses a built-in backend selects it with a
+//! [`BackendConfig`](super::BackendConfig), and needs nothing from this module. To write another
+//! one, implement [`Backend`] and describe its construction with a [`BackendSpec`].
+//!
+//! # Source layout
 //!
 //! | file | contents |
 //! |---|---|
@@ -14,6 +20,7 @@ mod takeover;
 mod traits;
 mod write_result;
 
+pub use super::data::EntryParts;
 pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
 pub(super) use spec::BackendParts;
 pub use spec::BackendSpec;
