@@ -145,6 +145,40 @@ enum Route<A: Actor> {
 ///
 /// It stays valid while the actor restarts, moves or is passivated. A message is handled at most
 /// once, and those of one sender are handled in order. Dropping an address does not stop the actor.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::System;
+/// use steadfast::actor::{Actor, ActorContext, ActorResult};
+///
+/// struct Counter(u64);
+///
+/// impl Actor for Counter {
+///     type Message = u64;
+///     type Reply = u64;
+///
+///     async fn handle(&mut self, amount: u64, _: &mut ActorContext<Self>) -> ActorResult<u64> {
+///         self.0 += amount;
+///         Ok(self.0)
+///     }
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> ActorResult {
+///     let system = System::builder().start().await?;
+///
+///     let counter = system.spawn(|| Counter(0)).await?;
+///     counter.send(1).await?; // Does not wait for the reply.
+///     assert_eq!(counter.within(Duration::from_secs(5)).call(2).await?, 3);
+///     counter.stop().await?;
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub struct ActorRef<A: Actor> {
     route: Route<A>,
     limit: Duration,

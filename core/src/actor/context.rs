@@ -66,6 +66,59 @@ struct Timers<M> {
 
 /// An actor's access to its timers, its stored state and its process. It dereferences to the
 /// process's [`Context`], and so gives access to the [system](Context::system).
+///
+/// # Examples
+///
+/// This actor refills its tokens on a timer:
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::System;
+/// use steadfast::actor::{Actor, ActorContext, ActorResult};
+///
+/// enum Command {
+///     Take,
+///     Refill,
+/// }
+///
+/// struct Limiter {
+///     tokens: u32,
+/// }
+///
+/// impl Actor for Limiter {
+///     type Message = Command;
+///     type Reply = bool;
+///
+///     async fn handle(
+///         &mut self,
+///         command: Command,
+///         context: &mut ActorContext<Self>,
+///     ) -> ActorResult<bool> {
+///         match command {
+///             Command::Take if self.tokens == 0 => return Ok(false),
+///             Command::Take => {
+///                 self.tokens -= 1;
+///                 context.send_after(Duration::from_secs(60), Command::Refill)?;
+///             }
+///             Command::Refill => self.tokens += 1,
+///         }
+///         Ok(true)
+///     }
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> ActorResult {
+///     let system = System::builder().start().await?;
+///
+///     let limiter = system.spawn(|| Limiter { tokens: 1 }).await?;
+///     assert!(limiter.call(Command::Take).await?);
+///     assert!(!limiter.call(Command::Take).await?);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub struct ActorContext<A: Actor> {
     /// `None` while a handler serves as the model of a test.
     process: Option<(Context, ActorRef<A>)>,

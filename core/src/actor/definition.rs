@@ -19,6 +19,46 @@ pub type ActorResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 /// If a method returns an error or panics, the actor *fails*: this is reported, and it restarts
 /// with a backoff. To return an expected error to the caller instead, make [`Reply`](Self::Reply) a
 /// `Result`.
+///
+/// # Examples
+///
+/// This actor refuses an order in its reply, and keeps running:
+///
+/// ```
+/// use steadfast::System;
+/// use steadfast::actor::{Actor, ActorContext, ActorResult};
+///
+/// struct Stock(u32);
+///
+/// impl Actor for Stock {
+///     type Message = u32;
+///     type Reply = Result<u32, &'static str>;
+///
+///     async fn handle(
+///         &mut self,
+///         ordered: u32,
+///         _: &mut ActorContext<Self>,
+///     ) -> ActorResult<Self::Reply> {
+///         let Some(left) = self.0.checked_sub(ordered) else {
+///             return Ok(Err("out of stock"));
+///         };
+///         self.0 = left;
+///         Ok(Ok(left))
+///     }
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> ActorResult {
+///     let system = System::builder().start().await?;
+///
+///     let stock = system.spawn(|| Stock(5)).await?;
+///     assert_eq!(stock.call(9).await?, Err("out of stock"));
+///     assert_eq!(stock.call(2).await?, Ok(3));
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub trait Actor: Sized + Send + 'static {
     /// The type of its messages, usually an enum.
     type Message: Send + 'static;
@@ -65,6 +105,51 @@ pub trait Actor: Sized + Send + 'static {
 /// Messages and replies are encoded like a [`Message`](crate::cluster::Message). A state has at most
 /// 128 KiB, and is stored with the names of its fields and variants, so these can be reordered, and
 /// a field with a default can be added. A node refuses a state with a field that it does not know.
+///
+/// # Examples
+///
+/// This standalone node has no data directory, so its states end with the program:
+///
+/// ```
+/// use serde::{Deserialize, Serialize};
+/// use steadfast::System;
+/// use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Account {
+///     balance: u64,
+/// }
+///
+/// impl Actor for Account {
+///     type Message = u64;
+///     type Reply = u64;
+///
+///     async fn handle(
+///         &mut self,
+///         amount: u64,
+///         context: &mut ActorContext<Self>,
+///     ) -> ActorResult<u64> {
+///         self.balance += amount;
+///         context.checkpoint();
+///         Ok(self.balance)
+///     }
+/// }
+///
+/// impl ClusterActor for Account {
+///     const NAME: &str = "account";
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> ActorResult {
+///     let system = System::builder().actors::<Account>().start().await?;
+///
+///     assert_eq!(system.actor::<Account>("alice")?.call(100).await?, 100);
+///     assert_eq!(system.actor::<Account>("bob")?.call(5).await?, 5);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub trait ClusterActor:
     Actor<Message: Serialize + DeserializeOwned, Reply: Serialize + DeserializeOwned>
     + Serialize

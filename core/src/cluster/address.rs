@@ -31,6 +31,9 @@ use crate::types::Key;
 ///
 /// Delivery is at most once. The messages of a process arrive in the order in which its operations
 /// were first polled, even if they are concurrent or the receiver moves.
+///
+/// To call an actor, use its `ActorRef` instead. For an example of this type, see
+/// the [module](crate::cluster).
 pub struct ClusterAddress<M> {
     name: Arc<Name>,
     messages: PhantomData<fn(M)>,

@@ -89,6 +89,47 @@ pub(super) struct Shared {
 /// A node's access to the processes of all nodes. Cheap to clone.
 ///
 /// Obtain it from [`System::cluster`](crate::System::cluster).
+///
+/// # Examples
+///
+/// This node runs a task on itself. Any other node of its cluster could send the same task.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use serde::{Deserialize, Serialize};
+/// use steadfast::cluster::{Message, Task};
+/// use steadfast::process::ExitReason;
+/// use steadfast::runtime::NodeId;
+/// use steadfast::{Context, System};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct CountWords(String);
+///
+/// impl Message for CountWords {
+///     const NAME: &str = "count_words";
+/// }
+///
+/// impl Task for CountWords {
+///     type Output = usize;
+/// }
+///
+/// async fn count_words(_context: Context, task: CountWords) -> Result<usize, ExitReason> {
+///     Ok(task.0.split_whitespace().count())
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().id(1).task(count_words).start().await?;
+///
+///     let task = CountWords("let it crash".into());
+///     let words = system.cluster()?.run(NodeId(1), Duration::from_secs(5), task).await?;
+///     assert_eq!(words, 3);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Cluster(pub(super) Arc<Shared>);
 

@@ -74,6 +74,29 @@ impl ProcessSpec {
 /// A process's handle to its own identity, node and signals.
 ///
 /// A context belongs to the body of its process. Do not move it into another process.
+///
+/// # Examples
+///
+/// This worker traps exits, so that it can clean up when its supervisor stops it:
+///
+/// ```
+/// use steadfast::supervision::ChildSpec;
+/// use steadfast::{Context, System, SystemError};
+///
+/// async fn uploader(context: Context) {
+///     let reason = context.exit_requested().await;
+///     println!("{} flushes its buffers: {reason}", context.path());
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), SystemError> {
+///     let uploader = ChildSpec::worker("uploader", uploader).trap_exit(true);
+///     let system = System::builder().child(uploader).start().await?;
+///
+///     assert!(system.stop().await);
+///     Ok(())
+/// }
+/// ```
 pub struct Context<R: Runtime = AnyRuntime> {
     node: Node<R>,
     process: ProcessId,

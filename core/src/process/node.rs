@@ -52,6 +52,29 @@ struct Shared {
 ///
 /// `R` is the type returned by [`runtime`](Self::runtime). A plain `Node` works with any
 /// runtime, and is obtained with [`erased`](Self::erased).
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::process::{Node, ProcessSpec};
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioRuntime::builder(NodeId(1)).build()?);
+///
+///     let spec = ProcessSpec::new("idle");
+///     let process = node.start(spec, |_context| std::future::pending::<()>())?;
+///     assert!(node.is_alive(process));
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     assert!(!node.is_alive(process));
+///     Ok(())
+/// }
+/// ```
 pub struct Node<R: Runtime = AnyRuntime>(Arc<Shared>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for Node<R> {

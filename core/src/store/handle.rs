@@ -36,6 +36,26 @@ use crate::telemetry::spans;
 /// # Cancel safety
 ///
 /// See [`Engine`] for the guarantees of all operations.
+///
+/// # Examples
+///
+/// ```
+/// use steadfast::System;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().store().start().await?;
+///
+///     let store = system.store()?;
+///     let revision = store.put("config/mode", "fast").await?;
+///     let entry = store.get("config/mode").await?.ok_or("the key is missing")?;
+///     assert_eq!(entry.value.to_string(), "fast");
+///     assert_eq!(entry.mod_revision, revision);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Store {
     engine: Arc<dyn Engine>,

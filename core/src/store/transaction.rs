@@ -168,6 +168,30 @@ impl Operation {
 /// otherwise the second. All changes have one revision.
 ///
 /// Within one list, each key may be changed only once.
+///
+/// # Examples
+///
+/// This transaction creates a key only if it does not exist:
+///
+/// ```
+/// use steadfast::System;
+/// use steadfast::store::{Compare, Operation, Transaction};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().store().start().await?;
+///
+///     let claim = |owner: &'static str| {
+///         Transaction::when([Compare::missing("owner")]).then([Operation::put("owner", owner)])
+///     };
+///     let store = system.store()?;
+///     assert!(store.transact(claim("alice")).await?.succeeded);
+///     assert!(!store.transact(claim("bob")).await?.succeeded);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
     pub(crate) compares: Vec<Compare>,

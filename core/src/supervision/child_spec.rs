@@ -33,6 +33,29 @@ impl Factory {
 ///
 /// The defaults match OTP: the child is permanent, is not significant, and has a shutdown
 /// timeout of 5 s (none for a nested supervisor).
+///
+/// # Examples
+///
+/// This child is restarted only if it fails:
+///
+/// ```
+/// use steadfast::supervision::{ChildSpec, Restart};
+/// use steadfast::{Context, System, SystemError};
+///
+/// async fn migrate(_context: Context) -> std::io::Result<()> {
+///     println!("migrating the schema");
+///     Ok(())
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), SystemError> {
+///     let migration = ChildSpec::worker("migration", migrate).restart(Restart::Transient);
+///     let system = System::builder().child(migration).start().await?;
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone)]
 pub struct ChildSpec<R: Runtime = AnyRuntime> {
     pub(super) policy: ChildPolicy,

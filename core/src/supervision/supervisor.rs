@@ -23,6 +23,34 @@ use crate::types::{AutoShutdown, Strategy};
 ///
 /// To nest one under another supervisor, use
 /// [`ChildSpec::supervisor`](super::ChildSpec::supervisor).
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::process::{Context, Node};
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+/// use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+///
+/// async fn serve(_context: Context<TokioRuntime>) {
+///     std::future::pending().await
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioRuntime::builder(NodeId(1)).build()?);
+///
+///     let spec = SupervisorSpec::new(Strategy::OneForOne).child(ChildSpec::worker("web", serve));
+///     let supervisor = Supervisor::start(&node, "top", spec).await?;
+///     supervisor.terminate_child("web").await?;
+///     supervisor.restart_child("web").await?;
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Debug)]
 pub enum Supervisor {}
 
@@ -187,6 +215,34 @@ impl Drop for StopOnDrop<'_> {
 ///
 /// To nest one under another supervisor, use
 /// [`ChildSpec::dynamic_supervisor`](super::ChildSpec::dynamic_supervisor).
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::process::{Context, Node};
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+/// use steadfast::supervision::{ChildSpec, DynamicSupervisor, DynamicSupervisorSpec};
+///
+/// async fn serve(_context: Context<TokioRuntime>) {
+///     std::future::pending().await
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioRuntime::builder(NodeId(1)).build()?);
+///
+///     let spec = DynamicSupervisorSpec::new().max_children(100);
+///     let connections = DynamicSupervisor::start(&node, "connections", spec).await?;
+///     connections.start_child(ChildSpec::worker("alice", serve)).await?;
+///     assert_eq!(connections.which_children().await?.len(), 1);
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Debug)]
 pub enum DynamicSupervisor {}
 

@@ -16,6 +16,35 @@ use crate::types::{AutoShutdown, Strategy};
 /// The spec of a static supervisor: its settings, and its children in start order.
 ///
 /// The defaults match OTP: 1 restart in 5 s, no auto-shutdown, no backoff.
+///
+/// # Examples
+///
+/// If the database fails, this supervisor also restarts the server that was started after it:
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
+/// use steadfast::{Context, System};
+///
+/// async fn serve(_context: Context) {
+///     std::future::pending().await
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let spec = SupervisorSpec::new(Strategy::RestForOne)
+///         .intensity(5, Duration::from_secs(60))
+///         .child(ChildSpec::worker("database", serve))
+///         .child(ChildSpec::worker("server", serve));
+///     let system = System::builder().supervisor(spec).start().await?;
+///
+///     assert_eq!(system.supervisor()?.which_children().await?.len(), 2);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone)]
 pub struct SupervisorSpec<R: Runtime = AnyRuntime> {
     pub(super) flags: SupervisorFlags,

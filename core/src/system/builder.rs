@@ -49,6 +49,33 @@ enum StoreChoice {
 ///
 /// A value that is passed to a method replaces that of the configuration or of an earlier call. A
 /// default, such as the engine that [`store`](Self::store) selects, replaces neither.
+///
+/// # Examples
+///
+/// This node has a scope of names, and a supervised worker that registers one:
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::{Context, System, SystemError};
+///
+/// async fn shop(context: Context) -> Result<(), SystemError> {
+///     context.register("shops", "tea").await?;
+///     std::future::pending().await
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), SystemError> {
+///     let system = System::builder().names("shops").worker("shop", shop).start().await?;
+///
+///     let registry = system.registry()?;
+///     let entry = registry.await_registered("shops", "tea", Duration::from_secs(5)).await?;
+///     println!("the shop is {}", entry.process);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[must_use = "a builder does nothing until it is started"]
 #[derive(Clone)]
 pub struct SystemBuilder {

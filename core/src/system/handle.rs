@@ -68,6 +68,26 @@ impl StopHook for Shared {
 /// A running node with its configured components. Cheap to clone.
 ///
 /// Dropping the handle does not stop the node; call [`stop`](Self::stop).
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::System;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().store().start().await?;
+///
+///     let guard = system.lock("report", Duration::from_secs(5)).await?;
+///     system.store()?.put("report/status", "done").await?;
+///     guard.release().await?;
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone)]
 pub struct System(pub(super) Arc<Shared>);
 

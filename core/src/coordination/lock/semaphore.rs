@@ -21,6 +21,29 @@ const RECIPE: &str = "semaphore";
 /// [`Capacity`](LockError::Capacity). The capacity remains in the store as one small key
 /// per semaphore ever used. A session may acquire permits several times; a request for more
 /// than its own permits leave available waits until it times out.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::System;
+/// use steadfast::coordination::Semaphore;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().store().start().await?;
+///
+///     let session = system.session().await?;
+///     let uploads = Semaphore::new(&session, "uploads", 3);
+///     let permits = uploads.acquire(2, Duration::from_secs(5)).await?;
+///     assert!(uploads.try_acquire(2).await.is_err());
+///     permits.release().await?;
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub struct Semaphore<R: Runtime = AnyRuntime> {
     session: Session<R>,
     name: Label,

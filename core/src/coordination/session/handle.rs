@@ -48,6 +48,30 @@ impl Drop for CloseOnDrop {
 ///
 /// Deleting the key of a single lock, leadership or barrier revokes only that one. On
 /// another node, only the guard's `lost` method detects this.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::System;
+/// use steadfast::coordination::Mutex;
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().store().start().await?;
+///
+///     let session = system.session().await?;
+///     let guard = Mutex::new(&session, "report").lock(Duration::from_secs(5)).await?;
+///     assert!(guard.is_held());
+///
+///     session.close().await?;
+///     assert!(!guard.is_held());
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub struct Session<R: Runtime = AnyRuntime>(Arc<CloseOnDrop>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for Session<R> {

@@ -14,6 +14,9 @@ use crate::runtime::{Clock, timeout};
 ///
 /// Messages sent through one address arrive in order. After the last address is dropped,
 /// the receiver drains the queued messages and then sees the mailbox as closed.
+///
+/// To call an actor, use its `ActorRef` instead. For an example of this type, see
+/// [`Mailbox`](super::Mailbox).
 pub struct Address<M>(pub(super) Queue<M>);
 
 impl<M> Address<M> {

@@ -10,6 +10,37 @@ use super::queue::{DiscardCallback, FullPolicy, Queue};
 ///
 /// Dropping it closes the mailbox and drops the queued messages, unless it was lent by a
 /// [`DurableMailbox`](super::DurableMailbox), which stays open and keeps them.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::process::{Context, ExitReason, FullPolicy, Node, ProcessSpec};
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+///
+/// async fn worker(context: Context<TokioRuntime>) {
+///     let (address, mut mailbox) = context.mailbox(1, FullPolicy::Reject);
+///     assert!(address.try_send("first").is_ok());
+///     assert!(address.try_send("second").is_err());
+///
+///     drop(address);
+///     assert_eq!(mailbox.receive().await, Some("first"));
+///     assert_eq!(mailbox.receive().await, None);
+/// }
+///
+/// #[tokio::main(flavor = "current_thread")]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioRuntime::builder(NodeId(1)).build()?);
+///
+///     let worker = node.start(ProcessSpec::new("worker"), worker)?;
+///     assert_eq!(node.exited(worker).await, ExitReason::Normal);
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     Ok(())
+/// }
+/// ```
 pub struct Mailbox<M> {
     queue: Queue<M>,
     burst: u32,

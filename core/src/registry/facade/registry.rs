@@ -36,6 +36,33 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 /// The registry lives as long as its supervisor, any handle or any subscription; its scopes
 /// are then closed. It is not owned by the processes that use it: when one exits, only its
 /// own registrations are removed.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::{Context, System, SystemError};
+///
+/// async fn mailer(context: Context) -> Result<(), SystemError> {
+///     context.register("services", "mailer").await?;
+///     std::future::pending().await
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let system = System::builder().names("services").worker("mailer", mailer).start().await?;
+///
+///     let registry = system.registry()?;
+///     let timeout = Duration::from_secs(5);
+///     let entry = registry.await_registered("services", "mailer", timeout).await?;
+///     assert_eq!(registry.whereis("services", "mailer")?, Some(entry.process));
+///     assert_eq!(registry.whereis("services", "printer")?, None);
+///
+///     system.stop().await;
+///     Ok(())
+/// }
+/// ```
 pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) node: Node<R>,
     pub(super) shared: Arc<Shared>,

@@ -12,6 +12,9 @@ use crate::runtime::Runtime;
 
 /// An address that resolves a name on each use, like `{via, Module, Name}` in Erlang. Cheap
 /// to clone. Using it fails if the name is unregistered or is a group.
+///
+/// To call an actor, use its `ActorRef` instead. For an example of this type, see
+/// the [module](crate::registry).
 pub struct Via<R: Runtime, M> {
     shared: Arc<Shared>,
     key: Key,

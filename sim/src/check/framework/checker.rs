@@ -11,6 +11,47 @@ use crate::trace::Record;
 /// A checker receives every record in order, then the end of the run. It may receive
 /// records that it did not request. It must keep its memory bounded by the live state of
 /// the run, and must report unexpected input rather than panic.
+///
+/// # Examples
+///
+/// This checker fails a run in which a note is written twice. Add it to a test with
+/// [`Test::checker`](crate::Test::checker).
+///
+/// ```
+/// use std::collections::BTreeSet;
+///
+/// use steadfast_sim::check::{Checker, Findings};
+/// use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
+///
+/// #[derive(Default)]
+/// struct UniqueNotes {
+///     seen: BTreeSet<String>,
+/// }
+///
+/// impl Checker for UniqueNotes {
+///     fn name(&self) -> &'static str {
+///         "unique_notes"
+///     }
+///
+///     fn observe(&mut self, record: &Record, findings: &mut Findings) {
+///         if let TraceEvent::Run(RunEvent::Note { text }) = &record.event
+///             && !self.seen.insert(text.to_string())
+///         {
+///             findings.violated("notes are unique", format!("`{text}` is repeated"));
+///         }
+///     }
+/// }
+///
+/// fn main() {
+///     let mut checker = UniqueNotes::default();
+///     let mut findings = Findings::new();
+///     for index in 0..2 {
+///         let event = TraceEvent::Run(RunEvent::Note { text: "order 7 is shipped".into() });
+///         checker.observe(&Record { index, time: 0, node: None, event }, &mut findings);
+///     }
+///     assert_eq!(findings.violations().len(), 1);
+/// }
+/// ```
 pub trait Checker: Send {
     /// Returns the name used in reports.
     fn name(&self) -> &'static str;

@@ -11,6 +11,23 @@ use super::trigger::Trigger;
 
 /// A fault interval: one fault that is active for some time. For each episode, a run
 /// reports whether it was armed, fired, was effective (changed something) and was healed.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast_sim::NodeId;
+/// use steadfast_sim::fault::{Episode, Fault, Target};
+///
+/// fn main() {
+///     // Node 3 is partitioned from the others for five seconds.
+///     let period = Duration::from_secs(10)..Duration::from_secs(15);
+///     let fault = Fault::Cut { in_flight: true };
+///     let partition = Episode::during(fault, Target::Node(NodeId(3)), period);
+///     assert_eq!(partition.duration, Some(Duration::from_secs(5)));
+/// }
+/// ```
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Episode {
