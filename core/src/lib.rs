@@ -123,7 +123,7 @@
 //! runtime. It is for projects that use only the simulator.
 
 #![forbid(unsafe_code)]
-#![warn(clippy::unused_result_ok)]
+#![cfg_attr(not(test), warn(clippy::unused_result_ok))]
 #![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(steadfast_minimal))))]
 #![cfg_attr(
     steadfast_minimal,

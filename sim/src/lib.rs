@@ -80,7 +80,7 @@
 //! | | [`report`] | failure reports as text |
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 
-#![warn(clippy::unused_result_ok)]
+#![cfg_attr(not(test), warn(clippy::unused_result_ok))]
 #![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(steadfast_minimal))))]
 #![cfg_attr(
     steadfast_minimal,
