@@ -201,8 +201,12 @@ fn failed_operations_do_not_fail_a_test() {
             .operation("read", |_, _| pending::<Result<(), _>>())
     };
     quick().run_clients(clients());
+    // The node has nothing to run, so the pause has no effect.
     quick()
         .pause("n1", Duration::ZERO..SECOND)
+        .run_clients(clients());
+    quick()
+        .crash("n1", Duration::ZERO..SECOND)
         .run_clients(clients());
 }
 
@@ -219,13 +223,11 @@ fn output_of(test: &str) -> String {
 #[test]
 fn operation_that_fails_without_a_fault_or_always_gets_a_warning() {
     let text = output_of("failed_operations_do_not_fail_a_test");
-    let always = "calls of its operation `read` failed";
-    assert_eq!(text.matches(always).count(), 2, "{text}");
-    assert_eq!(
-        text.matches("the operation `read` failed").count(),
-        1,
-        "{text}"
-    );
+    let count = |part| text.matches(part).count();
+    assert_eq!(count("the operation `read` failed"), 2, "{text}");
+    // A single run without scheduled faults has no warnings about coverage.
+    assert_eq!(count("calls of its operation `read` failed"), 2, "{text}");
+    assert_eq!(count("1 run passed"), 3, "{text}");
 }
 
 #[test]
