@@ -29,7 +29,8 @@ pub(super) fn first_difference(runs: &Runs, digest: u128) -> Result<Option<Strin
         });
         relayed.map_err(|error| error.to_string())?
     };
-    let (first, second) = (repeat()?, with_environment(OTHER_ENVIRONMENT, repeat)?);
+    let first = repeat()?;
+    let second = with_environment(OTHER_ENVIRONMENT, repeat)?;
     for (left, right) in first.iter().zip(&second) {
         if let Some(difference) = compare(left, right) {
             return describe(runs, digest, left.plan.seed, difference).map(Some);
@@ -113,7 +114,8 @@ fn traced(runs: &Runs, digest: u128, seed: u64) -> Result<PlannedRun, String> {
 }
 
 fn last_common_lines(first: &PlannedRun, second: &PlannedRun) -> Vec<String> {
-    let (first, second) = (&first.run.trace, &second.run.trace);
+    let first = &first.run.trace;
+    let second = &second.run.trace;
     let common = first
         .iter()
         .zip(second)

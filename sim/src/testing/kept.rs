@@ -103,7 +103,8 @@ fn plans(scenario: &dyn Scenario, stored: &StoredPlan) -> Vec<(Plan, Option<Stri
 fn nearby(plan: &Plan, delay: u64) -> Plan {
     let mut plan = plan.clone();
     plan.scheduler_seed = Key::new(plan.scheduler_seed, "nearby").with(delay).bits();
-    let (delay, safety) = (Duration::from_millis(delay), plan.limits.safety);
+    let delay = Duration::from_millis(delay);
+    let safety = plan.limits.safety;
     for episode in &mut plan.episodes {
         if let Start::At(at) = &mut episode.start {
             *at = at.saturating_add(delay);

@@ -57,7 +57,8 @@ impl Services {
             );
         }
         move |runtime| {
-            let (node, shared) = (runtime.node(), &runtime.0.shared);
+            let node = runtime.node();
+            let shared = &runtime.0.shared;
             let host = hosts.get(node.0 as usize - 1).copied();
             let service = self.of(node, host, &shared.plan);
             shared.lock().node_mut(node).program.service = service;

@@ -79,7 +79,8 @@ impl Summary {
 
     /// Returns warnings that suggest the test exercised nothing.
     pub(super) fn coverage_warnings(&self) -> Vec<String> {
-        let (name, planned) = (&self.name, self.planned);
+        let name = &self.name;
+        let planned = self.planned;
         let mut warnings = self.warnings.clone();
         if !self.is_whole_test {
             return warnings;

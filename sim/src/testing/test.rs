@@ -825,9 +825,13 @@ impl Test {
     }
 
     fn into_scenario(self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
-        let (nodes, duration) = (self.node_count(), self.duration);
-        let (hosts, start) = (self.programs.nodes(), self.programs.starter());
-        let (faults, swarm, operations) = (self.faults, self.swarm, self.operations);
+        let nodes = self.node_count();
+        let duration = self.duration;
+        let hosts = self.programs.nodes();
+        let start = self.programs.starter();
+        let faults = self.faults;
+        let swarm = self.swarm;
+        let operations = self.operations;
         let host_names = self.programs.host_names();
         let resolve = |fault: &ScheduledFault| fault.episode(&host_names, nodes);
         let scheduled: Vec<Episode> = self.scheduled.iter().map(resolve).collect();

@@ -49,7 +49,9 @@ impl Explanation {
             ..Options::STORY.only(Domains::ALL)
         };
         let mut renderer = Renderer::new(options).quoted().with_programs(names);
-        let (mut shown, mut indices, mut counts) = (Vec::new(), Vec::new(), SortedMap::new());
+        let mut shown = Vec::new();
+        let mut indices = Vec::new();
+        let mut counts = SortedMap::new();
         for (position, record) in records.iter().enumerate() {
             let domain = domain(&record.event);
             *counts.entry(domain).or_default() += 1;

@@ -136,7 +136,8 @@ impl Mentions {
                 else {
                     return;
                 };
-                let (incarnation, ordinal) = (Incarnation(incarnation), *ordinal);
+                let incarnation = Incarnation(incarnation);
+                let ordinal = *ordinal;
                 self.nodes.insert(node);
                 if shape.contains('!') {
                     self.failures.insert(FailureId {
@@ -240,7 +241,8 @@ fn node_id(number: u64) -> Option<NodeId> {
 
 /// Returns `word` with each number replaced by `#`, and the numbers.
 fn shape(word: &str) -> (String, Vec<u64>) {
-    let (mut shape, mut numbers) = (String::new(), Vec::new());
+    let mut shape = String::new();
+    let mut numbers = Vec::new();
     let mut rest = word;
     while let Some(first) = rest.chars().next() {
         let digits = rest.len() - rest.trim_start_matches(|c: char| c.is_ascii_digit()).len();
@@ -261,7 +263,9 @@ fn shape(word: &str) -> (String, Vec<u64>) {
 fn operation(line: &str) -> Option<impl Iterator<Item = u64>> {
     let mut words = line.split_whitespace();
     let invoked: u64 = words.next()?.parse().ok()?;
-    let (to, completed, process) = (words.next()?, words.next()?, words.next()?);
+    let to = words.next()?;
+    let completed = words.next()?;
+    let process = words.next()?;
     (to == "to" && process == "process").then(|| {
         [Some(invoked), completed.parse().ok()]
             .into_iter()

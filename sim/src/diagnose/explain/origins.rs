@@ -17,7 +17,8 @@ pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Ve
 
 /// Finds the exit records of the owners of the tasks that the failure mentions.
 fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String)> {
-    let (mut owned, mut ends) = (Vec::new(), Vec::new());
+    let mut owned = Vec::new();
+    let mut ends = Vec::new();
     for (position, record) in records.iter().enumerate() {
         let TraceEvent::Task(event) = &record.event else {
             continue;

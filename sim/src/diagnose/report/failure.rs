@@ -268,7 +268,9 @@ fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
 /// Describes the faults that may have kept the workload from finishing.
 fn obstacle(plan: &Plan, report: &RunReport) -> Option<String> {
     let episodes = plan.episodes.iter().zip(&report.episodes).enumerate();
-    let (mut permanent, mut active, mut has_crash) = (Vec::new(), Vec::new(), false);
+    let mut permanent = Vec::new();
+    let mut active = Vec::new();
+    let mut has_crash = false;
     for (index, (episode, status)) in episodes.filter(|(_, (_, status))| status.effective) {
         has_crash |= episode.fault.ends_program();
         let name = format!("{index} ({})", status.fault);
@@ -350,7 +352,8 @@ fn capped(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     if lines.len() <= lines_max {
         return indented(lines, indent);
     }
-    let (last, first) = (&lines[lines.len() - 1], &lines[..lines_max - 2]);
+    let last = &lines[lines.len() - 1];
+    let first = &lines[..lines_max - 2];
     let mut capped = indented(first, indent);
     let more = lines.len() - first.len() - 1;
     capped.push(format!("{indent}… {more} more lines"));

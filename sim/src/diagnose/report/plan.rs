@@ -38,7 +38,8 @@ pub(crate) fn describe_run(plan: &Plan, names: &ProgramNames, shows_duration: bo
             &format!("delays {:?} to {:?}", delays.0, delays.1),
         );
     }
-    let (limits, default) = (&plan.limits, Limits::default());
+    let limits = &plan.limits;
+    let default = Limits::default();
     let durations = [
         ("duration", limits.safety, default.safety),
         ("liveness", limits.liveness, default.liveness),

@@ -39,7 +39,8 @@ impl OperationMix {
     /// of time. Operations that do not overlap expose few bugs, so they come in bursts,
     /// mostly on one key.
     pub(in crate::testing) fn generate(&self, plan: &Plan) -> Vec<Operation> {
-        let (key, nodes) = (Key::new(plan.seed, "clients"), plan.topology.nodes);
+        let key = Key::new(plan.seed, "clients");
+        let nodes = plan.topology.nodes;
         // Leave time for the last operations to complete.
         let window = plan.limits.safety.mul_f64(0.8);
         let mut issued = vec![0_u64; self.clients as usize];

@@ -300,7 +300,8 @@ async fn fails_at_stop() {
 }
 
 async fn serve(context: Context<SimRuntime>, site: PanicSite) -> Result<(), TestError> {
-    let (node, runtime) = (context.node().clone(), context.runtime().clone());
+    let node = context.node().clone();
+    let runtime = context.runtime().clone();
     let spec = || ProcessSpec::new("request");
     match site {
         PanicSite::Process => drop(node.start(spec(), |_| fails())?),
@@ -473,7 +474,8 @@ fn systems_share_names_and_locks_and_restart_after_a_crash() {
         .system(service)
         .run(|world| async move {
             for _ in 0..2 {
-                let (two, three) = (world.system(NodeId(2)).await, world.system(NodeId(3)).await);
+                let two = world.system(NodeId(2)).await;
+                let three = world.system(NodeId(3)).await;
                 let held = two.lock("archive", SECOND * 5).await?;
                 assert!(
                     three.lock("archive", SECOND / 10).await.is_err(),

@@ -232,7 +232,8 @@ impl Simulated {
         }
         if !matches!(self.work(), Some(Busy::Reading(_))) {
             ready!(self.poll_idle(context))?;
-            let (file, position) = (self.file.clone(), self.position);
+            let file = self.file.clone();
+            let position = self.position;
             let len = buffer.remaining().min(CHUNK);
             let read = async move { file.read_at(position, len).await };
             *self.work() = Some(Busy::Reading(Box::pin(read)));
@@ -253,7 +254,9 @@ impl Simulated {
     fn poll_write(&mut self, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_idle(context))?;
         let data = data[..data.len().min(CHUNK)].to_vec();
-        let (file, position, len) = (self.file.clone(), self.position, data.len());
+        let file = self.file.clone();
+        let position = self.position;
+        let len = data.len();
         let mut write: Work<u64> = Box::pin(async move { file.write_at(position, &data).await });
         // The first poll submits the write, which takes effect even if the file is dropped.
         match write.as_mut().poll(context) {

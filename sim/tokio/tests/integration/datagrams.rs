@@ -87,7 +87,8 @@ async fn oversized_datagram_is_rejected() -> (Option<usize>, bool) {
 }
 
 async fn connected_socket_receives_only_from_its_peer() -> (usize, bool) {
-    let ((one, other), third) = (pair().await, UdpSocket::bind(LOCAL).await.unwrap());
+    let (one, other) = pair().await;
+    let third = UdpSocket::bind(LOCAL).await.unwrap();
     let address = one.local_addr().unwrap();
     one.connect(other.local_addr().unwrap()).await.unwrap();
     third.send_to(b"foreign", address).await.unwrap();

@@ -68,7 +68,8 @@ fn read_without_timeout_hangs_after_power_failure() {
 #[test]
 fn killed_process_truncates_response_without_error() {
     let client = || async {
-        let (mut stream, mut response) = (connect().await?, Vec::new());
+        let mut stream = connect().await?;
+        let mut response = Vec::new();
         if let Ok(Ok(len)) = timeout(5 * SECOND, stream.read_to_end(&mut response)).await {
             assert_eq!(len, 8, "truncated response");
         }
@@ -140,7 +141,8 @@ fn large_write_arrives_in_several_segments() {
 #[test]
 fn framed_messages_survive_splitting_and_message_faults() {
     let client = || async {
-        let (mut stream, mut response) = (connect().await?, vec![0; 16_000]);
+        let mut stream = connect().await?;
+        let mut response = vec![0; 16_000];
         for _ in 0..10 {
             stream.write_u8(1).await?;
             let peeked = stream.peek(&mut response[..100]).await?;
@@ -164,7 +166,8 @@ fn framed_messages_survive_splitting_and_message_faults() {
 fn stream_resumes_with_backoff_after_long_partition() {
     let resuming_within = |seconds: u32| {
         let client = move || async move {
-            let (start, mut stream) = (Instant::now(), connect().await?);
+            let start = Instant::now();
+            let mut stream = connect().await?;
             sleep(SECOND).await;
             stream.write_u8(1).await?;
             stream.read_u8().await?;

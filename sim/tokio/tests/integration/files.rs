@@ -256,7 +256,8 @@ async fn list_segments(sorts: bool) -> Result<(), TestError> {
     for name in names {
         fs::write(name, "").await?;
     }
-    let (mut entries, mut listed) = (fs::read_dir(".").await?, Vec::new());
+    let mut entries = fs::read_dir(".").await?;
+    let mut listed = Vec::new();
     while let Some(entry) = entries.next_entry().await? {
         listed.push(entry.file_name());
     }

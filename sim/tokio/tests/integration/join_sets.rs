@@ -68,7 +68,8 @@ async fn aborted_tasks_are_still_joined() -> (usize, usize) {
     set.spawn(pending());
     set.spawn(pending());
     set.abort_all();
-    let (mut returned, mut cancelled) = (0, 0);
+    let mut returned = 0;
+    let mut cancelled = 0;
     while let Some(end) = set.join_next().await {
         match end {
             Ok(()) => returned += 1,
@@ -109,7 +110,8 @@ async fn panic_is_joined_and_other_tasks_continue() -> (usize, u32) {
         sleep(millis(10)).await;
         6
     });
-    let (mut panics, mut sum) = (0, 0);
+    let mut panics = 0;
+    let mut sum = 0;
     while let Some(end) = set.join_next().await {
         match end {
             Ok(value) => sum += value,

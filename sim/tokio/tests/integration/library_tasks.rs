@@ -31,7 +31,8 @@ fn runtime_exists_before_the_first_poll_of_a_program() {
 fn library_timers_use_simulated_time() {
     let client = || async {
         for length in [1, 30, 1500] {
-            let (start, length) = (Instant::now(), MILLISECOND * length);
+            let start = Instant::now();
+            let length = MILLISECOND * length;
             tokio::spawn(tokio::time::sleep(length)).await?;
             let late = start
                 .elapsed()
@@ -93,7 +94,8 @@ fn library_tasks_stop_when_the_program_crashes() {
         });
         std::future::pending::<Result<(), TestError>>().await
     };
-    let (crash, end) = (MILLISECOND * 1000, MILLISECOND * 1500);
+    let crash = MILLISECOND * 1000;
+    let end = MILLISECOND * 1500;
     let fault = Fault::Crash { wipe_disk: false };
     quick("their_tasks_end_with_the_program")
         .host("host", host)

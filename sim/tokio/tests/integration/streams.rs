@@ -376,7 +376,8 @@ async fn many_connections_are_served() -> usize {
 }
 
 async fn copy_bidirectional_relays_both_ways() -> (u64, u64, String) {
-    let ((mut one, mut left), (mut right, mut other)) = (connected().await, connected().await);
+    let (mut one, mut left) = connected().await;
+    let (mut right, mut other) = connected().await;
     let between = tokio::spawn(async move { copy_bidirectional(&mut left, &mut right).await });
     one.write_all(b"to the right").await.unwrap();
     one.shutdown().await.unwrap();

@@ -116,7 +116,8 @@ async fn semaphore_is_fifo() -> Vec<u32> {
     // The first task requests more permits than are initially available, and is not
     // overtaken.
     for (number, count) in [(1, 3), (2, 1), (3, 1)] {
-        let (permits, order) = (permits.clone(), order.clone());
+        let permits = permits.clone();
+        let order = order.clone();
         drop(tokio::spawn(async move {
             let permit = permits.acquire_many(count).await.unwrap();
             order.lock().await.push(number);

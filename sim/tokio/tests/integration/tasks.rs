@@ -228,8 +228,10 @@ async fn task_locals_are_not_inherited() -> (u32, u32, bool) {
 }
 
 async fn join_error_has_the_task_id() -> (bool, bool) {
-    let (one, other) = (tokio::spawn(pending::<()>()), tokio::spawn(pending::<()>()));
-    let (id, other_id) = (one.id(), other.id());
+    let one = tokio::spawn(pending::<()>());
+    let other = tokio::spawn(pending::<()>());
+    let id = one.id();
+    let other_id = other.id();
     one.abort();
     other.abort();
     let inside = tokio::spawn(async { task::id() });

@@ -133,7 +133,8 @@ fn has_word(text: &str, name: &str) -> bool {
 /// linearization end with the resulting state, `=> 5`, and may follow `… 83 before these`.
 fn operations(detail: &str) -> (Roles, Option<u64>) {
     let mut operations = Roles::new();
-    let (mut ended, mut rank) = (None, 0);
+    let mut ended = None;
+    let mut rank = 0;
     for line in detail.lines() {
         let words: Vec<&str> = line.split_whitespace().take(4).collect();
         let (invoked, end) = match words.as_slice() {

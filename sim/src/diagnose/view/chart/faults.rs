@@ -28,7 +28,8 @@ pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: 
                 fault,
                 target,
             } => {
-                let (word, target_text) = (fault.word_on(target), describe_target(target, names));
+                let word = fault.word_on(target);
+                let target_text = describe_target(target, names);
                 waiting.remove(&(*episode as usize));
                 let row = row(*episode as usize, word, &target_text);
                 let text = describe_parameters(fault).unwrap_or_default();

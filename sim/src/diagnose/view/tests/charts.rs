@@ -16,7 +16,10 @@ fn bars(run: &SampleRun) -> String {
             let end = bar.to.map_or("…".to_owned(), |to| to.record.to_string());
             let rank = bar.rank.map_or(String::new(), |rank| format!("{rank}. "));
             let mark = if bar.marked { ", named" } else { "" };
-            let (from, label, ended, style) = (bar.from.record, &bar.text, &bar.end, bar.style);
+            let from = bar.from.record;
+            let label = &bar.text;
+            let ended = &bar.end;
+            let style = bar.style;
             writeln!(
                 text,
                 "  {from}-{end} {rank}{label} -> {ended} {style:?}{mark}"

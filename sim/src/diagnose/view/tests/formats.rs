@@ -58,10 +58,8 @@ fn slices_of_a_track_do_not_overlap_and_arrows_begin_and_end_at_slices() {
     let mut ends: SortedMap<(u64, u64), f64> = SortedMap::new();
     let mut starts = SortedSet::new();
     for slice in &events["X"] {
-        let (from, took) = (
-            slice["ts"].as_f64().unwrap(),
-            slice["dur"].as_f64().unwrap(),
-        );
+        let from = slice["ts"].as_f64().unwrap();
+        let took = slice["dur"].as_f64().unwrap();
         let end = ends.entry(track(slice)).or_default();
         assert!(from >= *end, "{slice}");
         *end = from + took;

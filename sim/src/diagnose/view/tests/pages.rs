@@ -128,10 +128,8 @@ fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
 #[test]
 fn oversized_page_omits_traffic_far_from_the_failure() {
     let mut run = long(300);
-    let (is_traffic, all) = (
-        |position: &usize| is_traffic(&run.records[*position]),
-        0..300,
-    );
+    let is_traffic = |position: &usize| is_traffic(&run.records[*position]);
+    let all = 0..300;
     let traffic = all.clone().filter(is_traffic).count();
     let chart = Chart::new(&run.plan, &run.records, &run.outcome);
     let mut positions: Vec<usize> = all.clone().collect();

@@ -20,7 +20,9 @@ use std::io;
 
 #[tokio::main]
 async fn main() -> io::Result<()> {
-    let (backup, store, api) = ("127.0.0.1:7001", "127.0.0.1:7000", "127.0.0.1:8080");
+    let backup = "127.0.0.1:7001";
+    let store = "127.0.0.1:7000";
+    let api = "127.0.0.1:8080";
     tokio::spawn(store::backup(backup));
     tokio::spawn(store::primary(store, backup));
     let fixes = api::Fixes {

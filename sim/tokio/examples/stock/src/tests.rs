@@ -26,7 +26,8 @@ fn service(name: &'static str, fixes: Fixes) -> Test {
         .host("api", move || api::serve("0.0.0.0:80", "store:7000", fixes))
         .client("customer", order_teas)
         .faults(|seed| {
-            let (store, api) = (NodeId(2), NodeId(3));
+            let store = NodeId(2);
+            let api = NodeId(3);
             let responses = Target::Link {
                 from: store,
                 to: api,
