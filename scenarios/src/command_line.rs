@@ -90,7 +90,7 @@ fn iterator_source(name: &str) -> Option<&'static str> {
         .iter()
         .any(|specimen| specimen.scenario.name() == name)
     {
-        Some("steadfast_scenarios::specimens().into_iter().map(|it| it.scenario)")
+        Some("steadfast_scenarios::specimens().into_iter().map(|specimen| specimen.scenario)")
     } else {
         None
     }

@@ -82,7 +82,7 @@ impl Target {
     ) -> Result<Self, CommandError> {
         let path = Path::new(name);
         if let Some(seed) = seed {
-            if path.is_file() && catalogue.iter().all(|it| it.scenario.name() != name) {
+            if path.is_file() && catalogue.iter().all(|entry| entry.scenario.name() != name) {
                 return Err(CommandError::usage(
                     format!("--seed: {name} is a file, which already determines the run"),
                     "omit --seed",

@@ -251,7 +251,7 @@ fn faults(seed: u64) -> Vec<Episode> {
                 .iter()
                 .copied()
                 .map(NodeId)
-                .filter(|it| *it != left)
+                .filter(|member| *member != left)
                 .collect(),
         };
         let (fault, target) = match key.with_text("kind").below(8) {
@@ -281,7 +281,7 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
         assert!(!is_required, "{remedy}");
         return eprintln!("skipped, because {remedy}");
     }
-    let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first = number("STEADFAST_HOST_FIRST_SEED", 0);
     let mut test = steadfast_sim::test("etcd_engine")
         .seeds(first..first + number("STEADFAST_HOST_SEEDS", 2))

@@ -43,14 +43,17 @@ pub(super) fn run_kept(
 ) -> Result<Kept, String> {
     let watchdog = watchdog.with_model(stored.model);
     let origin = stored.origin.as_ref();
-    let mut missing = origin.map(|it| it.depends_on.clone()).unwrap_or_default();
+    let mut missing = origin
+        .map(|origin| origin.depends_on.clone())
+        .unwrap_or_default();
     let mut reports = Vec::new();
     for (plan, variant) in plans(scenario, stored) {
         let planned = run_with_full_duration(scenario, &plan, watchdog)?;
         if planned.run.report.outcome != Outcome::Passed {
             return Ok(Kept::Failed {
                 planned: Box::new(planned),
-                remark: variant.map(|it| format!("the stored plan passes, but {it} fails")),
+                remark: variant
+                    .map(|variant| format!("the stored plan passes, but {variant} fails")),
             });
         }
         if !missing.is_empty() {

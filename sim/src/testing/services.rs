@@ -70,8 +70,9 @@ impl Services {
         let wipe = Fault::Crash { wipe_disk: true };
         let wipes = episodes
             .clone()
-            .any(|it| it.fault == wipe || it.fault.corrupts());
-        let removes_node = episodes.any(|it| it.fault.ends_program() && it.is_permanent());
+            .any(|episode| episode.fault == wipe || episode.fault.corrupts());
+        let removes_node =
+            episodes.any(|episode| episode.fault.ends_program() && episode.is_permanent());
         let (name, recovered) = match (host, self.boot) {
             (None, Boot::Nothing) => return None,
             (Some(host), Boot::Nothing | Boot::Function) => (host, Recovered::Running),

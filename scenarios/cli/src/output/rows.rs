@@ -45,7 +45,9 @@ impl<'a, T> Rows<'a, T> {
                 .collect()
         };
         let domains = builtins.domains.iter();
-        let mut rows: Vec<(&str, _)> = domains.map(|&it| (it, members(Some(it)))).collect();
+        let mut rows: Vec<(&str, _)> = domains
+            .map(|&domain| (domain, members(Some(domain))))
+            .collect();
         rows.retain(|(_, members)| !members.is_empty());
         let others = members(None);
         if rows.len() + others.len() <= ROWS_MAX {

@@ -176,7 +176,7 @@ impl FailureGroups {
                 None => self.0.push(incoming),
             }
         }
-        let rank = |name: &str| scenarios.iter().position(|it| it == name);
+        let rank = |name: &str| scenarios.iter().position(|scenario| scenario == name);
         self.0
             .sort_by_key(|group| (group.seeds.first().copied(), rank(&group.scenario)));
     }

@@ -79,7 +79,9 @@ fn document(summary: &Summary) -> String {
     for scenario in &summary.scenarios {
         let name = &scenario.name;
         let failures = summary.failures.iter();
-        let failures: Vec<_> = failures.filter(|it| it.scenario == *name).collect();
+        let failures: Vec<_> = failures
+            .filter(|failure| failure.scenario == *name)
+            .collect();
         let text = format!("{} of {} runs passed", scenario.passed, scenario.runs);
         let mut cases: String = failures.iter().copied().map(failed_case).collect();
         if scenario.passed > 0 {

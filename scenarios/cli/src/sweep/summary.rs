@@ -275,8 +275,8 @@ impl Summary {
 
     fn write_scenarios(&self, builtins: &Builtins, output: &mut Output) {
         let Rows { are_grouped, rows } =
-            Rows::new(&self.scenarios, self.options.verbose, builtins, |it| {
-                (&it.name, None)
+            Rows::new(&self.scenarios, self.options.verbose, builtins, |member| {
+                (&member.name, None)
             });
         let mut headings = match are_grouped {
             true => vec!["DOMAIN", "SCENARIOS", "RUNS"],
@@ -293,7 +293,9 @@ impl Summary {
         let mut failing = vec![false];
         for (label, members) in rows.into_iter().chain(total) {
             let mut figures = members[0].clone();
-            members[1..].iter().for_each(|it| figures.absorb(it));
+            members[1..]
+                .iter()
+                .for_each(|member| figures.absorb(member));
             let failed = figures.runs - figures.passed;
             failing.push(failed > 0);
             let mut cells = vec![label.to_owned()];

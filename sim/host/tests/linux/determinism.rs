@@ -55,7 +55,7 @@ fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
     });
     assert_eq!(batch, alone.unwrap());
     assert_eq!(
-        batch.iter().map(|it| it.0).collect::<BTreeSet<_>>().len(),
+        batch.iter().map(|run| run.0).collect::<BTreeSet<_>>().len(),
         batch.len()
     );
 }

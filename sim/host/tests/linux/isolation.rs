@@ -41,7 +41,8 @@ fn real_sockets_and_files_are_out_of_reach() {
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("real"), "intact").unwrap();
-        let addresses = [tcp.local_addr(), udp.local_addr()].map(|it| it.unwrap().to_string());
+        let addresses =
+            [tcp.local_addr(), udp.local_addr()].map(|address| address.unwrap().to_string());
         let process = Process::new(main).args(addresses).args([directory.path()]);
         test().process_client("client", process).run_programs();
 
@@ -82,7 +83,7 @@ fn family(test: i32) -> Option<Vec<i32>> {
     hosts.find_map(|host| {
         let parent = |process: &i32| status(*process, "PPid")?.parse().ok();
         let ancestors: Vec<i32> = std::iter::successors(Some(host), parent).collect();
-        Some(ancestors[..=ancestors.iter().position(|it| *it == test)?].to_vec())
+        Some(ancestors[..=ancestors.iter().position(|ancestor| *ancestor == test)?].to_vec())
     })
 }
 
@@ -127,7 +128,8 @@ fn kill_ancestor(choose: fn(&[i32]) -> usize) {
     let family = wait_for("the host", || family(victim.id() as i32));
     let killed = choose(&family);
     kill(Pid::from_raw(family[killed]), Signal::SIGKILL).unwrap();
-    let is_dead = |process: &i32| status(*process, "State").is_none_or(|it| it.starts_with('Z'));
+    let is_dead =
+        |process: &i32| status(*process, "State").is_none_or(|state| state.starts_with('Z'));
     wait_for("its descendants to die", || {
         family[..killed].iter().all(is_dead).then_some(())
     });

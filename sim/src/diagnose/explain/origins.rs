@@ -52,19 +52,20 @@ fn write_of_result(records: &[Record]) -> Option<Vec<(usize, String)>> {
     let earlier = || (0..records.len()).rev().filter_map(entry);
     let (_, completion) = earlier()
         .next()
-        .filter(|(_, it)| it.kind == Kind::Ok && !it.value.is_null())?;
-    let invocations = || earlier().filter(|(_, it)| it.is_invocation());
-    let (read_position, read) = invocations().find(|(_, it)| it.process == completion.process)?;
-    let writes_it = |it: &Entry| {
-        it.key == read.key
-            && (it.value == completion.value
-                || matches!(&it.value, Value::List(all) if all.last() == Some(&completion.value)))
+        .filter(|(_, entry)| entry.kind == Kind::Ok && !entry.value.is_null())?;
+    let invocations = || earlier().filter(|(_, entry)| entry.is_invocation());
+    let (read_position, read) =
+        invocations().find(|(_, entry)| entry.process == completion.process)?;
+    let writes_it = |entry: &Entry| {
+        entry.key == read.key
+            && (entry.value == completion.value
+                || matches!(&entry.value, Value::List(all) if all.last() == Some(&completion.value)))
     };
     let (invoked, write) =
-        invocations().find(|(position, it)| *position != read_position && writes_it(it))?;
+        invocations().find(|(position, entry)| *position != read_position && writes_it(entry))?;
     let completed = (invoked + 1..records.len())
         .filter_map(entry)
-        .find(|(_, it)| it.process == write.process);
+        .find(|(_, entry)| entry.process == write.process);
     let mut found = vec![(
         invoked,
         "the last call with the incorrectly returned value".to_owned(),

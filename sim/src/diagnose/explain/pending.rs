@@ -65,7 +65,7 @@ impl<'a> Unfinished<'a> {
             Self::Barrier(name, _) => {
                 let others = pending.keys();
                 let arrived =
-                    others.filter(|(_, it)| matches!(it, Self::Barrier(at, _) if at == name));
+                    others.filter(|(_, other)| matches!(other, Self::Barrier(at, _) if at == name));
                 let arrived = arrived.count();
                 return Some(format!(
                     "still waiting for the barrier to open, {arrived} waiting"

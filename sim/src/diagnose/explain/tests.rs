@@ -131,7 +131,7 @@ fn stall_reports_stale_queue_entries_of_live_sessions() {
     let events = [withdrawn(1), withdrawn(2), ended];
     let records = trace(
         events
-            .map(|it| (1, TraceEvent::Core(Event::Coordination(it))))
+            .map(|event| (1, TraceEvent::Core(Event::Coordination(event))))
             .into(),
     );
     let stalled = Outcome::Stalled {

@@ -321,7 +321,8 @@ fn failure_time(report: &RunReport) -> String {
 /// Lists the live tasks: one line per distinct known wait, then one line per node for
 /// the others, omitting those that have live descendants.
 fn tasks(live: &[String]) -> Vec<String> {
-    let (waiting, live): (Vec<_>, Vec<_>) = live.iter().partition(|it| it.contains(WAITING_FOR));
+    let (waiting, live): (Vec<_>, Vec<_>) =
+        live.iter().partition(|task| task.contains(WAITING_FOR));
     let path = |task: &str| task.split(" (").next().unwrap_or(task).to_owned();
     let paths: Vec<String> = live.iter().map(|task| path(task)).collect();
     let mut nodes: Vec<(&str, Vec<&str>)> = Vec::new();

@@ -252,16 +252,22 @@ fn inferred_value(argument: &Value, response: &Value) -> Option<Value> {
 /// Awaits all futures and returns their outputs in order. Unlike `join_all`, it polls every
 /// future at each wake-up however many there are, which recorded traces depend on.
 async fn poll_all<T>(futures: Vec<impl Future<Output = T> + Send>) -> Vec<T> {
-    let pinned = futures.into_iter().map(|it| Box::pin(maybe_done(it)));
+    let pinned = futures
+        .into_iter()
+        .map(|future| Box::pin(maybe_done(future)));
     let mut futures: Vec<_> = pinned.collect();
     poll_fn(|context| {
-        let polls = futures.iter_mut().map(|it| it.as_mut().poll(context));
+        let polls = futures
+            .iter_mut()
+            .map(|future| future.as_mut().poll(context));
         match polls.filter(Poll::is_pending).count() {
             0 => Poll::Ready(()),
             _ => Poll::Pending,
         }
     })
     .await;
-    let outputs = futures.iter_mut().map(|it| it.as_mut().take_output());
+    let outputs = futures
+        .iter_mut()
+        .map(|future| future.as_mut().take_output());
     outputs.flatten().collect()
 }

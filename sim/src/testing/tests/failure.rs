@@ -41,7 +41,9 @@ fn failure(test: Test) -> String {
     super::failure(|| {
         test.run(|world| async move {
             world.sleep(Duration::from_millis(900)).await;
-            let crashed = world.incarnation(NodeId(2)).is_some_and(|it| it.0 > 1);
+            let crashed = world
+                .incarnation(NodeId(2))
+                .is_some_and(|incarnation| incarnation.0 > 1);
             if crashed {
                 Err("n2 has crashed")?
             } else {

@@ -485,7 +485,7 @@ fn systems_share_names_and_locks_and_restart_after_a_crash() {
                 let names = three.registry()?;
                 let holder = || names.whereis("jobs", "n2").ok().flatten();
                 let incarnation = world.incarnation(NodeId(2));
-                let found = || holder().map(|it| it.incarnation) == incarnation;
+                let found = || holder().map(|process| process.incarnation) == incarnation;
                 assert!(world.until(SECOND * 10, found).await, "{:?}", holder());
                 world.sleep_until(SECOND * 5).await;
             }

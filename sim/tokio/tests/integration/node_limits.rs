@@ -85,7 +85,9 @@ fn received(kinds: &'static [SignalKind]) -> Vec<i32> {
         .host("host", host)
         .stable(notes)
         .event_log(0);
-    let signals = log.split('"').filter_map(|it| it.strip_prefix("received "));
+    let signals = log
+        .split('"')
+        .filter_map(|part| part.strip_prefix("received "));
     signals.map(|number| number.parse().unwrap()).collect()
 }
 

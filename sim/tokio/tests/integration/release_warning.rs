@@ -19,7 +19,9 @@ fn warning(environment: &[(&str, &str)]) -> Option<String> {
     assert!(directives.contains(&format!("rerun-if-env-changed={ALLOW}")));
     // This flag marks the runtime's constructors as deprecated.
     let deprecates = directives.contains(&"rustc-cfg=simulator_in_release".to_owned());
-    let warning = directives.into_iter().find(|it| it.starts_with("warning="));
+    let warning = directives
+        .into_iter()
+        .find(|directive| directive.starts_with("warning="));
     assert_eq!(warning.is_some(), deprecates, "{environment:?}");
     warning
 }

@@ -149,9 +149,9 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     for row in rows {
         table.row([
             row.name.to_owned(),
-            runs(row.alternatives.map(|it| &it.uniform)),
+            runs(row.alternatives.map(|alternative| &alternative.uniform)),
             runs(Some(&row.swarm)),
-            runs(row.alternatives.map(|it| &it.guided)),
+            runs(row.alternatives.map(|alternative| &alternative.guided)),
             row.sizes
                 .map_or_else(String::new, |sizes| size(sizes.before)),
             row.sizes
@@ -168,7 +168,11 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     };
     let of_runs = |costs: &dyn Fn(&Row<'_>) -> Option<SearchCosts>| {
         let costs = rows.iter().filter_map(costs);
-        median(costs.map(|it| it.median().unwrap_or(u64::MAX)).collect())
+        median(
+            costs
+                .map(|cost| cost.median().unwrap_or(u64::MAX))
+                .collect(),
+        )
     };
     let of_sizes = |of: &dyn Fn(&Sizes) -> PlanSize| {
         let sizes = || rows.iter().filter_map(|row| row.sizes).map(of);
@@ -181,9 +185,15 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     };
     table.row([
         "median".to_owned(),
-        of_runs(&|row| row.alternatives.map(|it| it.uniform.clone())),
+        of_runs(&|row| {
+            row.alternatives
+                .map(|alternative| alternative.uniform.clone())
+        }),
         of_runs(&|row| Some(row.swarm.clone())),
-        of_runs(&|row| row.alternatives.map(|it| it.guided.clone())),
+        of_runs(&|row| {
+            row.alternatives
+                .map(|alternative| alternative.guided.clone())
+        }),
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);

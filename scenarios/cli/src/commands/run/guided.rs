@@ -143,9 +143,14 @@ fn write_explored(
         let all = || members.iter().map(|(_, explored)| explored);
         table.row([
             label.to_owned(),
-            with_separators(all().map(|it| it.runs).sum()),
-            with_separators(all().map(|it| it.features).sum()),
-            with_separators(all().map(|it| it.runs_without_news).min().unwrap_or(0)),
+            with_separators(all().map(|search| search.runs).sum()),
+            with_separators(all().map(|search| search.features).sum()),
+            with_separators(
+                all()
+                    .map(|search| search.runs_without_news)
+                    .min()
+                    .unwrap_or(0),
+            ),
         ]);
     }
     output.table(table);

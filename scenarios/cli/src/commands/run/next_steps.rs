@@ -7,7 +7,7 @@ use crate::shell::program;
 
 /// Prints the suggestions for a sweep of scenarios.
 pub(super) fn after_sweep(catalogue: &Catalogue, verbose: bool, output: &mut Output) {
-    let specimens = catalogue.iter().filter(|it| it.is_specimen());
+    let specimens = catalogue.iter().filter(|entry| entry.is_specimen());
     let names = specimens.map(|specimen| specimen.scenario.name());
     let example = names.min_by_key(|name| Some(*name) != catalogue.builtins.example_specimen);
     let example = example.map(|name| ("see a known bug fail", format!("{} run {name}", program())));

@@ -293,8 +293,8 @@ fn write_summary(report: &Report, worst: ExitCode, output: &mut Output) {
             with_separators(run.unknown),
             format!("{} of {}", run.faults.effective, run.faults.planned),
             figures.processes.to_string(),
-            quarters(figures, |it| it.memory >> 20) + " MiB",
-            quarters(figures, |it| it.descriptors),
+            quarters(figures, |sample| sample.memory >> 20) + " MiB",
+            quarters(figures, |sample| sample.descriptors),
         ]);
     }
     output.line("");

@@ -69,7 +69,9 @@ pub(super) fn run_seeds(
         ..
     } = &mut sweep;
     let shrunk = failures.shrink(&mut results.groups, &scenarios, &interruption, |shrunk| {
-        journal.as_mut().map_or(Ok(()), |it| it.add_shrunk(shrunk))
+        journal
+            .as_mut()
+            .map_or(Ok(()), |journal| journal.add_shrunk(shrunk))
     });
     failures.report_unwritten();
     let error = error.or(shrunk.err());

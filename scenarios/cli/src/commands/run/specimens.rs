@@ -126,7 +126,9 @@ pub(super) fn run_specimens(
         ));
     }
     if code == ExitCode::Passed && arguments.format == Format::Text {
-        let example = results.iter().find_map(|it| Some((it.name, it.example?)));
+        let example = results
+            .iter()
+            .find_map(|result| Some((result.name, result.example?)));
         next_steps::after_specimens(example, arguments.verbose, output);
     }
     Ok(code)
@@ -144,7 +146,10 @@ fn empty_results(
             "omit --specimens to run it",
         )),
     };
-    scenarios.iter().map(|it| result(it.name())).collect()
+    scenarios
+        .iter()
+        .map(|scenario| result(scenario.name()))
+        .collect()
 }
 
 /// Returns the searches for the given number of specimens.
@@ -273,7 +278,10 @@ fn write(
     if arguments.format == Format::Json {
         return output.json(&results, "the summary");
     }
-    let missed: Vec<_> = results.iter().filter(|it| !it.is_caught()).collect();
+    let missed: Vec<_> = results
+        .iter()
+        .filter(|result| !result.is_caught())
+        .collect();
     if arguments.verbose {
         write_details(results.iter(), output);
     } else {
@@ -303,22 +311,27 @@ fn write(
 
 /// Prints a row per domain, or per specimen if there are few.
 fn write_overview(results: &[SpecimenResult], builtins: &Builtins, output: &mut Output) {
-    let Rows { are_grouped, rows } =
-        Rows::new(results, false, builtins, |it| (it.name, Some(it.expected)));
+    let Rows { are_grouped, rows } = Rows::new(results, false, builtins, |result| {
+        (result.name, Some(result.expected))
+    });
     let headings: &[&str] = match are_grouped {
         true => &["DOMAIN", "SPECIMENS", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
         false => &["SPECIMEN", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
     };
     let mut table = Table::new(headings, 1..headings.len());
     for (label, members) in rows {
-        let mut seeds: Vec<u64> = members.iter().flat_map(|it| &it.seeds).copied().collect();
+        let mut seeds: Vec<u64> = members
+            .iter()
+            .flat_map(|member| &member.seeds)
+            .copied()
+            .collect();
         seeds.sort_unstable();
         let mut cells = vec![label.to_owned()];
         cells.extend(are_grouped.then(|| members.len().to_string()));
         cells.extend([
             members
                 .iter()
-                .map(|it| it.searches)
+                .map(|member| member.searches)
                 .sum::<u64>()
                 .to_string(),
             seeds.len().to_string(),

@@ -86,7 +86,11 @@ impl From<io::Error> for Failure {
         ];
         let by_kind = by_kind.iter().find(|(kind, _)| *kind == error.kind());
         let number = error.raw_os_error().map(Errno::from_raw);
-        Self::Errno(number.or(by_kind.map(|it| it.1)).unwrap_or(Errno::EIO))
+        Self::Errno(
+            number
+                .or(by_kind.map(|entry| entry.1))
+                .unwrap_or(Errno::EIO),
+        )
     }
 }
 

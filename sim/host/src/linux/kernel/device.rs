@@ -115,11 +115,18 @@ fn printable(text: &str) -> String {
     let mut parts = text.split("\x1b[");
     let first = parts.next();
     let after_color = parts.map(|part| {
-        let rest = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
+        let rest = part
+            .trim_start_matches(|character: char| character.is_ascii_digit() || character == ';');
         rest.strip_prefix('m').unwrap_or(part)
     });
     let characters = first.into_iter().chain(after_color).flat_map(str::chars);
     characters
-        .map(|it| if it.is_control() { ' ' } else { it })
+        .map(|character| {
+            if character.is_control() {
+                ' '
+            } else {
+                character
+            }
+        })
         .collect()
 }

@@ -57,7 +57,12 @@ impl Epoll {
     pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
         let mut events = Events::new(0, 0);
         // The borrow fails if the instance is part of a cycle.
-        for interest in self.0.try_borrow_mut().iter().flat_map(|it| it.iter()) {
+        for interest in self
+            .0
+            .try_borrow_mut()
+            .iter()
+            .flat_map(|interests| interests.iter())
+        {
             let (mask, edges) = interest.check(kernel, context);
             events = events.with(libc::EPOLLIN, mask != 0);
             events.input += edges.iter().flatten().sum::<u64>();
@@ -111,8 +116,9 @@ pub(super) fn control(
         return fail(Errno::EPERM);
     }
     let (mut interests, description) = (epoll.0.borrow_mut(), Rc::downgrade(&target));
-    let is_same =
-        |it: &Interest| it.descriptor == descriptor && it.description.ptr_eq(&description);
+    let is_same = |interest: &Interest| {
+        interest.descriptor == descriptor && interest.description.ptr_eq(&description)
+    };
     let known = interests.iter().position(is_same);
     let new = || {
         let event = call.memory.read(event, size_of::<libc::epoll_event>())?;

@@ -95,7 +95,8 @@ pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len
 pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u64) -> Outcome {
     let description = call.description(descriptor)?;
     let socket = Socket::of(&description)?;
-    let code = |error: Option<std::io::Error>| error.and_then(|it| it.raw_os_error()).unwrap_or(0);
+    let code =
+        |error: Option<std::io::Error>| error.and_then(|error| error.raw_os_error()).unwrap_or(0);
     let number = match (name, &socket.protocol) {
         ((SOL_SOCKET, libc::SO_ERROR), Protocol::Tcp(tcp)) => code(tcp.take_error()),
         ((SOL_SOCKET, libc::SO_ERROR), Protocol::Udp(udp)) => code(udp.take_error()),

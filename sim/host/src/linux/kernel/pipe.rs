@@ -152,7 +152,7 @@ impl Pipe {
 
     pub(super) fn events(&self) -> Events {
         let (mut events, mut closed) = (Events::new(0, 0), 0);
-        if let Some(input) = self.input.as_ref().map(|it| it.borrow()) {
+        if let Some(input) = self.input.as_ref().map(|input| input.borrow()) {
             let end = match self.is_socket() {
                 true => libc::EPOLLIN | libc::EPOLLRDHUP,
                 false => libc::EPOLLHUP,
@@ -162,7 +162,7 @@ impl Pipe {
             closed += u64::from(input.is_closed);
             events.input = input.writes + input.writers.opened;
         }
-        if let Some(output) = self.output.as_ref().map(|it| it.borrow()) {
+        if let Some(output) = self.output.as_ref().map(|output| output.borrow()) {
             let has_room = output.room() >= libc::PIPE_BUF;
             events = events.with(libc::EPOLLOUT, has_room || output.is_closed);
             events = events.with(libc::EPOLLERR, output.is_closed && !self.is_socket());

@@ -24,7 +24,7 @@ on_both_kernels! {
     fn recvmsg_reports_the_sender_and_truncation() {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         let (own, socket) = (socket.local_addr()?, SockRef::from(&socket));
-        socket.send_to_vectored(&[b"ab", b"cd"].map(|it| std::io::IoSlice::new(it)), &own.into())?;
+        socket.send_to_vectored(&[b"ab", b"cd"].map(|part| std::io::IoSlice::new(part)), &own.into())?;
         let mut buffer = [MaybeUninit::uninit(); 3];
         let (len, flags, from) = socket.recv_from_vectored(&mut [MaybeUninitSlice::new(&mut buffer)])?;
         assert_eq!((len, flags.is_truncated(), from.as_socket()), (3, true, Some(own)));

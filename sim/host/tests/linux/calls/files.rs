@@ -81,7 +81,7 @@ on_both_kernels! {
             File::create(inner.join(format!("{number:0>250}")))?;
         }
         let entries = fs::read_dir(&inner)?.collect::<Result<Vec<_>, _>>()?;
-        let folders = entries.iter().filter(|it| it.file_type().unwrap().is_dir());
+        let folders = entries.iter().filter(|entry| entry.file_type().unwrap().is_dir());
         assert_eq!((entries.len(), folders.count()), (151, 1));
         assert_eq!(fs::canonicalize(inner.join("folder/.."))?, fs::canonicalize(&inner)?);
         fs::remove_dir_all(&inner)?;
@@ -95,7 +95,7 @@ on_both_kernels! {
         named.persist_noclobber(&first)?;
         assert_eq!((fs::copy(&first, &second)?, fs::read(&second)?), (4, b"text".to_vec()));
         let refused = tempfile::NamedTempFile::new_in(directory)?.persist_noclobber(&first);
-        assert_eq!(errno(refused.map_err(|it| it.error)), Errno::EEXIST);
+        assert_eq!(errno(refused.map_err(|failure| failure.error)), Errno::EEXIST);
         tempfile::tempfile_in(directory)?.write_all(b"anonymous")?;
         assert_eq!(fs::read_dir(directory)?.count(), 2);
     }

@@ -33,7 +33,7 @@ fn open(directory: &std::path::Path) -> File {
 fn conflict(file: &File, byte: i64) -> Option<(i32, i64, i64)> {
     let mut lock = range(F_WRLCK, byte, 1);
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut lock)).unwrap();
-    Some((lock.l_type.into(), lock.l_start, lock.l_len)).filter(|it| it.0 != F_UNLCK)
+    Some((lock.l_type.into(), lock.l_start, lock.l_len)).filter(|range| range.0 != F_UNLCK)
 }
 
 on_both_kernels! {

@@ -134,8 +134,8 @@ on_both_kernels! {
     fn closed_pipe_hangs_up_its_reader_and_fails_its_writer() {
         let (mut reader, mut writer) = pipe()?;
         assert_eq!(polled(&reader, PollFlags::POLLIN), PollFlags::empty());
-        assert_eq!(errno(reader.try_clone().and_then(|it| {
-            std::fs::File::from(std::os::fd::OwnedFd::from(it)).write(b"x")
+        assert_eq!(errno(reader.try_clone().and_then(|clone| {
+            std::fs::File::from(std::os::fd::OwnedFd::from(clone)).write(b"x")
         })), Errno::EBADF);
         writer.write_all(b"x")?;
         drop(writer);

@@ -56,7 +56,7 @@ async fn command(words: &[&str]) -> Result<Option<String>, TestError> {
     let mut stream = steadfast_tokio::net::TcpStream::connect("server:6379").await?;
     let strings: String = words
         .iter()
-        .map(|it| format!("${}\r\n{it}\r\n", it.len()))
+        .map(|word| format!("${}\r\n{word}\r\n", word.len()))
         .collect();
     stream
         .write_all(format!("*{}\r\n{strings}", words.len()).as_bytes())
