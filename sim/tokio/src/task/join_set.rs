@@ -22,8 +22,8 @@ pub struct JoinSet<T> {
     /// Held while a panic of a task can still be observed through this set.
     interest: Interest,
     owners: BTreeMap<Id, TaskOwner>,
-    /// Whether the program has ever tried to join a task of this set.
-    is_watched: bool,
+    /// The greatest number of tasks that it had when the program tried to join one.
+    joined_len_max: usize,
 }
 
 impl<T> JoinSet<T> {
@@ -34,7 +34,7 @@ impl<T> JoinSet<T> {
             tasks: tokio::task::JoinSet::new(),
             interest: Interest::default(),
             owners: BTreeMap::new(),
-            is_watched: false,
+            joined_len_max: 0,
         }
     }
 
@@ -144,7 +144,8 @@ impl<T: 'static> JoinSet<T> {
     }
 
     fn adopt(&mut self, handle: AbortHandle, owner: TaskOwner) -> AbortHandle {
-        if self.is_watched {
+        // A program that joins tasks whenever it has too many keeps the set below that size.
+        if self.owners.len() < self.joined_len_max {
             owner.checked();
         }
         self.owners.insert(handle.id(), owner);
@@ -156,7 +157,7 @@ impl<T: 'static> JoinSet<T> {
         &mut self,
         end: Option<Result<(Id, T), JoinError>>,
     ) -> Option<Result<(Id, T), JoinError>> {
-        self.is_watched = true;
+        self.joined_len_max = self.joined_len_max.max(self.owners.len());
         if end.is_none()
             && let Some(owner) = self.owners.values().next_back()
         {

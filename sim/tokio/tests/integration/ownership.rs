@@ -95,6 +95,25 @@ fn unread_error_is_found_however_its_handle_ends() {
     });
     assert_found(joined_once, &["never joined"]);
 
+    let joined_at_start = host(async || {
+        let mut set = JoinSet::from_iter([async { Ok(()) }]);
+        set.join_next().await;
+        for _ in 0..3 {
+            set.spawn(refuse());
+        }
+        set
+    });
+    assert_found(joined_at_start, &["3 tasks", "never joined"]);
+
+    let only_polled = host(async || {
+        let task = tokio::spawn(refuse());
+        while !task.is_finished() {
+            sleep(SECOND / 4).await;
+        }
+        task
+    });
+    assert_found(only_polled, &["never joined"]);
+
     let within_timeout = host(async || drop(tokio::spawn(timeout(2 * SECOND, refuse()))));
     assert_found(within_timeout, &["on server: refused"]);
 
@@ -125,7 +144,18 @@ fn error_that_is_read_late_or_after_another_is_not_reported() {
         sleep(2 * SECOND).await;
         set.join_next().await
     };
+    let two_at_a_time = async || {
+        let mut set = JoinSet::new();
+        for _ in 0..5 {
+            if set.len() == 2 {
+                set.join_next().await;
+            }
+            set.spawn(refuse());
+        }
+        pending::<()>().await;
+    };
     host(first_of_two)
+        .host("pool", two_at_a_time)
         .host("other", at_shutdown)
         .check_tasks()
         .run_programs();

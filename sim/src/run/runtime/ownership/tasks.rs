@@ -59,6 +59,8 @@ pub(super) struct Task {
     pub(super) has_timed_out: bool,
     pub(super) is_sending: bool,
     pub(super) error: Option<String>,
+    /// Whether the program has seen that it has finished with that error.
+    pub(super) was_seen_finished: bool,
     pub(super) waker: Option<Waker>,
     /// Whether its next poll must determine `wait`.
     pub(super) is_inspected: bool,
@@ -167,12 +169,12 @@ impl Tasks {
 
     /// Records that the program has checked, without waiting, whether a task has finished.
     pub(super) fn checked(&mut self, number: u64) {
-        if let Some(Task {
-            host,
-            site: Some(site),
-            ..
-        }) = self.all.get(&number)
-            && let Some(history) = self.sites.get_mut(&(*host, site.clone()))
+        let Some(task) = self.all.get_mut(&number) else {
+            return;
+        };
+        task.was_seen_finished = task.error.is_some();
+        if let Some(site) = task.site.clone()
+            && let Some(history) = self.sites.get_mut(&(task.host, site))
         {
             history.checks += 1;
         }
@@ -253,6 +255,7 @@ pub(super) fn spawned(
         has_timed_out: false,
         is_sending: false,
         error: None,
+        was_seen_finished: false,
         waker: None,
         is_inspected: false,
         wait: None,
