@@ -1,6 +1,7 @@
 //! The evidence that actors give to the simulator. In production, none of it is built.
 
 use std::any::type_name;
+use std::fmt::Display;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,7 +10,7 @@ use tracing::Level;
 use super::address::ActorError;
 use super::context::ActorContext;
 use super::definition::Actor;
-use crate::cluster::{MESSAGE_LEN_MAX, Rejection};
+use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode};
 use crate::process::Context;
 use crate::runtime::audit::{ActorEvidence, EncodedValue, Evidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
@@ -43,14 +44,14 @@ pub(super) fn check_encoding<A, T: Serialize + DeserializeOwned>(runtime: &AnyRu
         let value = EncodedValue {
             type_name: type_name::<T>(),
             bytes,
-            decode: |bytes| postcard::from_bytes::<T>(bytes).map(drop),
+            decode: |bytes| decode::<T>(bytes).map(drop),
         };
         let actor = type_name::<A>();
         runtime.audit(&Evidence::Actor(ActorEvidence::Encoded { actor, value }));
     }
 }
 
-fn unsendable<A>(runtime: &AnyRuntime, cause: &Rejection) {
+fn unsendable<A>(runtime: &AnyRuntime, cause: &dyn Display) {
     runtime.attest(|| {
         Evidence::Actor(ActorEvidence::Unsendable {
             actor: type_name::<A>(),
@@ -62,8 +63,10 @@ fn unsendable<A>(runtime: &AnyRuntime, cause: &Rejection) {
 /// Attests the error of a call or a send, which does not name the actor.
 #[cold]
 pub(super) fn request_failed<A>(runtime: &AnyRuntime, key: &str, error: &ActorError) {
-    if let ActorError::NotDelivered(cause @ Rejection::Unencodable(_)) = error {
-        unsendable::<A>(runtime, cause);
+    if let ActorError::NotDelivered(Rejection::Unencodable(_))
+    | ActorError::Failed(ReceiverError::InvalidResult(_)) = error
+    {
+        unsendable::<A>(runtime, error);
     }
     let step = Step::on(runtime);
     if step.is_wanted() {

@@ -96,7 +96,7 @@ pub enum ActorEvidence {
 pub struct EncodedValue {
     pub(crate) type_name: &'static str,
     pub(crate) bytes: postcard::Result<Vec<u8>>,
-    pub(crate) decode: fn(&[u8]) -> postcard::Result<()>,
+    pub(crate) decode: fn(&[u8]) -> Result<(), Label>,
 }
 
 impl EncodedValue {
@@ -109,7 +109,10 @@ impl EncodedValue {
     /// Returns the reason why another node could not receive the value, if there is one.
     #[must_use]
     pub fn into_error(self) -> Option<String> {
-        let error = self.bytes.and_then(|bytes| (self.decode)(&bytes)).err()?;
+        let error = match &self.bytes {
+            Ok(bytes) => (self.decode)(bytes).err()?.to_string(),
+            Err(error) => error.to_string(),
+        };
         Some(format!("`{}`: {error}", self.type_name))
     }
 }

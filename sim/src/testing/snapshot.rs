@@ -41,7 +41,7 @@ pub(super) fn event_log(
                 failure_text(&planned, replay().ok().as_ref(), &[], &command)
             ));
         }
-        let warnings = warnings(&runs.policy)?;
+        let warnings = [runs.monitor.warnings(), warnings(&runs.policy)?].concat();
         let Some(stable) = stable else {
             return Ok((render(&planned.run.trace, options), warnings));
         };

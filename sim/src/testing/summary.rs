@@ -58,18 +58,23 @@ impl Summary {
         }
     }
 
-    /// Prints the summary to stdout, which the harness captures. If `with_warnings` is set, also
-    /// prints warnings directly to stderr.
+    /// Prints the summary to stdout, which the harness captures. Prints warnings directly to
+    /// stderr, but those about faults and assertions only if `with_coverage` is set.
     #[expect(
         clippy::print_stdout,
         reason = "the output of a test belongs to its harness"
     )]
-    pub(super) fn print(&self, with_warnings: bool) {
+    pub(super) fn print(&self, with_coverage: bool) {
         // A property test would print it once per case.
         if self.is_whole_test && !is_echo() {
             println!("{self}");
         }
-        for warning in self.coverage_warnings().iter().filter(|_| with_warnings) {
+        let warnings = if with_coverage {
+            self.coverage_warnings()
+        } else {
+            self.operation_warnings()
+        };
+        for warning in &warnings {
             warn(warning);
         }
         for warning in &self.run_warnings {
@@ -106,6 +111,17 @@ impl Summary {
                     "{name} passed, but the assertion {assertion:?} held in none of its runs"
                 ));
             }
+        }
+        warnings.extend(self.operation_warnings());
+        warnings
+    }
+
+    /// Returns warnings about the clients' operations that never succeeded.
+    fn operation_warnings(&self) -> Vec<String> {
+        let name = &self.name;
+        let mut warnings = Vec::new();
+        if !self.is_whole_test {
+            return warnings;
         }
         if self.counts.invoked > 0 && self.counts.ok == 0 {
             let error = self.counts.error.as_deref().unwrap_or("none");

@@ -26,12 +26,12 @@ use super::services::{Boot, Services};
 use super::snapshot;
 use super::stored_plan::{self, StoredPlan};
 #[cfg(not(steadfast_minimal))]
-use super::summary::warn_if_not_isolated;
+use super::summary::{warn, warn_if_not_isolated};
 use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
 use crate::check::Checker;
 use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
-use crate::isolation::{Monitor, RealIo, relay_with_digest, test_name};
+use crate::isolation::{Monitor, RealIo, RelayError, relay_with_digest, test_name};
 use crate::plan::Plan;
 use crate::run::runtime::ownership::Policy;
 use crate::run::runtime::{FileSystem, SimRuntime};
@@ -286,8 +286,14 @@ impl Test {
     }
 
     /// Adds clients that perform random operations during the test, and checks their
-    /// history. See [`Clients`].
+    /// history. See [`Clients`]. A second call replaces them, with a warning.
     pub fn clients<S: Send + Sync + 'static>(mut self, clients: Clients<S>) -> Self {
+        if self.clients.is_some() {
+            let name = self.name;
+            warn(&format!(
+                "{name} sets `Clients` twice, so the first never run"
+            ));
+        }
         self.clients = Some(Box::new(|nodes| clients.build(nodes)));
         self
     }
@@ -719,6 +725,7 @@ impl Test {
             }
             Ok(Ok(TestResult::Failed(text))) => panic!("\n{text}\n"),
             Ok(Err(error)) => panic!("a seed could not be run: {error}"),
+            Err(error @ RelayError::OtherCase { .. }) => panic!("{error}"),
             Err(error) => panic!("the seeds could not be run: {error}"),
         }
     }

@@ -12,6 +12,7 @@
 //! generates random cases, as proptest does, reaches a different call in another process.
 //! Its closures run in the calling process instead, which is the only option.
 
+use std::any::type_name;
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::io::{self, PipeReader};
@@ -25,6 +26,7 @@ use std::{env, thread};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use steadfast::collections::SortedSet;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
 use super::isolate::{
@@ -34,7 +36,7 @@ use super::output::Output;
 use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 use crate::run::panic::payload_text;
 
-/// The environment variable that marks an inner process.
+/// The environment variable that marks an inner process, and names its test.
 const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 
 /// The first byte of the message in which an inner process identifies its next call. No
@@ -124,6 +126,12 @@ pub enum RelayError {
         /// Its output.
         output: String,
     },
+    /// The inner process reached another case of the test first, and failed in it.
+    #[error("another case of the test ran first, and failed:\n{output}")]
+    OtherCase {
+        /// The output of the inner process.
+        output: String,
+    },
     /// The result could not be sent or decoded. Retrying cannot succeed.
     #[error(transparent)]
     Answer(#[from] IsolationError),
@@ -161,6 +169,8 @@ where
     if is_single_threaded() {
         return Ok(work(Separation::Process));
     }
+    // Calls with equal inputs may do different work, and have results of different types.
+    let input_digest = input_digest ^ xxh3_128(type_name::<F>().as_bytes());
     let frame = if is_inner() {
         let mut frame = query_outer(input_digest)?;
         if frame.is_empty() {
@@ -205,12 +215,13 @@ fn varies() -> bool {
     })
 }
 
+/// Returns `true` on the thread that runs the test of an inner process.
 #[expect(
     clippy::disallowed_methods,
     reason = "an inner process is configured only through its environment"
 )]
 fn is_inner() -> bool {
-    env::var(INNER_CALL).is_ok()
+    env::var(INNER_CALL).is_ok_and(|test| test_name() == Some(test))
 }
 
 /// Returns the name of the test that the calling thread runs.
@@ -333,7 +344,7 @@ impl Inner {
             .args([test, "--exact", "--include-ignored"])
             .args(["--test-threads=1", "--nocapture"])
             .envs(ENVIRONMENT.get().iter().copied())
-            .env(INNER_CALL, "1")
+            .env(INNER_CALL, test)
             .stdin(OwnedFd::from(inner_socket))
             .stdout(output.try_clone()?)
             .stderr(output)
@@ -384,7 +395,11 @@ impl Inner {
         }
         self.output.drain(&mut self.printed, EXIT_MAX)?;
         let output = self.output.take_text();
-        Err(RelayError::Ended { status, output })
+        if self.ahead.is_empty() {
+            Err(RelayError::Ended { status, output })
+        } else {
+            Err(RelayError::OtherCase { output })
+        }
     }
 
     /// Waits for the next message, while reading the output so that its pipe does not fill up. Returns

@@ -82,6 +82,7 @@ enum Request {
     Refuse,
     Panic,
     Attach(serde_json::Value),
+    Note(#[serde(skip_deserializing)] u64),
     SpawnHelper,
 }
 
@@ -102,7 +103,7 @@ impl Actor for Till {
         context: &mut ActorContext<Self>,
     ) -> ActorResult<Self::Reply> {
         match request {
-            Request::Add | Request::Attach(_) => self.total += 1,
+            Request::Add | Request::Attach(_) | Request::Note(_) => self.total += 1,
             Request::Refuse => return Ok(Err("the drawer is stuck".to_owned())),
             Request::Panic => panic!("the till is broken"),
             Request::SpawnHelper => {
@@ -172,11 +173,15 @@ fn actor_that_keeps_panicking_fails() {
 
 #[test]
 fn message_that_no_other_node_can_decode_fails() {
-    let test = quick().nodes(2).duration(2 * SECOND).faults(|_| Vec::new());
-    assert_fails(
-        || test.run_actor::<Till>(|number| Request::Attach(number.into())),
-        &["no other node can decode"],
-    );
+    let requests: [fn(u64) -> Request; 2] =
+        [|number| Request::Attach(number.into()), Request::Note];
+    for request in requests {
+        let test = quick().nodes(2).duration(2 * SECOND).faults(|_| Vec::new());
+        assert_fails(
+            || test.run_actor::<Till>(request),
+            &["no other node can decode"],
+        );
+    }
 }
 
 #[test]
@@ -225,8 +230,7 @@ fn operation_that_fails_without_a_fault_or_always_gets_a_warning() {
     let text = output_of("failed_operations_do_not_fail_a_test");
     let count = |part| text.matches(part).count();
     assert_eq!(count("the operation `read` failed"), 2, "{text}");
-    // A single run without scheduled faults has no warnings about coverage.
-    assert_eq!(count("calls of its operation `read` failed"), 2, "{text}");
+    assert_eq!(count("calls of its operation `read` failed"), 3, "{text}");
     assert_eq!(count("1 run passed"), 3, "{text}");
 }
 
@@ -280,6 +284,7 @@ fn test_on_another_thread_passes() {
     std::thread::spawn(|| crate::test("elsewhere").seeds(0..1).run_programs())
         .join()
         .unwrap();
+    quick().run_programs();
 }
 
 #[test]

@@ -117,7 +117,7 @@ pub(crate) fn check_encodings(shared: &Shared) {
         if let Some(error) = value.into_error() {
             let detail = format!(
                 "{error}; messages do not support `#[serde(tag)]`, `untagged`, `flatten`, \
-                 `skip_serializing_if` or `serde_json::Value`"
+                 `skip_serializing_if`, `skip_deserializing` or `serde_json::Value`"
             );
             let mut state = shared.lock();
             let source = source(&state, node, None);
