@@ -184,6 +184,7 @@ const SIM_LAYERS: &[&str] = &[
     "run/history_recorder",
     "run/isolation",
     "run/driver",
+    "run/phases",
     "run/host_support",
     "run/script",
     "run/watchdog",

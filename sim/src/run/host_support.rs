@@ -24,6 +24,10 @@ use crate::trace::annotation::ProgramEvent;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use crate::isolation::replace_getaddrinfo;
 
+pub use super::phases::{
+    fail, has_effective_fault, heal_faults, host_outage, node, running_incarnation, sometimes,
+    start_faults, world,
+};
 pub use super::runtime::{asked_to_end, violate};
 pub use crate::isolation::{call_site, warn_once};
 

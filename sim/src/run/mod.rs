@@ -11,7 +11,7 @@
 //! | `runtime` | simulated nodes with their tasks, clocks, network, sockets and disks |
 //! | `world`, `scenario`, `history_recorder` | the API that workloads are written against |
 //! | `isolation` | running a closure in its own process; detection of real I/O |
-//! | `host_support` | the entry points of `steadfast-host` |
+//! | `phases`, `host_support` | the entry points of `steadfast-host` |
 //! | `driver` | [`run_plan`], and the phases of a run |
 //! | `watchdog` | a run in its own process, with a wall-clock timeout |
 //! | `etcd` | a simulated etcd cluster |
@@ -28,6 +28,7 @@ mod injector;
 pub mod isolation;
 mod os;
 mod panic;
+mod phases;
 #[cfg(not(steadfast_minimal))]
 pub mod real;
 pub(crate) mod runtime;

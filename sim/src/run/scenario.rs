@@ -66,6 +66,18 @@ pub trait Scenario: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the workload starts and heals the faults, as that of `steadfast-host` does.
+    #[doc(hidden)]
+    fn controls_faults(&self) -> bool {
+        false
+    }
+
+    /// Removes and returns the possible causes of a failure that the runs so far have met.
+    #[doc(hidden)]
+    fn take_hints(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns whether the run continues after a task panic that no other task can observe.
     fn ignores_lost_panics(&self) -> bool {
         false
@@ -154,6 +166,8 @@ pub(crate) struct ClosureScenario {
     drive: WorldFn,
     drive_must_end: bool,
     ends_with_drive: bool,
+    controls_faults: bool,
+    take_hints: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     ignores_lost_panics: bool,
     start_date: Option<Duration>,
     nodes_min: u32,
@@ -177,6 +191,8 @@ impl ScenarioBuilder {
             drive: Box::new(|_| Box::pin(ready(Ok(())))),
             drive_must_end: false,
             ends_with_drive: false,
+            controls_faults: false,
+            take_hints: Box::new(Vec::new),
             ignores_lost_panics: false,
             start_date: None,
             nodes_min: 1,
@@ -226,6 +242,16 @@ impl ScenarioBuilder {
     /// See [`Scenario::ends_with_drive`].
     pub const fn ends_with_drive(mut self, ends: bool) -> Self {
         self.0.ends_with_drive = ends;
+        self
+    }
+
+    pub(crate) const fn controls_faults(mut self, controls: bool) -> Self {
+        self.0.controls_faults = controls;
+        self
+    }
+
+    pub(crate) fn hints(mut self, take: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Self {
+        self.0.take_hints = Box::new(take);
         self
     }
 
@@ -347,6 +373,14 @@ impl Scenario for ClosureScenario {
 
     fn ends_with_drive(&self) -> bool {
         self.ends_with_drive
+    }
+
+    fn controls_faults(&self) -> bool {
+        self.controls_faults
+    }
+
+    fn take_hints(&self) -> Vec<String> {
+        (self.take_hints)()
     }
 
     fn ignores_lost_panics(&self) -> bool {

@@ -67,8 +67,6 @@ impl Program {
 pub(super) struct Programs {
     hosts: Vec<Program>,
     clients: Vec<Program>,
-    /// Whether any of them is an operating-system process.
-    pub(super) has_processes: bool,
 }
 
 impl Programs {
@@ -294,7 +292,14 @@ impl Test {
     /// Declares that a program is an operating-system process. For `steadfast-host`.
     #[doc(hidden)]
     pub const fn __with_processes(mut self) -> Self {
-        self.programs.has_processes = true;
+        self.services.has_processes = true;
+        self
+    }
+
+    /// Leaves it to a client to start and heal the faults. For `steadfast-host`.
+    #[doc(hidden)]
+    pub const fn __with_controlled_faults(mut self) -> Self {
+        self.services.controls_faults = true;
         self
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::runtime::{Identity as _, NodeId};
 
-use crate::fault::Fault;
+use crate::fault::{Fault, Start};
 use crate::plan::Plan;
 use crate::run::runtime::{Recovered, RestartPolicy, Service, SimRuntime};
 
@@ -34,6 +34,10 @@ pub(super) struct Services {
     pub(super) may_fail: Vec<&'static str>,
     /// Whether the run's trace is a snapshot, which must not include the recovery check.
     pub(super) is_snapshot: bool,
+    /// Whether any program is an operating-system process.
+    pub(super) has_processes: bool,
+    /// Whether the workload starts and heals the faults.
+    pub(super) controls_faults: bool,
 }
 
 impl Services {
@@ -83,11 +87,17 @@ impl Services {
             (_, Boot::System) if wipes => (host.unwrap_or("the system"), Recovered::Running),
             (_, Boot::System) => (host.unwrap_or("the system"), Recovered::BootedAndRunning),
         };
+        // A test may rely on a planned crash to start a failed host again.
+        let may_restart = plan.episodes.iter().any(|episode| {
+            let is_timed = matches!(episode.start, Start::At(_));
+            episode.fault.ends_program() && (!is_timed || episode.target.covers_node(node))
+        });
         let names = [host.map(str::to_owned), Some(node.to_string())];
         let mut names = names.iter().flatten();
         Some(Service {
             name: name.into(),
             may_fail: names.any(|name| self.may_fail.contains(&name.as_str())),
+            fails_early: self.controls_faults || self.has_processes && !may_restart,
             restart: self.restart.or(host.is_none().then_some(SYSTEM_RESTARTS)),
             recovered: if self.is_snapshot {
                 Recovered::Immediately

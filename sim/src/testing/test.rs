@@ -742,7 +742,7 @@ impl Test {
             shrink: self.shrink,
             tally: self.tally.clone(),
             id,
-            has_processes: self.programs.has_processes,
+            has_processes: self.services.has_processes,
             scheduled: self
                 .scheduled
                 .iter()
@@ -831,6 +831,18 @@ impl Test {
         )
     }
 
+    /// Returns the scenario that [`run_programs`](Self::run_programs) runs. For `steadfast-cli`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __into_scenario(self) -> Arc<dyn Scenario> {
+        let mut test = self.driven(|_world| async { Ok(()) });
+        let monitor = Monitor::new(test.real_io);
+        let policy = Arc::new(std::mem::take(&mut test.policy));
+        let shared = monitor.clone();
+        test.scenario = test.scenario.hints(move || shared.hints.take());
+        test.into_scenario(monitor, policy)
+    }
+
     fn into_scenario(self, monitor: Arc<Monitor>, policy: Arc<Policy>) -> Arc<dyn Scenario> {
         let nodes = self.node_count();
         let duration = self.duration;
@@ -862,8 +874,9 @@ impl Test {
                 change(plan);
             }
         };
-        let install = self.services.installer(host_names, nodes);
         let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
+        let scenario = scenario.controls_faults(self.services.controls_faults);
+        let install = self.services.installer(host_names, nodes);
         let file_system = self.file_system;
         let prepare = move |runtime: &SimRuntime| {
             monitor.install();

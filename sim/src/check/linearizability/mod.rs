@@ -5,7 +5,7 @@
 //! The sequential specification is a [`Model`]: [`Register`], [`Counter`], [`Kv`],
 //! [`Lock`], or your own. [`check`] returns a [`Verdict`], which may be "unknown"; that
 //! never means that the history is correct. [`Linearizable`] applies the check to the
-//! history of a run.
+//! history of a run. [`FinalRead`] is a weaker check for sets, which finds lost and repeated writes.
 //!
 //! # Algorithm
 //!
@@ -50,7 +50,9 @@ mod initial_state;
 mod linearizable;
 mod model;
 mod models;
+mod recorded;
 mod search;
+mod set;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -65,6 +67,7 @@ pub use models::{
     Counter, CounterAnswer, CounterCall, ExactKv, Kv, KvAnswer, KvCall, KvState, Lock, LockAnswer,
     LockCall, LockState, Register, RegisterAnswer, RegisterCall,
 };
+pub use set::FinalRead;
 pub use verdict::{CheckResult, UnknownReason, Verdict};
 pub use witness::{Fact, Placement, Witness};
 

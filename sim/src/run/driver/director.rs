@@ -33,6 +33,9 @@ const BOOT_MAX: Duration = Duration::from_secs(1);
 /// time. The workload started later than the run and may have a request in flight.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
+/// The maximum simulated time of a workload that controls the faults, and so bounds its own steps.
+const CONTROLLED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+
 /// The simulated time in which woken tasks determine what they are waiting for.
 const INSPECTION_TIME: Duration = Duration::from_millis(10);
 
@@ -196,7 +199,9 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let ids = {
             let mut state = self.shared.lock();
-            arm_episodes(&mut state, now);
+            if !self.scenario.controls_faults() {
+                arm_episodes(&mut state, now, 0);
+            }
             state.ids()
         };
         ids.for_each(|node| self.start(node));
@@ -208,7 +213,11 @@ impl<'a> Director<'a> {
     async fn safety(&self) -> Result<(), Aborted> {
         self.begin(Phase::Safety);
         let workload = self.start_workload(|world| self.scenario.drive(world))?;
-        let limit = self.shared.plan.limits.safety;
+        let limit = if self.scenario.controls_faults() {
+            CONTROLLED_MAX
+        } else {
+            self.shared.plan.limits.safety
+        };
         let ends_with_drive = self.scenario.ends_with_drive();
         let is_done = |state: &mut State| match &state.workload {
             Some(result) => result.is_err() || ends_with_drive,

@@ -92,7 +92,7 @@ pub(crate) fn busy_tasks(
 
 const BUSY: &str = "a task runs without yielding";
 const COMPUTING: &str = "a thread of a process host runs without a system call. To locate it, \
-                         lower `Process::spin_limit` or raise the watchdog";
+                         lower `spin_limit` or raise the watchdog";
 const BLOCKED: &str = "a task blocks the simulation's only thread. `spawn_blocking` closures run \
                        on that thread too, so they must not wait for a channel, a lock or another \
                        task: use an async task instead";

@@ -267,6 +267,11 @@ impl Injector {
         self.finish_all(now, (0..self.episodes.len() as u32).collect())
     }
 
+    /// Returns whether any episode has started.
+    pub(crate) fn has_fired(&self) -> bool {
+        self.episodes.iter().any(|state| state.fired.is_some())
+    }
+
     /// Returns the healed nodes in ascending order. Empty before the healing.
     pub(crate) fn core(&self) -> Vec<NodeId> {
         self.healed.iter().copied().collect()

@@ -15,7 +15,7 @@ use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 
 use super::event_queue::{Entry, QueuedEvent};
-use super::faults::{NodeCommand, begin_episode, crash, end_episode, restart_if_due};
+use super::faults::{NodeCommand, begin_episode, crash, end_episode, heal_all, restart_if_due};
 use super::node::terminate_program;
 use super::shared::Shared;
 use super::sockets::Kernel;
@@ -38,6 +38,7 @@ pub(crate) fn dispatch_due(
             QueuedEvent::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
             QueuedEvent::EpisodeStart(episode) => begin_episode(state, now, episode, commands),
             QueuedEvent::EpisodeEnd(episode) => end_episode(state, now, episode, commands),
+            QueuedEvent::HealAll => heal_all(state, now, commands),
             QueuedEvent::PollPhases => {
                 state.must_poll_phases = true;
                 for node in state.ids() {
@@ -73,6 +74,7 @@ fn dispatch_in_alarm(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
             QueuedEvent::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
             QueuedEvent::EpisodeStart(_)
             | QueuedEvent::EpisodeEnd(_)
+            | QueuedEvent::HealAll
             | QueuedEvent::PollPhases
             | QueuedEvent::ProgramExit(_) => {}
         }

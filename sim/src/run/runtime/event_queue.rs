@@ -31,6 +31,8 @@ pub(crate) enum QueuedEvent {
     EpisodeStart(u32),
     /// The episode with this index ends.
     EpisodeEnd(u32),
+    /// The workload ends all faults.
+    HealAll,
     /// The director must poll the phases of the run.
     PollPhases,
     /// The program of this node has exited.

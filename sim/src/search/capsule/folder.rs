@@ -81,7 +81,11 @@ impl CapsuleFolder {
         end: &str,
     ) -> Result<PathBuf, CapsuleWriteError> {
         let text = capsule.to_text_with(origin);
-        let stem = format!("{}-{}{end}", capsule.plan.scenario, capsule.plan.seed);
+        // The scenario of a test file is named by its path.
+        let scenario = &*capsule.plan.scenario;
+        let file = scenario.rsplit('/').next().unwrap_or(scenario);
+        let name = file.strip_suffix(".toml").unwrap_or(file);
+        let stem = format!("{name}-{}{end}", capsule.plan.seed);
         let first = self.path.join(format!("{stem}.json"));
         for number in 1..=Capsule::SAME_NAME_MAX {
             let path = match number {

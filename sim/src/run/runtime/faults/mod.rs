@@ -47,12 +47,12 @@ pub(crate) enum NodeCommand {
     Resume(NodeId),
 }
 
-/// Arms all episodes.
-pub(crate) fn arm_episodes(state: &mut State, now: u64) {
+/// Arms all episodes. Their start times count from `origin`.
+pub(crate) fn arm_episodes(state: &mut State, now: u64, origin: u64) {
     for (episode, start) in state.injector.arm() {
         record_fault(state, now, FaultEvent::Armed { episode });
         if let Some(start) = start {
-            let due = nanoseconds(start);
+            let due = origin.saturating_add(nanoseconds(start));
             state
                 .event_queue
                 .push(now, due, QueuedEvent::EpisodeStart(episode));

@@ -97,7 +97,10 @@ pub(crate) fn run_program(
         let mut state = instance.shared.lock();
         match ended {
             Ok(result) => {
-                let is_fatal = instance.shared.plan.episodes.is_empty();
+                let service = state.node(instance.node).program.service.as_ref();
+                let fails_early = service.is_some_and(|service| service.fails_early);
+                let is_fatal = instance.shared.plan.episodes.is_empty()
+                    || fails_early && !state.injector.has_fired();
                 program_ended(&mut state, now, instance.node, &name, result, is_fatal);
             }
             Err(caught) => state.end(caught.into()),

@@ -49,6 +49,8 @@ pub(crate) struct Service {
     pub(crate) name: Label,
     /// Whether the test allows the program to stay down with an error.
     pub(crate) may_fail: bool,
+    /// Whether an error before the first fault fails the run at once.
+    pub(crate) fails_early: bool,
     pub(crate) restart: Option<RestartPolicy>,
     pub(crate) recovered: Recovered,
 }

@@ -1,0 +1,64 @@
+//! Collects the history that a run records under one name.
+
+use crate::check::framework::{Findings, note_text};
+use crate::history::{History, HistoryOf, Moment, Vocabulary, add_event, event_of_note};
+use crate::trace::Record;
+
+/// Maximum number of operations in a run.
+const OPERATIONS_MAX: usize = 100_000;
+
+/// The history of a run so far.
+pub(super) struct Recorded<V: Vocabulary> {
+    pub(super) name: &'static str,
+    history: HistoryOf<V>,
+    is_unreadable: bool,
+}
+
+impl<V: Vocabulary> Recorded<V> {
+    pub(super) const fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            history: History::new(OPERATIONS_MAX),
+            is_unreadable: false,
+        }
+    }
+
+    /// Adds the event in a record, if it has one, or reports that it is invalid.
+    pub(super) fn observe(&mut self, vocabulary: &V, record: &Record, findings: &mut Findings) {
+        if let Some(text) = note_text(record)
+            && !self.is_unreadable
+            && let Err(reason) = self.add_note(vocabulary, record, text)
+        {
+            self.is_unreadable = true;
+            findings.violated("readable", format!("{text}: {reason}"));
+        }
+    }
+
+    /// Returns the history, unless it is invalid or empty, which is a violation.
+    pub(super) fn finish(&self, findings: &mut Findings) -> Option<&HistoryOf<V>> {
+        if self.is_unreadable {
+            return None;
+        }
+        if self.history.operations().is_empty() {
+            let name = self.name;
+            findings.violated("recorded", format!("history {name} has no operations"));
+            return None;
+        }
+        Some(&self.history)
+    }
+
+    fn add_note(&mut self, vocabulary: &V, record: &Record, note: &str) -> Result<(), String> {
+        let Some(entry) = event_of_note(note, self.name) else {
+            return Ok(());
+        };
+        let entry = entry?;
+        let moment = Moment {
+            position: record.index,
+            time: Some(record.time),
+        };
+        if entry.is_invocation() {
+            self.history.abandon(&entry.process);
+        }
+        add_event(&entry, moment, vocabulary, &mut self.history).map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,69 @@
+//! The entry points through which a workload of `steadfast-host` controls the phases of its run.
+
+use steadfast::runtime::{NodeId, Observer as _};
+
+use super::runtime::{QueuedEvent, SimRuntime, arm_episodes, describe_outage, failed};
+use super::world::World;
+
+/// Returns the world of a node.
+#[must_use]
+pub fn world(runtime: &SimRuntime) -> World {
+    World::new(runtime.0.shared.clone())
+}
+
+/// Returns the ID of a node.
+#[must_use]
+pub fn node(runtime: &SimRuntime) -> NodeId {
+    runtime.0.node
+}
+
+/// Arms the episodes of the plan. Their start times count from now.
+pub fn start_faults(runtime: &SimRuntime) {
+    let now = runtime.0.shared.now();
+    let mut state = runtime.0.shared.lock();
+    arm_episodes(&mut state, now, now);
+    state.event_queue.wake_pump();
+}
+
+/// Ends all faults and starts the crashed nodes, as soon as the caller yields.
+pub fn heal_faults(runtime: &SimRuntime) {
+    let now = runtime.0.shared.now();
+    let mut state = runtime.0.shared.lock();
+    state.event_queue.push(now, now, QueuedEvent::HealAll);
+    state.event_queue.wake_pump();
+}
+
+/// Returns whether any fault has had an effect so far.
+#[must_use]
+pub fn has_effective_fault(runtime: &SimRuntime) -> bool {
+    let reports = runtime.0.shared.lock().injector.reports();
+    reports.iter().any(|report| report.effective)
+}
+
+/// Returns the incarnation of a node, unless it is down or stopping.
+#[must_use]
+pub fn running_incarnation(runtime: &SimRuntime, node: NodeId) -> Option<u32> {
+    let state = runtime.0.shared.lock();
+    let node = state.find(node)?;
+    (node.instance.is_some() && !node.program.is_stopping).then_some(node.incarnation)
+}
+
+/// Describes the first host that has exited with an error and has no restarts left.
+#[must_use]
+pub fn host_outage(runtime: &SimRuntime) -> Option<String> {
+    let state = runtime.0.shared.lock();
+    failed(&state).map(|node| describe_outage(&state, node))
+}
+
+/// Evaluates a reachability assertion.
+pub fn sometimes(runtime: &SimRuntime, name: &'static str, condition: bool) {
+    runtime.sometimes(name, condition);
+}
+
+/// Ends the run with a violation.
+pub fn fail(runtime: &SimRuntime, checker: &str, invariant: &str, detail: String) {
+    let now = runtime.0.shared.now();
+    let mut state = runtime.0.shared.lock();
+    state.journal.violate(now, checker, invariant, detail);
+    state.wake_director();
+}
