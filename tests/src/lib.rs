@@ -67,3 +67,7 @@ struct Checkers;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/process-hosts.md")]
 struct ProcessHosts;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/test-files.md")]
+struct TestFiles;

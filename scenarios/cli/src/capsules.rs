@@ -10,6 +10,7 @@ use steadfast_sim::{Build, CapsuleWriteError};
 
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
+use crate::test_file::is_test_file;
 
 /// Returns the build identity of this executable.
 pub(crate) fn current_build() -> Result<Build, CommandError> {
@@ -31,6 +32,10 @@ pub(crate) fn write_test(
     capsule: &Path,
     builtins: &Builtins,
 ) -> Option<PathBuf> {
+    // The capsule of a test file is its own regression test, under `replay`.
+    if is_test_file(&planned.plan.scenario) {
+        return None;
+    }
     let path = capsule.with_extension("rs");
     let name = capsule.file_name()?.to_string_lossy();
     let scenarios = (builtins.iterator_source)(&planned.plan.scenario);

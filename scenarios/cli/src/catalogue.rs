@@ -6,6 +6,7 @@ use steadfast_sim::Scenario;
 
 use crate::error::CommandError;
 use crate::specimen::{CaughtBy, Specimen};
+use crate::test_file::{self, is_test_file};
 
 /// Minimum similarity for a name to be suggested.
 const SIMILARITY_MIN: f64 = 0.75;
@@ -111,16 +112,23 @@ impl Catalogue {
         for name in names {
             let entry = self.find(name, command)?;
             if selected.iter().all(|scenario| scenario.name() != name) {
-                selected.push(entry.scenario.clone());
+                selected.push(entry.scenario);
             }
         }
         Ok(selected)
     }
 
-    /// Looks up an entry by name. `input` describes the source of the name in the error.
-    pub(crate) fn find(&self, name: &str, input: &str) -> Result<&Entry, CommandError> {
+    /// Looks up an entry by name, or loads a test file. `input` describes the source of the name in
+    /// the error.
+    pub(crate) fn find(&self, name: &str, input: &str) -> Result<Entry, CommandError> {
         let named = self.iter().find(|entry| entry.scenario.name() == name);
-        named.ok_or_else(|| {
+        if named.is_none() && is_test_file(name) {
+            return Ok(Entry {
+                scenario: test_file::load(name)?,
+                caught_by: None,
+            });
+        }
+        named.cloned().ok_or_else(|| {
             let names = self.iter().map(|entry| entry.scenario.name());
             let hint = match suggestions(name, names).as_slice() {
                 [] => "run `list` to see all scenarios".to_owned(),
@@ -132,7 +140,7 @@ impl Catalogue {
 }
 
 /// Returns the names most similar to `name`, best match first.
-fn suggestions<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+pub(crate) fn suggestions<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut scored: Vec<_> = names
         .map(|known| (strsim::jaro_winkler(name, known), known))
         .filter(|(score, _)| *score >= SIMILARITY_MIN)

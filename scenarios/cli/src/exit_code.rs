@@ -13,7 +13,7 @@ pub(crate) enum ExitCode {
     Passed,
     /// The command was interrupted, and all completed runs passed.
     Interrupted,
-    /// A history check hit a limit and is inconclusive. This never counts as a pass.
+    /// A history check hit a limit, or a test file exercised nothing. This never counts as a pass.
     Unknown,
     /// A run stalled: the healed quorum did not converge, no task was runnable, or the run
     /// timed out.
@@ -37,7 +37,7 @@ impl ExitCode {
 Exit codes, from least to most severe (the most severe one applies):
   0   everything passed
   130 interrupted; all completed runs passed
-  14  a history check reached its limits and is inconclusive
+  14  inconclusive: a history check reached its limits, or a test exercised nothing
   11  a run stalled
   13  code under test panicked
   10  a check failed, or a specimen was not caught

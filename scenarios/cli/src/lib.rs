@@ -32,6 +32,7 @@ mod shell;
 mod specimen;
 mod sweep;
 mod target;
+mod test_file;
 
 use std::process::ExitCode;
 use std::sync::Arc;

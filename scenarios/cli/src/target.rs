@@ -6,6 +6,7 @@ use std::io::{self, BufReader, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
 use steadfast_sim::{
@@ -15,6 +16,7 @@ use steadfast_sim::{
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
+use crate::test_file::is_test_file;
 
 /// The prefix of every trace file.
 const TRACE_FILE_PREFIX: &[u8] = b"{\"header\":";
@@ -82,7 +84,8 @@ impl Target {
     ) -> Result<Self, CommandError> {
         let path = Path::new(name);
         if let Some(seed) = seed {
-            if path.is_file() && catalogue.iter().all(|entry| entry.scenario.name() != name) {
+            let is_recording = path.is_file() && !is_test_file(name);
+            if is_recording && catalogue.iter().all(|entry| entry.scenario.name() != name) {
                 return Err(CommandError::usage(
                     format!("--seed: {name} is a file, which already determines the run"),
                     "omit --seed",
@@ -91,7 +94,7 @@ impl Target {
             let scenario = catalogue.find(name, "--seed")?.scenario.clone();
             return Ok(Self::Seed { scenario, seed });
         }
-        if !path.exists() {
+        if !path.exists() || is_test_file(name) {
             let entry = catalogue.find(name, "no such file or scenario")?;
             return Err(CommandError::usage(
                 format!(
@@ -123,6 +126,8 @@ impl Target {
             });
         }
         let (capsule, is_same_build) = read_capsule(path, any_build)?;
+        // The programs of a test file are not part of the build, and change with every fix.
+        let is_same_build = is_same_build && !is_test_file(&capsule.plan.scenario);
         Ok(Self::Capsule {
             scenario: find(&capsule.plan, format!("capsule {name}: plan.scenario"))?,
             capsule: Box::new(capsule),
@@ -179,14 +184,39 @@ pub(crate) fn run_once(
         .map_err(|error| CommandError::internal("cannot execute the run", &error))
 }
 
+/// A run with its programs' own events, and the differences from Linux that they have met.
+#[derive(Debug)]
+pub(crate) struct Replay {
+    pub(crate) run: AnnotatedRun,
+    hints: Vec<String>,
+}
+
+impl Replay {
+    /// Returns the text of a report, with `more` lines before its last command.
+    pub(crate) fn report(
+        replay: Option<&Self>,
+        report: FailureReport<'_>,
+        more: &[String],
+    ) -> String {
+        match replay {
+            Some(replay) => replay.run.report(report, &[&replay.hints, more].concat()),
+            None => report.text_with(more),
+        }
+    }
+}
+
 /// Replays a run to collect its programs' own events.
 pub(crate) fn annotate(
     scenario: &dyn Scenario,
     run: &PlannedRun,
     watchdog: Watchdog,
-) -> Result<AnnotatedRun, CommandError> {
-    AnnotatedRun::replay(scenario, run, watchdog)
-        .map_err(|error| CommandError::internal("cannot replay the run", &error))
+) -> Result<Replay, CommandError> {
+    // These are the hints of other runs.
+    scenario.take_hints();
+    let run = AnnotatedRun::replay(scenario, run, watchdog)
+        .map_err(|error| CommandError::internal("cannot replay the run", &error))?;
+    let hints = scenario.take_hints();
+    Ok(Replay { run, hints })
 }
 
 /// Reads a trace file.

@@ -16,4 +16,5 @@ mod run;
 mod selftest;
 mod shrink;
 mod sweeps;
+mod test_files;
 mod trace;

@@ -20,6 +20,9 @@
 //!     .run_programs();
 //! ```
 //!
+//! A [`Workload`] adds readiness conditions, a setup before the faults, a check after them, and
+//! verdicts from what the programs print.
+//!
 //! Process hosts need x86-64 Linux with glibc. Elsewhere this crate compiles, and a test that
 //! adds a process fails. The manual page `docs/process-hosts.md` lists the tested libraries
 //! and the limits.
@@ -32,12 +35,14 @@ mod platform;
 mod platform;
 mod process;
 pub mod servers;
+mod workload;
 
 use std::sync::Arc;
 
 use steadfast_sim::Test;
 
 pub use process::Process;
+pub use workload::{Host, Workload, WorkloadError};
 
 /// Adds operating-system processes to a simulated [`Test`].
 ///
@@ -85,7 +90,9 @@ impl ProcessHosts for Test {
 
 #[track_caller]
 fn complete(name: &str, process: Process) -> Arc<Process> {
-    platform::check();
+    if let Err(reason) = platform::check() {
+        panic!("{reason}");
+    }
     match process.complete(name) {
         Ok(process) => Arc::new(process),
         Err(error) => panic!("cannot add the process {name}: {error}"),

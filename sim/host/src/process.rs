@@ -9,8 +9,9 @@ use std::time::Duration;
 use steadfast_sim::TestError;
 use steadfast_sim::files::FileSystem;
 
-use crate::platform::{Entry, is_system_call};
+use crate::platform::{Entry, is_system_call, prepared_directory};
 use crate::servers::Server;
+use crate::workload::Reader;
 
 /// The default CPU time that a thread may use between two system calls.
 const SPIN_LIMIT: Duration = Duration::from_secs(10);
@@ -42,7 +43,10 @@ pub struct Process {
     pub(crate) files: BTreeMap<PathBuf, Option<Vec<u8>>>,
     /// The real paths to copy, each with its simulated path.
     pub(crate) copies: Vec<(PathBuf, PathBuf)>,
+    /// The simulated directories to prepare, each with the process that creates it.
+    preparations: Vec<(PathBuf, Self)>,
     pub(crate) visible: Vec<PathBuf>,
+    pub(crate) current_dir: PathBuf,
     pub(crate) file_system: Option<FileSystem>,
     pub(crate) cpus: u32,
     pub(crate) has_minimal_proc: bool,
@@ -52,6 +56,8 @@ pub struct Process {
     /// Whether it prefers `SIGINT` as the request to terminate.
     pub(crate) stops_on_interrupt: bool,
     pub(crate) server: Option<Server>,
+    /// The reader of its output, if it is part of a workload.
+    pub(crate) reader: Option<Reader>,
 }
 
 impl Process {
@@ -80,7 +86,9 @@ impl Process {
             environment: BTreeMap::new(),
             files: BTreeMap::from([("/tmp".into(), None)]),
             copies: Vec::new(),
+            preparations: Vec::new(),
             visible: Vec::new(),
+            current_dir: "/".into(),
             file_system: None,
             // A multi-threaded tokio runtime then has two workers.
             cpus: 2,
@@ -89,6 +97,7 @@ impl Process {
             spin_limit: SPIN_LIMIT,
             stops_on_interrupt: false,
             server: None,
+            reader: None,
         }
     }
 
@@ -132,6 +141,23 @@ impl Process {
     /// start, unless `path` exists. The copy is durable.
     pub fn copy(mut self, real: impl Into<PathBuf>, path: impl Into<PathBuf>) -> Self {
         self.copies.push((real.into(), path.into()));
+        self
+    }
+
+    /// Provides the directory `path` like a [copy](Self::copy), with the files that the command
+    /// `preparation` writes there. The command runs in a simulation of its own when the process is
+    /// added to a test. Its result is cached until it, or a real file that it has read, changes.
+    pub fn prepare(mut self, path: impl Into<PathBuf>, preparation: Self) -> Self {
+        let path = path.into();
+        let preparation = preparation.directory(&path);
+        self.preparations.push((path, preparation));
+        self
+    }
+
+    /// Sets the working directory, which must be [provided](Self::directory) or
+    /// [visible](Self::visible). Defaults to `/`.
+    pub fn current_dir(mut self, path: impl AsRef<Path>) -> Self {
+        self.current_dir = Path::new("/").join(path);
         self
     }
 
@@ -190,6 +216,13 @@ impl Process {
         self
     }
 
+    /// Returns whether [`fail_call`](Self::fail_call) accepts this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __is_system_call(name: &str) -> bool {
+        is_system_call(name)
+    }
+
     /// Sets how long a thread may run without making a system call: in real CPU time if it
     /// computes, and in simulated time if it waits in a loop. Defaults to 10 seconds. Exceeding
     /// the limit fails the run.
@@ -209,6 +242,11 @@ impl Process {
             real.metadata()
                 .map_err(|error| format!("cannot read {real:?}: {error}"))?;
             *real = path::absolute(&*real)?;
+        }
+        for (path, preparation) in std::mem::take(&mut self.preparations) {
+            let prepared = prepared_directory(preparation.complete(name)?, &path);
+            let prepared = prepared.map_err(|error| format!("its preparation failed: {error}"))?;
+            self.copies.insert(0, (prepared, path));
         }
         if let Some(server) = self.server.take() {
             server.complete(name, &mut self)?;

@@ -104,6 +104,15 @@ impl Server {
         }
     }
 
+    /// Returns the text that it prints once it accepts requests.
+    pub(crate) const fn ready_text(&self) -> &'static str {
+        match self {
+            Self::Postgres => "database system is ready to accept",
+            Self::Redis => "Ready to accept connections",
+            Self::Etcd(_) => "ready to serve client requests",
+        }
+    }
+
     /// Completes the process of the host `name`.
     pub(crate) fn complete(&self, name: &str, process: &mut Process) -> Result<(), TestError> {
         match (self, &process.source) {
@@ -112,7 +121,7 @@ impl Server {
                 let initdb = Process::command(postgres.with_file_name("initdb"))
                     .args(["-D", DATA, "-U", "postgres", "-A", "trust", "-E", "UTF8"])
                     .args(["--no-locale", "--no-sync", "--wal-segsize", "1"]);
-                let data = prepared_directory(initdb, &postgres, DATA);
+                let data = prepared_directory(initdb, DATA.as_ref());
                 let data = data.map_err(|error| format!("`initdb` failed: {error}"))?;
                 process.copies.insert(0, (data, DATA.into()));
             }

@@ -27,9 +27,8 @@ fn reason() -> String {
     )
 }
 
-#[track_caller]
-pub(crate) fn check() {
-    panic!("{}", reason());
+pub(crate) fn check() -> Result<(), String> {
+    Err(reason())
 }
 
 pub(crate) fn run(_name: &'static str, _process: Arc<Process>) -> Ready<Result<(), String>> {
@@ -40,10 +39,6 @@ pub(crate) const fn is_system_call(_name: &str) -> bool {
     true
 }
 
-pub(crate) fn prepared_directory(
-    _process: Process,
-    _input: &Path,
-    _output: &'static str,
-) -> Result<PathBuf, TestError> {
+pub(crate) fn prepared_directory(_process: Process, _output: &Path) -> Result<PathBuf, TestError> {
     Err(reason().into())
 }

@@ -38,6 +38,9 @@ pub(crate) enum Command {
     /// Run scenarios over a range of seeds (a sweep).
     #[command(after_help = ExitCode::HELP)]
     Run(run::RunArguments),
+    /// Test programs in any language under faults, as described by a TOML file.
+    #[command(after_help = ExitCode::HELP, mut_args = run::test::adapt)]
+    Test(run::RunArguments),
     /// Merge the journals of a sweep that was run in parts.
     #[command(after_help = ExitCode::HELP)]
     Merge(merge::MergeArguments),
@@ -80,6 +83,7 @@ pub(crate) fn execute(command: &Command, catalogue: &Catalogue) -> Result<ExitCo
     let code = match command {
         Command::List(arguments) => list::list(arguments, catalogue, &mut output),
         Command::Run(arguments) => run::run(arguments, catalogue, &mut output),
+        Command::Test(arguments) => run::test::test(arguments, catalogue, &mut output),
         Command::Merge(arguments) => merge::merge(arguments, &catalogue.builtins, &mut output),
         Command::Replay(arguments) => replay::replay(arguments, catalogue, &mut output),
         Command::Shrink(arguments) => shrink::shrink(arguments, catalogue, &mut output),
@@ -121,7 +125,8 @@ mod tests {
         if package.join("Cargo.toml.orig").exists() {
             return;
         }
-        let manual = std::fs::read_to_string(package.join("../../docs/sweeps.md")).unwrap();
+        let read = |page| std::fs::read_to_string(package.join("../../docs").join(page)).unwrap();
+        let manual = read("sweeps.md") + &read("test-files.md");
         let lines = manual
             .lines()
             .map(|line| line.trim_start_matches("- run: "));

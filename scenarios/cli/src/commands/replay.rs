@@ -9,7 +9,7 @@ use steadfast_sim::explain::{CurvePoint, chance_after, curve, steepest, story_be
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{Keep, PlannedRun, compare, compare_with_capsule, run_isolated};
 use steadfast_sim::trace::file;
-use steadfast_sim::{AnnotatedRun, Build, Outcome, Run, RunReport};
+use steadfast_sim::{Build, Outcome, Run, RunReport};
 
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
@@ -17,7 +17,8 @@ use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
 use crate::output::{Output, describe_outcome};
 use crate::shell::{further_commands, program, shell_quote};
-use crate::target::{Target, annotate, recorded_run, run_once};
+use crate::target::{Replay, Target, annotate, recorded_run, run_once};
+use crate::test_file;
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
@@ -90,6 +91,14 @@ pub(super) fn replay(
         && *is_same_build
     {
         difference = compare_with_capsule(capsule, &first);
+    }
+    if let Target::Capsule { capsule, .. } = &target
+        && test_file::is_test_file(scenario.name())
+        && has_digest
+        && !arguments.any_build
+        && compare_with_capsule(capsule, &first).is_some()
+    {
+        output.line("note: the run differs from the capsule's, as it does after a change to the test file or its programs");
     }
     let has_failed =
         has_digest && difference.is_none() && first.run.report.outcome != Outcome::Passed;
@@ -170,7 +179,7 @@ fn quoted_target(arguments: &ReplayArguments) -> String {
 fn write_result(
     arguments: &ReplayArguments,
     first: &mut PlannedRun,
-    annotated: Option<&AnnotatedRun>,
+    annotated: Option<&Replay>,
     difference: Option<Outcome>,
     output: &mut Output,
 ) -> ExitCode {
@@ -204,7 +213,7 @@ fn write_result(
             command: &command,
         };
         let plan = &first.plan;
-        let stem = format!("{}-{}", plan.scenario, plan.seed);
+        let stem = format!("{}-{}", test_file::stem(&plan.scenario), plan.seed);
 
         let mut more = Vec::new();
         // The other commands need a trace.
@@ -212,10 +221,7 @@ fn write_result(
             more.push(format!("shrink: {program} shrink {target}"));
             more.extend(further_commands(&target, &stem));
         }
-        output.line(match annotated {
-            Some(annotated) => annotated.report(report, &more),
-            None => report.text_with(&more),
-        });
+        output.line(Replay::report(annotated, report, &more));
     }
     ExitCode::of(&report.outcome)
 }

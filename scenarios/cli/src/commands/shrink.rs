@@ -17,7 +17,8 @@ use crate::interruption::Interruption;
 use crate::options::{WatchdogArguments, parse_duration};
 use crate::output::Output;
 use crate::shell::capsule_command;
-use crate::target::{Target, run_once};
+use crate::target::{Replay, Target, annotate, run_once};
+use crate::test_file::is_test_file;
 
 #[derive(Debug, Args)]
 pub(crate) struct ShrinkArguments {
@@ -75,7 +76,16 @@ pub(super) fn shrink(
     let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| capsule_error(&error))?;
-    write_result(&shrunk, &capsule, &catalogue.builtins, output);
+    let replay =
+        is_test_file(scenario.name()).then(|| annotate(scenario, &shrunk.planned, watchdog));
+    let replay = replay.transpose()?;
+    write_result(
+        &shrunk,
+        replay.as_ref(),
+        &capsule,
+        &catalogue.builtins,
+        output,
+    );
     Ok(ExitCode::of(outcome))
 }
 
@@ -98,13 +108,20 @@ fn failed_run(
     Ok(first)
 }
 
-fn write_result(shrunk: &Shrunk, capsule: &Path, builtins: &Builtins, output: &mut Output) {
-    output.line(FailureReport {
+fn write_result(
+    shrunk: &Shrunk,
+    replay: Option<&Replay>,
+    capsule: &Path,
+    builtins: &Builtins,
+    output: &mut Output,
+) {
+    let report = FailureReport {
         planned: &shrunk.planned,
         capsule: Some(capsule),
         trace: Some(&format!("{} --numbers", capsule_command("trace", capsule))),
         command: &capsule_command("replay", capsule),
-    });
+    };
+    output.line(Replay::report(replay, report, &[]));
     output.line("");
     let seconds = shrunk.elapsed.as_secs_f64();
     output.line(format!("{shrunk}, in {seconds:.1} s"));

@@ -294,7 +294,7 @@ fn load<'a>(target: &Target, arguments: &'a TraceArguments) -> Result<Selection<
     let planned = run_once(scenario, source, Keep::Trace, watchdog)?;
     let is_whole_page = arguments.format == TraceFormat::Html && arguments.filter().is_none();
     let annotated = is_whole_page
-        .then(|| annotate(scenario, &planned, watchdog))
+        .then(|| annotate(scenario, &planned, watchdog).map(|replay| replay.run))
         .transpose()?;
     Ok(Selection {
         annotated,

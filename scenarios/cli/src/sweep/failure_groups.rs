@@ -1,12 +1,14 @@
 //! Groups failed runs by scenario and outcome. Each group is one distinct failure.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use steadfast_sim::shrink::{PlanSize, Shrunk};
 use steadfast_sim::sweep::PlannedRun;
 
-use crate::shell::{capsule_command, program};
+use crate::shell::{capsule_command, program, shell_quote};
+use crate::target::Replay;
 
 /// Maximum number of distinct failures that are listed.
 const GROUPS_MAX: usize = 100;
@@ -65,6 +67,8 @@ pub(crate) struct FailureGroup {
     pub(crate) smallest: Vec<FailedRun>,
     /// The result of shrinking the smallest run.
     pub(crate) shrunk: Option<ShrunkRun>,
+    /// The replay of the [reported](Self::reported) run, if its report needs one.
+    pub(crate) replay: Option<Arc<Replay>>,
 }
 
 /// The distinct failures of a sweep, in order of discovery.
@@ -93,7 +97,7 @@ impl FailedRun {
             _ => format!(
                 "{} {subcommand} {} --seed {}",
                 program(),
-                self.scenario,
+                shell_quote(&self.scenario),
                 self.seed
             ),
         }
@@ -150,6 +154,7 @@ impl FailureGroups {
             command: failed.command("replay"),
             smallest: Vec::new(),
             shrunk: None,
+            replay: None,
         };
         group.add(failed);
         self.0.push(group);
@@ -183,6 +188,14 @@ impl FailureGroups {
 }
 
 impl FailureGroup {
+    /// Returns the run that the report describes.
+    pub(crate) fn reported(&self) -> Option<&PlannedRun> {
+        match &self.shrunk {
+            Some(shrunk) if shrunk.capsule.is_some() => Some(&shrunk.result.planned),
+            Some(_) | None => self.smallest.first()?.planned.as_deref(),
+        }
+    }
+
     fn is(&self, scenario: &str, outcome: &str) -> bool {
         self.scenario == scenario && self.outcome == outcome
     }

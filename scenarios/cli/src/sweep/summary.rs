@@ -18,6 +18,7 @@ use crate::output::Output;
 use crate::output::rows::Rows;
 use crate::output::table::{Table, abbreviate, pluralize, with_separators};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
+use crate::target::Replay;
 
 /// Maximum number of distinct failures that are shrunk and reported in full.
 pub(crate) const REPORTS_MAX: usize = 8;
@@ -267,6 +268,7 @@ impl Summary {
         let failed = self.total.runs - self.total.passed;
         let (style, verdict) = match failed {
             0 if self.worst() <= ExitCode::Interrupted => (GREEN, "passed".to_owned()),
+            0 if self.worst() == ExitCode::Unknown => (RED, "INCONCLUSIVE".to_owned()),
             0 => (RED, "the sweep itself FAILED".to_owned()),
             _ => (RED, format!("FAILED: {}", pluralize(failed, "run"))),
         };
@@ -391,7 +393,7 @@ fn failure_report(group: &FailureGroup) -> Option<String> {
             &shell_quote(&capsule.to_string_lossy()),
             &stem,
         ));
-        return Some(report.text_with(&more));
+        return Some(Replay::report(group.replay.as_deref(), report, &more));
     }
     let failed = group.smallest.first()?;
     let report = FailureReport {
@@ -400,5 +402,5 @@ fn failure_report(group: &FailureGroup) -> Option<String> {
         trace: Some(&format!("{} --numbers", failed.command("trace"))),
         command: &failed.command("replay"),
     };
-    Some(report.to_string())
+    Some(Replay::report(group.replay.as_deref(), report, &[]))
 }

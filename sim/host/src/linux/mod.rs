@@ -15,8 +15,10 @@ pub(crate) use kernel::run;
 pub(crate) use linked::Entry;
 pub(crate) use prepared::prepared_directory;
 
-/// Panics if the platform has no process hosts.
-pub(crate) const fn check() {}
+/// Returns the reason why the platform has no process hosts, if it has none.
+pub(crate) const fn check() -> Result<(), String> {
+    Ok(())
+}
 
 /// Returns whether Linux has a system call of this name.
 pub(crate) fn is_system_call(name: &str) -> bool {

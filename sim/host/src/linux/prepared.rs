@@ -3,8 +3,11 @@
 //! A real execution would not do: `initdb` refuses to run as root, and its output would differ
 //! between machines.
 
+use std::env;
+use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
 use std::io;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -15,8 +18,9 @@ use steadfast_sim::files::{OpenFlags, SimFiles};
 use steadfast_sim::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Outcome, ScenarioBuilder, SimRuntime, TestError, World, run_plan};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
+use super::kernel::Dependencies;
 use crate::Process;
 use crate::process::Source;
 
@@ -25,42 +29,80 @@ const DURATION_MAX: Duration = Duration::from_secs(600);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The file that lists the real files that a program has read, separated by zero bytes.
+const INPUTS: &str = "inputs";
+
+/// The name of the copied directory until its version is known.
+const OUTPUT: &str = "output";
+
 /// Keeps the tests of one executable from preparing the same directory at the same time.
 static PREPARING: Mutex<()> = Mutex::new(());
 
-/// Returns a real copy of the directory `output` that `process` creates. The copy is kept in
-/// cargo's target directory until the executable of `process`, or the file `input`, changes.
-pub(crate) fn prepared_directory(
-    process: Process,
-    input: &Path,
-    output: &'static str,
-) -> Result<PathBuf, TestError> {
+/// Returns a real copy of the directory `output` that `process` creates. The copy is cached until
+/// the description of `process`, or a real file that it has read, changes.
+pub(crate) fn prepared_directory(process: Process, output: &Path) -> Result<PathBuf, TestError> {
     let Source::Command(executable) = &process.source else {
         return Err("only a command can prepare a directory".into());
     };
-    let mut hash = Xxh3::new();
-    hash.update(&fs::read(executable)?);
-    hash.update(&fs::read(input)?);
-    hash.update(format!("{:?}", process.arguments).as_bytes());
-    let root = build_directory(&std::env::current_exe()?).unwrap_or_else(std::env::temp_dir);
     let name = executable.file_name().unwrap_or_default().display();
-    let directory = root.join(format!("steadfast-prepared/{name}-{:016x}", hash.digest()));
+    let description = xxh3_64(format!("{process:?} {output:?}").as_bytes());
+    let entry = cache()?.join(format!("{name}-{description:016x}"));
     let _guard = PREPARING.lock().unwrap_or_else(PoisonError::into_inner);
-    if directory.exists() {
+    if let Ok(inputs) = fs::read(entry.join(INPUTS))
+        && let directory = version(&entry, &inputs)
+        && directory.exists()
+    {
         return Ok(directory);
     }
-    let unfinished = directory.with_extension(std::process::id().to_string());
-    let simulated = simulate(process, output, unfinished.clone());
-    // Another executable may have finished first.
-    if simulated.is_err() || fs::rename(&unfinished, &directory).is_err() {
-        drop(fs::remove_dir_all(&unfinished));
-    }
-    simulated.map(|()| directory)
+    let unfinished = entry.join(format!("unfinished-{}", std::process::id()));
+    let directory = create(process, output, &entry, &unfinished);
+    drop(fs::remove_dir_all(&unfinished));
+    directory
 }
 
-fn simulate(process: Process, output: &'static str, real: PathBuf) -> Result<(), TestError> {
+/// Returns a directory in cargo's target directory, or in the user's cache for an installed program.
+fn cache() -> io::Result<PathBuf> {
+    let of_user = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let root = build_directory(&env::current_exe()?)
+        .or(of_user.filter(|path| path.is_absolute()))
+        .or_else(|| Some(env::home_dir()?.join(".cache")))
+        .unwrap_or_else(env::temp_dir);
+    Ok(root.join("steadfast-prepared"))
+}
+
+/// Returns the directory in `entry` for the current contents of the files that `inputs` lists.
+fn version(entry: &Path, inputs: &[u8]) -> PathBuf {
+    let mut hash = Xxh3::new();
+    for path in inputs.split(|byte| *byte == 0) {
+        let contents = fs::read(OsStr::from_bytes(path));
+        let contents = contents.map_or(0, |bytes| xxh3_64(&bytes));
+        hash.update(path);
+        hash.update(&contents.to_le_bytes());
+    }
+    entry.join(format!("{:016x}", hash.digest()))
+}
+
+/// Runs the process, and moves its output from `unfinished` to its version of `entry`.
+fn create(
+    process: Process,
+    output: &Path,
+    entry: &Path,
+    unfinished: &Path,
+) -> Result<PathBuf, TestError> {
+    simulate(process, output.to_owned(), unfinished.to_owned())?;
+    let directory = version(entry, &fs::read(unfinished.join(INPUTS))?);
+    let moved = fs::rename(unfinished.join(OUTPUT), &directory);
+    // Another executable may have finished first.
+    if !directory.exists() {
+        moved?;
+    }
+    fs::rename(unfinished.join(INPUTS), entry.join(INPUTS))?;
+    Ok(directory)
+}
+
+fn simulate(process: Process, output: PathBuf, real: PathBuf) -> Result<(), TestError> {
     let process = Arc::new(process);
-    let drive = move |world| drive(world, process.clone(), output, real.clone());
+    let drive = move |world| drive(world, process.clone(), output.clone(), real.clone());
     let scenario = ScenarioBuilder::new("preparation", "creates a directory")
         .plan(|plan| plan.limits.safety = DURATION_MAX)
         .drive(drive)
@@ -77,6 +119,8 @@ fn simulate(process: Process, output: &'static str, real: PathBuf) -> Result<(),
         Err(violation.detail.into())
     } else if matches!(ending, Ending::Returned(Outcome::Passed)) {
         Ok(())
+    } else if matches!(ending, Ending::Returned(Outcome::Stalled { .. })) {
+        Err(format!("it did not exit within {DURATION_MAX:?} of simulated time").into())
     } else {
         Err(format!("{ending:?}").into())
     }
@@ -85,18 +129,20 @@ fn simulate(process: Process, output: &'static str, real: PathBuf) -> Result<(),
 async fn drive(
     world: World,
     process: Arc<Process>,
-    output: &'static str,
+    output: PathBuf,
     real: PathBuf,
 ) -> Result<(), TestError> {
     let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
     let result = Arc::new(OnceLock::new());
     let sender = result.clone();
     let files = runtime.files();
+    let dependencies = runtime.shared_state::<Dependencies>();
     spawn_thread(&runtime, "preparation".to_owned(), async move {
         let exported = match super::run("preparation", process).await {
-            Ok(()) => export(&files, output.into(), real)
+            Ok(()) => export(&files, output, real.join(OUTPUT))
                 .await
-                .map_err(|error| error.to_string()),
+                .and_then(|()| write_inputs(&dependencies, &real.join(INPUTS)))
+                .map_err(|error| format!("cannot copy the result to {real:?}: {error}")),
             failed => failed,
         };
         sender.get_or_init(|| exported);
@@ -107,6 +153,12 @@ async fn drive(
             None => world.sleep(POLL_INTERVAL).await,
         }
     }
+}
+
+fn write_inputs(dependencies: &Dependencies, file: &Path) -> io::Result<()> {
+    let paths = dependencies.paths();
+    let paths = paths.iter().map(|path| path.as_os_str().as_bytes());
+    fs::write(file, paths.collect::<Vec<_>>().join(&0))
 }
 
 /// Copies a simulated directory to a real one that only its owner can access.

@@ -23,6 +23,7 @@ mod real_io;
 mod servers;
 mod spinning;
 mod v6771922a;
+mod workload;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -11,11 +11,13 @@ use steadfast_sim::sweep::{Seeds, Sweep};
 
 use super::config::Config;
 use super::date::Date;
+use super::test;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
 use crate::options::{Format, WatchdogArguments, parse_duration, parse_jobs};
 use crate::sweep::new_sweep;
 use crate::sweep::shard::Shard;
+use crate::test_file::is_test_file;
 
 /// Default directory for capsules.
 const OUT: &str = "capsules";
@@ -172,7 +174,23 @@ impl RunArguments {
 
     /// Returns the timeout for shrinking each distinct failure.
     pub(crate) fn shrink(&self) -> Duration {
-        self.shrink.unwrap_or(SHRINK)
+        let default = if self.has_test_file() {
+            test::SHRINK
+        } else {
+            SHRINK
+        };
+        self.shrink.unwrap_or(default)
+    }
+
+    /// Returns whether a test file is among the scenarios.
+    pub(crate) fn has_test_file(&self) -> bool {
+        self.scenarios.iter().any(|name| is_test_file(name))
+    }
+
+    /// Returns whether the arguments select a simulated sweep over seeds.
+    pub(crate) fn is_plain_sweep(&self) -> bool {
+        let is_guided = self.guided || self.until_stable.is_some();
+        self.world.world() == World::Simulated && !self.specimens && !is_guided
     }
 }
 

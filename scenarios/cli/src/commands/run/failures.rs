@@ -18,6 +18,7 @@ use crate::options::Format;
 use crate::output::{Output, describe_outcome, progress};
 use crate::sweep::failure_groups::{FailedRun, FailureGroup, FailureGroups, ShrunkRun};
 use crate::sweep::summary::REPORTS_MAX;
+use crate::target::annotate;
 
 /// Maximum number of capsules per sweep. The smallest runs of each distinct failure get a
 /// capsule even beyond this limit.
@@ -121,6 +122,22 @@ impl<'a> FailureHandler<'a> {
             bar.inc(1);
         }
         bar.finish_and_clear();
+        Ok(())
+    }
+
+    /// Replays the reported runs of a test file, whose records alone say little about its programs.
+    pub(super) fn annotate(
+        &self,
+        groups: &mut FailureGroups,
+        scenario: &dyn Scenario,
+        interruption: &Interruption,
+    ) -> Result<(), CommandError> {
+        for group in groups.iter_mut().take(REPORTS_MAX) {
+            if let Some(run) = group.reported().filter(|_| !interruption.is_requested()) {
+                let replay = annotate(scenario, run, self.arguments.watchdog.build())?;
+                group.replay = Some(Arc::new(replay));
+            }
+        }
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 //!
 //! It has four modes: [`seeds`], [`guided`], [`specimens`] with its [`comparison`], and
 //! [`real`]. [`arguments`], [`config`] and [`date`] define their options, and [`failures`]
-//! writes capsules and shrinks failed runs.
+//! writes capsules and shrinks failed runs. [`mod@test`] adapts the first mode to test files.
 
 mod arguments;
 mod comparison;
@@ -14,6 +14,7 @@ mod next_steps;
 mod real;
 mod seeds;
 mod specimens;
+pub(super) mod test;
 
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
@@ -30,7 +31,9 @@ pub(super) fn run(
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let arguments = &arguments.with_config()?;
-    if arguments.world.world() == World::Real {
+    if arguments.has_test_file() {
+        test::run(arguments, catalogue, output)
+    } else if arguments.world.world() == World::Real {
         real::run_real(arguments, catalogue, output)
     } else if arguments.specimens {
         specimens::run_specimens(arguments, catalogue, output)

@@ -12,7 +12,7 @@ use steadfast_sim::sweep::{Hunt, Reachability, SeedResult};
 
 use super::arguments::RunArguments;
 use super::failures::FailureHandler;
-use super::next_steps;
+use super::{next_steps, test};
 use crate::capsules::current_build;
 use crate::catalogue::{Catalogue, Entry};
 use crate::error::CommandError;
@@ -46,9 +46,10 @@ pub(super) fn run_seeds(
     let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let builtins = &catalogue.builtins;
+    let test_file = scenarios.first().filter(|_| arguments.has_test_file());
     let runs = RunSet {
         scenarios: scenarios.len(),
-        seeds: arguments.range(SEEDS_DEFAULT)?,
+        seeds: arguments.range(test_file.map_or(SEEDS_DEFAULT, |_| test::SEEDS))?,
         shard: arguments.shard,
     };
     let failures = FailureHandler::open(arguments, builtins)?;
@@ -61,7 +62,7 @@ pub(super) fn run_seeds(
     let reachability = (sweep.results.done == 0).then(Reachability::collect);
     let error = sweep.run(&scenarios, &interruption, output);
     let never_held = reachability.iter().flat_map(Reachability::never_held);
-    let never_held = never_held.collect();
+    let never_held: Vec<String> = never_held.collect();
     let SeedSweep {
         results,
         failures,
@@ -74,25 +75,33 @@ pub(super) fn run_seeds(
             .map_or(Ok(()), |journal| journal.add_shrunk(shrunk))
     });
     failures.report_unwritten();
-    let error = error.or(shrunk.err());
-    if let Some(error) = &error {
-        // Still report the results collected before the error.
-        error.print();
-    }
+    let replayed =
+        test_file.map(|file| failures.annotate(&mut results.groups, &**file, &interruption));
+    let mut error = error.or(shrunk.err()).or(replayed.and_then(Result::err));
     let is_complete = sweep.results.is_complete();
     if !is_complete && arguments.time.is_some() {
         sweep.results.drop_unstarted_seeds();
     }
+    let planned = (!is_complete).then(|| sweep.results.planned().count());
+    let totals = Totals::of(vec![sweep.results]);
+    if test_file.is_some() && error.is_none() && !interruption.is_requested() {
+        error = test::inconclusive(&totals, &never_held);
+    }
+    if let Some(error) = &error {
+        // Still report the results collected before the error.
+        error.print();
+    }
     let options = SummaryOptions {
-        planned: (!is_complete).then(|| sweep.results.planned().count()),
+        planned,
         was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
         never_held,
         verbose: arguments.verbose,
     };
-    let summary = Summary::new(Totals::of(vec![sweep.results]), options);
+    let summary = Summary::new(totals, options);
     write_summary(&summary, arguments.format, junit, builtins, output)?;
-    if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
+    let has_passed = summary.worst() == ExitCode::Passed;
+    if arguments.format == Format::Text && has_passed && test_file.is_none() {
         next_steps::after_sweep(catalogue, arguments.verbose, output);
     }
     Ok(summary.worst())

@@ -23,6 +23,7 @@ use super::signal::SignalReader;
 use super::socket::Socket;
 use super::time::Timer;
 use super::{Kernel, hints, interfaces};
+use crate::workload::Stream;
 
 /// The limit on the descriptors of a process.
 pub(super) const DESCRIPTORS_MAX: i32 = 65_536;
@@ -240,7 +241,11 @@ pub(super) struct Descriptors(BTreeMap<i32, (Rc<Description>, bool)>);
 impl Descriptors {
     /// Creates a table with standard input, output and error.
     pub(super) fn standard(pollers: &Rc<Pollers>) -> Self {
-        let devices = [Device::Null, Device::Output, Device::Errors];
+        let devices = [
+            Device::Null,
+            Device::Output(Stream::Output),
+            Device::Output(Stream::Errors),
+        ];
         let open = |device| {
             (
                 Description::new(Object::Device(device), libc::O_RDWR, pollers),

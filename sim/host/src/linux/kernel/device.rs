@@ -7,6 +7,7 @@ use std::path::Path;
 use steadfast_sim::__host::record_output;
 
 use super::Kernel;
+use crate::workload::{ASSERTIONS, JSON_LINE_MAX, Stream};
 
 /// The length at which a line of output is split, in bytes.
 const LINE_MAX: usize = 1_000;
@@ -23,12 +24,14 @@ pub(super) enum Device {
     Null,
     Zero,
     Random,
-    Output,
-    Errors,
+    Output(Stream),
 }
 
 impl Device {
     pub(super) fn at(path: &Path) -> Option<Self> {
+        if path == ASSERTIONS {
+            return Some(Self::Output(Stream::Assertions));
+        }
         Some(match path.strip_prefix("/dev").ok()?.to_str()? {
             "null" => Self::Null,
             "zero" => Self::Zero,
@@ -37,10 +40,20 @@ impl Device {
         })
     }
 
+    /// Returns a number that distinguishes it from the other devices.
+    pub(super) const fn number(self) -> u64 {
+        match self {
+            Self::Null => 0,
+            Self::Zero => 1,
+            Self::Random => 2,
+            Self::Output(stream) => 3 + stream as u64,
+        }
+    }
+
     pub(super) fn read(self, kernel: &Kernel, len: usize) -> Vec<u8> {
         let len = len.min(READ_MAX);
         match self {
-            Self::Null | Self::Output | Self::Errors => Vec::new(),
+            Self::Null | Self::Output(_) => Vec::new(),
             Self::Zero => vec![0; len],
             Self::Random => {
                 let mut random = kernel.random.borrow_mut();
@@ -53,8 +66,7 @@ impl Device {
     pub(super) fn write(self, kernel: &Kernel, bytes: &[u8]) {
         match self {
             Self::Null | Self::Zero | Self::Random => {}
-            Self::Output => kernel.program.console.write(kernel, false, bytes),
-            Self::Errors => kernel.program.console.write(kernel, true, bytes),
+            Self::Output(stream) => kernel.program.console.write(kernel, stream, bytes),
         }
     }
 }
@@ -62,8 +74,8 @@ impl Device {
 /// The output of a program.
 #[derive(Default)]
 pub(super) struct Console {
-    /// The unfinished lines of standard output and standard error.
-    lines: [RefCell<Vec<u8>>; 2],
+    /// The unfinished line of each stream.
+    lines: [RefCell<Vec<u8>>; 3],
     last_errors: RefCell<VecDeque<String>>,
 }
 
@@ -77,8 +89,9 @@ impl Console {
 
     /// Records the unfinished lines.
     pub(super) fn flush(&self, kernel: &Kernel) {
-        self.write(kernel, false, b"\n");
-        self.write(kernel, true, b"\n");
+        for stream in [Stream::Output, Stream::Errors, Stream::Assertions] {
+            self.write(kernel, stream, b"\n");
+        }
     }
 
     /// Appends the last lines of standard error to the description of an exit.
@@ -89,17 +102,26 @@ impl Console {
             .fold(exit, |text, line| format!("{text}; {line}"))
     }
 
-    fn write(&self, kernel: &Kernel, is_error: bool, bytes: &[u8]) {
-        let mut line = self.lines[usize::from(is_error)].borrow_mut();
+    fn write(&self, kernel: &Kernel, stream: Stream, bytes: &[u8]) {
+        let name = kernel.program.name;
+        let reader = kernel.program.process.reader.as_ref();
+        let may_be_json = reader.is_some() && stream != Stream::Errors;
+        let mut line = self.lines[stream as usize].borrow_mut();
         for byte in bytes {
             line.extend((*byte != b'\n').then_some(byte));
-            if (*byte != b'\n' && line.len() < LINE_MAX) || line.is_empty() {
+            let is_json = may_be_json && line.starts_with(b"{");
+            let len_max = if is_json { JSON_LINE_MAX } else { LINE_MAX };
+            if (*byte != b'\n' && line.len() < len_max) || line.is_empty() {
                 continue;
             }
-            let text = printable(&String::from_utf8_lossy(&line));
+            let raw = String::from_utf8_lossy(&line).into_owned();
             line.clear();
-            record_output(&kernel.runtime, kernel.program.name, &text);
-            if is_error {
+            if reader.is_some_and(|reader| reader.consume(&kernel.runtime, name, stream, &raw)) {
+                continue;
+            }
+            let text = printable(&raw);
+            record_output(&kernel.runtime, name, &text);
+            if stream == Stream::Errors {
                 let mut lines = self.last_errors.borrow_mut();
                 lines.push_back(text);
                 if lines.len() > ERROR_LINES {

@@ -8,10 +8,12 @@ use steadfast_sim::files::SimFile;
 
 use super::call::{Call, Outcome, fail};
 use super::descriptor::{Description, Object};
+use super::device::Device;
 use super::io::Data;
 use super::locks::Holder;
 use super::{metadata, paths};
 use crate::platform::memory::Buffers;
+use crate::workload::Stream;
 
 /// The alignment that `O_DIRECT` needs, in bytes.
 const SECTOR: u64 = 512;
@@ -169,6 +171,10 @@ pub(super) async fn sync_disk(call: Call<'_>, descriptor: Option<i32>) -> Outcom
 
 pub(super) async fn truncate(call: Call<'_>, descriptor: i32, len: i64) -> Outcome {
     let description = call.description(descriptor)?;
+    // The Go SDK of Antithesis discards its assertions unless it can truncate their file.
+    if let Object::Device(Device::Output(Stream::Assertions)) = description.object {
+        return Ok(0);
+    }
     let file = File::of(&description, Errno::EINVAL)?;
     if len < 0 || !description.is_writable() {
         return fail(Errno::EINVAL);

@@ -9,10 +9,12 @@ use std::ffi::OsString;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use nix::errno::Errno;
 use nix::libc;
 use steadfast_sim::__host::{build_directory, depend_on, unmonitored};
+use steadfast_sim::SimRuntime;
 
 use super::call::{Outcome, fail};
 use super::identity::USER;
@@ -156,6 +158,16 @@ pub(super) struct ExecutableFile {
     pub(super) real: PathBuf,
     /// The path that the process sees.
     pub(super) path: PathBuf,
+}
+
+/// The real files that the ended programs of a run have opened.
+#[derive(Default)]
+pub(in crate::platform) struct Dependencies(Mutex<BTreeSet<PathBuf>>);
+
+impl Dependencies {
+    pub(in crate::platform) fn paths(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The image of one program.
@@ -333,10 +345,12 @@ impl Image {
     }
 
     /// Passes those files on for a capsule, except for cargo's output, which changes with every fix.
-    pub(super) fn report_dependencies(&self) {
+    pub(super) fn report_dependencies(&self, runtime: &SimRuntime) {
         let executable = std::env::current_exe().unwrap_or_default();
         let output = unmonitored(|| build_directory(&executable));
         let mut paths = self.dependencies.take();
+        let of_run = runtime.shared_state::<Dependencies>();
+        of_run.paths().extend(paths.iter().cloned());
         paths.retain(|path| {
             output
                 .as_ref()

@@ -140,7 +140,7 @@ impl Metadata {
         // grep prints nothing if its output has the inode of `/dev/null`.
         Self {
             device: DEVICES,
-            ..Self::special(libc::S_IFCHR, 1 + device as u64)
+            ..Self::special(libc::S_IFCHR, 1 + device.number())
         }
     }
 

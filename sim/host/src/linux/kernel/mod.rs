@@ -69,6 +69,7 @@ use self::signal::ProcessSignals;
 use self::thread::Thread;
 use self::time::Timer;
 
+pub(super) use self::image::Dependencies;
 pub(crate) use self::program::run;
 
 /// The way in which a process has ended.
@@ -149,7 +150,7 @@ impl Kernel {
                 .map(|parent| parent.signals.inherited())
                 .unwrap_or_default(),
             alarm: Timer::default(),
-            directory: RefCell::new("/".into()),
+            directory: RefCell::new(program.process.current_dir.clone()),
             umask: Cell::new(0o022),
             shares_memory: Cell::new(false),
             cpu_time: Cell::new(0),

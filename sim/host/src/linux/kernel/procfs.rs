@@ -186,7 +186,7 @@ fn describe(kernel: &Kernel, description: &Description) -> PathBuf {
         Object::Device(Device::Null) => "/dev/null".into(),
         Object::Device(Device::Zero) => "/dev/zero".into(),
         Object::Device(Device::Random) => "/dev/urandom".into(),
-        Object::Device(Device::Output | Device::Errors) => numbered("pipe"),
+        Object::Device(Device::Output(_)) => numbered("pipe"),
         Object::Pipe(pipe) => pipe
             .file()
             .map_or_else(|| numbered("pipe"), |file| file.path.clone()),

@@ -123,7 +123,7 @@ impl Drop for Running {
             kernel.end(Exit::KILLED);
         }
         program.console.flush(&self.0);
-        program.image.report_dependencies();
+        program.image.report_dependencies(&machine.runtime);
         program.hints.report(program);
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn unsupported<T>(call: Call<'_>, request: Request, feature: &str) ->
     let site = locate(call);
     let detail = format!(
         "called `{name}`, and process hosts do not simulate {feature}\n{site}\n\
-         if the program can do without the call, see `Process::fail_call`"
+         if the program can do without the call, make it fail with `fail_call`"
     );
     call.kernel.fail("every system call is supported", &detail);
     Err(Failure::Ended)
@@ -40,7 +40,7 @@ pub(super) fn spinning<T>(call: Call<'_>) -> Outcome<T> {
     let site = locate(call);
     let detail = format!(
         "ran for {limit:?} without a system call\n{site}\na loop is preempted only if it counts \
-         nothing: block or yield in a loop that waits, or raise `Process::spin_limit`"
+         nothing: block or yield in a loop that waits, or raise `spin_limit`"
     );
     call.kernel.fail("no thread spins", &detail);
     Err(Failure::Ended)

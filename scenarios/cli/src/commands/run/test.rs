@@ -1,0 +1,117 @@
+//! `steadfast test`: a sweep of a test file.
+
+use std::io::{self, Write as _};
+use std::time::Duration;
+
+use clap::Arg;
+use steadfast_host::Workload;
+
+use super::arguments::RunArguments;
+use super::seeds::run_seeds;
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::output::Output;
+use crate::sweep::results::Totals;
+use crate::test_file::is_test_file;
+
+/// The defaults for test files, whose runs take seconds.
+pub(super) const SEEDS: u64 = 20;
+pub(super) const SHRINK: Duration = Duration::from_secs(60);
+
+/// The arguments of `run` that apply only to scenarios.
+const UNSUPPORTED: [&str; 8] = [
+    "compare",
+    "guided",
+    "namespace",
+    "nodes",
+    "searches",
+    "specimens",
+    "until_stable",
+    "world",
+];
+
+/// Adapts an argument of `run` to `test`.
+pub(crate) fn adapt(argument: Arg) -> Arg {
+    match argument.get_id().as_str() {
+        "scenarios" => argument
+            .value_name("FILE.toml")
+            .num_args(1)
+            .action(clap::ArgAction::Set)
+            .required(true)
+            .help("The test file, as described in docs/test-files.md"),
+        "seeds" => argument
+            .help("Seeds to run: A..B (excluding B), A..=B, or a single number [default: 0..20]"),
+        "time" => argument.help("Keep running new seeds for this long, such as 10m or 8h"),
+        "shrink" => argument.help(
+            "Time limit for shrinking each distinct failure; 0 disables shrinking [default: 60s]",
+        ),
+        id if UNSUPPORTED.contains(&id) => argument.hide(true),
+        _ => argument,
+    }
+}
+
+pub(crate) fn test(
+    arguments: &RunArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    if let Some(name) = arguments.scenarios.iter().find(|name| !is_test_file(name)) {
+        return Err(CommandError::usage(
+            format!("{name} is not a test file, whose name ends with .toml"),
+            "use `run` for a built-in scenario",
+        ));
+    }
+    run(&arguments.with_config()?, catalogue, output)
+}
+
+/// Sweeps a test file. It is swept alone, so that other runs cannot make it look conclusive.
+pub(super) fn run(
+    arguments: &RunArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    if arguments.scenarios.len() > 1 || !arguments.is_plain_sweep() {
+        return Err(CommandError::usage(
+            "a test file runs alone, as a sweep over seeds",
+            "see `test --help` for its options",
+        ));
+    }
+    run_seeds(arguments, catalogue, output)
+}
+
+/// Returns the reason why a sweep has no verdict although every run passed, if there is one. Warns
+/// about each kind of fault that had no effect.
+pub(super) fn inconclusive(totals: &Totals, never_held: &[String]) -> Option<CommandError> {
+    if totals.groups.len() > 0 {
+        return None;
+    }
+    let faults = &totals.faults;
+    let unused = faults.iter().filter(|(_, figures)| figures.effective == 0);
+    for (kind, _) in unused.clone() {
+        // Ignore write errors: the warning is optional.
+        drop(writeln!(
+            io::stderr(),
+            "warning: no `{kind}` fault had an effect"
+        ));
+    }
+    let (message, hint) = if never_held
+        .iter()
+        .any(|name| name == Workload::__ACKNOWLEDGED)
+    {
+        (
+            "no operation of a client succeeded in any run",
+            "see the clients' errors with `trace FILE.toml --seed N --domain run`",
+        )
+    } else if !faults.is_empty() && unused.count() == faults.len() {
+        (
+            "no fault had an effect in any run",
+            "run more seeds, or choose `kinds` and times at which the hosts are busy",
+        )
+    } else {
+        return None;
+    };
+    let mut error = CommandError::usage(message, hint);
+    error.code = ExitCode::Unknown;
+    Some(error)
+}

@@ -1,0 +1,179 @@
+//! Turns the text of a command into a program and its arguments.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use steadfast_host::Process;
+
+use super::format::Text;
+use super::source::Mistake;
+
+/// The characters that need a shell unless they are quoted.
+const SHELL_SYNTAX: &str = "|&;<>()$`*?[#~\n";
+
+/// The first words that only a shell can run.
+const BUILTINS: [&str; 4] = ["!", ".", "exec", "exit"];
+
+/// The number of bytes of a script in which its first line is expected to end.
+const FIRST_LINE_MAX: u64 = 256;
+
+/// The structure of a command.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Syntax {
+    Words(Vec<String>),
+    Shell,
+    OpenQuote,
+}
+
+/// Splits a command as a shell would, unless it needs more of a shell than quotes.
+pub(super) fn split(command: &str) -> Syntax {
+    let mut words = Vec::new();
+    let mut word: Option<String> = None;
+    let mut quote = None;
+    let mut characters = command.trim().chars().peekable();
+    while let Some(character) = characters.next() {
+        match (quote, character) {
+            (Some(open), _) if character == open => quote = None,
+            (None, '\'' | '"') => {
+                quote = Some(character);
+                word.get_or_insert_default();
+            }
+            (None | Some('"'), '\\') => {
+                let is_escaped = |next: &char| quote.is_none() || "\"\\$`\n".contains(*next);
+                let escaped = characters.next_if(is_escaped).unwrap_or('\\');
+                if escaped != '\n' {
+                    word.get_or_insert_default().push(escaped);
+                }
+            }
+            (Some('"'), '$' | '`') => return Syntax::Shell,
+            (None, _) if SHELL_SYNTAX.contains(character) => return Syntax::Shell,
+            (None, ' ' | '\t') => words.extend(word.take()),
+            _ => word.get_or_insert_default().push(character),
+        }
+    }
+    words.extend(word);
+    let needs_shell = |first: &String| first.contains('=') || BUILTINS.contains(&first.as_str());
+    if quote.is_some() {
+        Syntax::OpenQuote
+    } else if words.first().is_some_and(needs_shell) {
+        Syntax::Shell
+    } else {
+        Syntax::Words(words)
+    }
+}
+
+/// Returns the process of a command. `is_provided` tells whether `files` creates a path.
+pub(super) fn process(
+    command: &Text,
+    directory: &Path,
+    is_provided: impl Fn(&Path) -> bool,
+) -> Result<Process, Mistake> {
+    let shell = || Process::command("/bin/sh").args(["-c"]);
+    let words = match split(command.get_ref()) {
+        Syntax::Words(words) => words,
+        Syntax::Shell => return Ok(shell().args([command.get_ref()])),
+        Syntax::OpenQuote => {
+            return Err(Mistake::at(
+                command,
+                "the command has an open quote",
+                "close it",
+            ));
+        }
+    };
+    let Some((program, arguments)) = words.split_first() else {
+        return Err(Mistake::at(
+            command,
+            "the command is empty",
+            "name a program",
+        ));
+    };
+    if is_provided(&directory.join(program)) {
+        return Ok(shell().args([r#"exec "$0" "$@""#]).args(&words));
+    }
+    let path =
+        find(program, directory).map_err(|(message, hint)| Mistake::at(command, message, hint))?;
+    let process = Process::command(&path).args(arguments);
+    // The shim of a version manager, such as pyenv, runs a program from the manager's directory.
+    let shims = path.parent().filter(|parent| parent.ends_with("shims"));
+    Ok(match shims.and_then(Path::parent) {
+        Some(manager) => process.visible(manager),
+        None => process,
+    })
+}
+
+/// Returns the path of an executable, or an error and a hint.
+fn find(program: &str, directory: &Path) -> Result<PathBuf, (String, String)> {
+    let local: PathBuf = directory.join(program).components().collect();
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    let searched = std::env::split_paths(&search_path).chain(["/usr/sbin".into()]);
+    let found = if program.contains('/') {
+        Some(local.clone()).filter(|path| path.is_file())
+    } else {
+        let mut candidates = searched.map(|searched| searched.join(program));
+        candidates.find(|path| path.is_file())
+    };
+    let Some(path) = found else {
+        let hint = if local.is_file() {
+            format!("write `./{program}` for the file next to the test file")
+        } else {
+            "install it, or give its path, relative to the test file".to_owned()
+        };
+        return Err((format!("cannot find the program {program:?}"), hint));
+    };
+    if path
+        .metadata()
+        .is_ok_and(|status| status.permissions().mode() & 0o111 == 0)
+    {
+        let hint = "run `chmod +x` on it, or start the command with its interpreter";
+        return Err((format!("{program} is not executable"), hint.to_owned()));
+    }
+    if has_windows_interpreter_line(&path) {
+        let hint = "save it with Unix line endings, or start the command with its interpreter";
+        return Err((
+            format!("{program} has Windows line endings"),
+            hint.to_owned(),
+        ));
+    }
+    Ok(path)
+}
+
+fn has_windows_interpreter_line(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(FIRST_LINE_MAX).read_to_end(&mut start));
+    let text = String::from_utf8_lossy(&start);
+    let line = text.split('\n').next().unwrap_or_default();
+    read.is_ok() && line.trim_start_matches('\u{feff}').starts_with("#!") && line.ends_with('\r')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_and_escapes_are_removed_as_by_a_shell() {
+        let command = " psql  -c 'select $1; --' a\"b \\\" \\n\"c '' d\\ e \\\n --x=1\n";
+        let words = [
+            "psql",
+            "-c",
+            "select $1; --",
+            "ab \" \\nc",
+            "",
+            "d e",
+            "--x=1",
+        ];
+        assert_eq!(
+            split(command),
+            Syntax::Words(words.map(str::to_owned).into())
+        );
+        assert_eq!(split("echo 'a"), Syntax::OpenQuote);
+    }
+
+    #[test]
+    fn other_syntax_needs_a_shell() {
+        for command in ["a | b", "a\nb", "echo \"$A\"", "A=1 a", "exit 1", "ls *.py"] {
+            assert_eq!(split(command), Syntax::Shell, "{command}");
+        }
+    }
+}

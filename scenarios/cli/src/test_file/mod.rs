@@ -1,0 +1,90 @@
+//! Test files, which describe a workload of process hosts. `docs/test-files.md` specifies them.
+//!
+//! [`source`] reads the text and locates mistakes in it, and [`mod@format`] defines its keys.
+//! [`names`] expands the replicas of hosts. [`programs`], with [`command`], and [`faults`] translate
+//! the keys into calls of the builders.
+
+mod command;
+mod faults;
+mod format;
+mod names;
+mod programs;
+mod source;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use steadfast_host::{Workload, WorkloadError};
+use steadfast_sim::Scenario;
+use steadfast_sim::check::linearizability::{Counter, Kv, Lock, Register};
+
+use crate::error::CommandError;
+use format::{Model, TestFile};
+use names::Names;
+use source::{Mistake, Source};
+
+const EXTENSION: &str = ".toml";
+
+/// Returns whether the name of a scenario is the path of a test file.
+pub(crate) fn is_test_file(name: &str) -> bool {
+    name.ends_with(EXTENSION)
+}
+
+/// Returns the start of the names of a scenario's output files.
+pub(crate) fn stem(name: &str) -> &str {
+    let file = name.rsplit('/').next().unwrap_or(name);
+    file.strip_suffix(EXTENSION).unwrap_or(name)
+}
+
+/// Reads a test file and runs its preparations. The scenario is named by `path`, so that the
+/// commands in reports, and capsules, lead back to the file.
+pub(crate) fn load(path: &str) -> Result<Arc<dyn Scenario>, CommandError> {
+    Workload::__check_platform().map_err(|error| {
+        CommandError::usage(error.to_string(), "use a virtual machine or a container")
+    })?;
+    let source = Source::read(path)?;
+    let name = path.strip_prefix("./").unwrap_or(path).to_owned().leak();
+    let file = source.parse();
+    let scenario = file.and_then(|file| scenario(name, &file, &source.directory));
+    scenario.map_err(|mistake| source.error(mistake))
+}
+
+fn scenario(
+    name: &'static str,
+    file: &TestFile,
+    directory: &Path,
+) -> Result<Arc<dyn Scenario>, Mistake> {
+    let names = Names::of(file)?;
+    let test = steadfast_sim::test(name).nodes(names.hosts().len().max(1) as u32);
+    let test = faults::add(test, file, &names)?;
+    let mut workload =
+        programs::workload(file, &names, directory)?.duration(file.workload.duration());
+    if let Some(timeout) = file.workload.timeout {
+        workload = workload.timeout(timeout.0);
+    }
+    if let Some(model) = &file.workload.model {
+        workload = match model.get_ref() {
+            Model::Set => workload.set_model(),
+            Model::Register => workload.linearizable(Register),
+            Model::Counter => workload.linearizable(Counter),
+            Model::Kv => workload.linearizable(Kv),
+            Model::Lock => workload.linearizable(Lock),
+        };
+    }
+    let test = workload.add_to(test).map_err(|error| {
+        let span = if let WorkloadError::Name(name)
+        | WorkloadError::Dependency(name)
+        | WorkloadError::Process(name, _) = &error
+        {
+            names.span(name)
+        } else {
+            file.workload.model.as_ref().map(toml::Spanned::span)
+        };
+        Mistake {
+            span,
+            message: error.to_string(),
+            hint: source::MANUAL.to_owned(),
+        }
+    })?;
+    Ok(test.__into_scenario())
+}

@@ -1,0 +1,92 @@
+//! The names of the hosts of a test file.
+
+use std::ops::Range;
+
+use super::format::{HostTable, PROGRAMS_MAX, TestFile, Text};
+use super::source::Mistake;
+
+/// The longest name of a table of hosts. DNS allows 63 characters, with the number of a replica.
+const NAME_MAX: usize = 60;
+
+/// One host: a table of the file, or one of its replicas.
+pub(super) struct Member<'a> {
+    pub(super) name: &'static str,
+    pub(super) number: u32,
+    pub(super) key: &'a Text,
+    pub(super) table: &'a HostTable,
+}
+
+/// The hosts, in the order of their nodes.
+pub(super) struct Names<'a>(Vec<Member<'a>>);
+
+impl<'a> Names<'a> {
+    pub(super) fn of(file: &'a TestFile) -> Result<Self, Mistake> {
+        let mut tables = Vec::from_iter(&file.hosts);
+        tables.sort_by_key(|(key, _)| key.span().start);
+        let mut members = Vec::new();
+        for (key, table) in tables {
+            check_name(key)?;
+            for number in 1..=table.replicas.map_or(1, |count| count.0) {
+                let suffix = table.replicas.map(|_| number.to_string());
+                let name = key.get_ref().clone() + &suffix.unwrap_or_default();
+                members.push(Member {
+                    name: name.leak(),
+                    number,
+                    key,
+                    table,
+                });
+            }
+            if members.len() > PROGRAMS_MAX as usize {
+                let message = format!("a test has at most {PROGRAMS_MAX} hosts");
+                return Err(Mistake::at(key, message, "use fewer `replicas`"));
+            }
+        }
+        Ok(Self(members))
+    }
+
+    pub(super) fn hosts(&self) -> &[Member<'a>] {
+        &self.0
+    }
+
+    /// Returns the host with this name, or all replicas of the table with this name.
+    pub(super) fn resolve(&self, name: &Text) -> Result<Vec<&'static str>, Mistake> {
+        let is_meant = |host: &&Member<'_>| host.name == name.get_ref() || host.key == name;
+        let hosts: Vec<_> = self
+            .0
+            .iter()
+            .filter(is_meant)
+            .map(|host| host.name)
+            .collect();
+        if hosts.is_empty() {
+            let tables = self.0.iter().map(|host| host.key.get_ref().as_str());
+            let mut known: Vec<_> = self.0.iter().map(|host| host.name).chain(tables).collect();
+            known.sort_unstable();
+            known.dedup();
+            return Err(Mistake::unknown(name, "host", &known));
+        }
+        Ok(hosts)
+    }
+
+    /// Returns the place at which a host is defined.
+    pub(super) fn span(&self, name: &str) -> Option<Range<usize>> {
+        let host = self.0.iter().rfind(|host| host.name == name)?;
+        Some(host.key.span())
+    }
+}
+
+fn check_name(key: &Text) -> Result<(), Mistake> {
+    let name = key.get_ref();
+    let is_allowed = |character: char| matches!(character, 'a'..='z' | '0'..='9' | '-' | '_' | '.');
+    let starts_with_letter = name.starts_with(|first: char| first.is_ascii_lowercase());
+    if starts_with_letter && name.len() <= NAME_MAX && name.chars().all(is_allowed) {
+        return Ok(());
+    }
+    let hint = format!(
+        "use up to {NAME_MAX} lowercase letters, digits, `-`, `_` and `.`, and start with a letter"
+    );
+    Err(Mistake::at(
+        key,
+        format!("{name:?} is not a valid host name"),
+        hint,
+    ))
+}

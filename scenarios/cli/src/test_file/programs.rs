@@ -1,0 +1,265 @@
+//! The hosts and the workload of a test file.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use steadfast_host::{Host, Process, Workload, servers};
+use steadfast_sim::files::FileSystem;
+use toml::Spanned;
+
+use super::command::{self, Syntax, split};
+use super::format::TestFile;
+use super::format::{Clients, Contents, Disk, PROGRAMS_MAX, Ready, Settings, Text};
+use super::names::{Member, Names};
+use super::source::{MANUAL, Mistake};
+
+const DATA: &str = "/data";
+
+const SERVERS: [&str; 3] = ["postgres", "redis", "etcd"];
+
+/// The defaults of `env`. Python would otherwise delay events and logs until it exits.
+const VARIABLES: [(&str, &str); 3] = [
+    ("HOME", "/home/user"),
+    (
+        "PATH",
+        "/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin",
+    ),
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+/// Returns the programs of a file as a workload.
+pub(super) fn workload(
+    file: &TestFile,
+    names: &Names<'_>,
+    directory: &Path,
+) -> Result<Workload, Mistake> {
+    let mut workload = Workload::new();
+    for member in names.hosts() {
+        workload = workload.host(host(member, file, names, directory)?);
+    }
+    let table = &file.workload;
+    let program = |name, number| Program {
+        name,
+        number,
+        settings: table.settings(),
+        directory,
+    };
+    if let Some(command) = &table.setup {
+        workload = workload.setup(program("setup", 1).command(command)?);
+    }
+    let mut clients = Vec::new();
+    if let Some(value) = &table.clients {
+        list_clients(value, &mut clients)?;
+    }
+    for (number, command) in (1..).zip(&clients) {
+        let name = &*format!("client{number}").leak();
+        workload = workload.client(name, program(name, number).command(command)?);
+    }
+    if let Some(command) = &table.check {
+        workload = workload.check(program("check", 1).command(command)?);
+    }
+    Ok(workload)
+}
+
+/// Appends the command of each client.
+fn list_clients(clients: &Spanned<Clients>, commands: &mut Vec<Text>) -> Result<(), Mistake> {
+    match clients.get_ref() {
+        Clients::Command(command) => commands.push(Spanned::new(clients.span(), command.clone())),
+        Clients::Group(group) => {
+            let count = group.count.map_or(1, |count| count.0);
+            commands.extend((0..count).map(|_| group.command.clone()));
+        }
+        Clients::List(elements) => {
+            for element in elements {
+                list_clients(element, commands)?;
+            }
+        }
+    }
+    if commands.len() > PROGRAMS_MAX as usize {
+        let message = format!("a test has at most {PROGRAMS_MAX} clients");
+        return Err(Mistake::at(clients, message, "use threads in a client"));
+    }
+    Ok(())
+}
+
+fn host(
+    member: &Member<'_>,
+    file: &TestFile,
+    names: &Names<'_>,
+    directory: &Path,
+) -> Result<Host, Mistake> {
+    let table = member.table;
+    let program = Program {
+        name: member.name,
+        number: member.number,
+        settings: table.settings(),
+        directory,
+    };
+    let process = match (&table.command, &table.server, &table.prepare) {
+        (Some(command), None, None) => program.command(command)?.directory(DATA),
+        (Some(command), None, Some(prepare)) => program
+            .command(command)?
+            .prepare(DATA, program.command(prepare)?),
+        (None, Some(server), None) => program.server(server, &names.resolve(member.key)?)?,
+        (None, Some(_), Some(prepare)) => {
+            let hint = "fill it with `setup` in [workload]";
+            return Err(Mistake::at(
+                prepare,
+                "a `server` prepares its own data",
+                hint,
+            ));
+        }
+        (Some(_), Some(_), _) | (None, None, _) => {
+            let message = "a host needs either `command` or `server`";
+            return Err(Mistake::at(member.key, message, MANUAL));
+        }
+    };
+    let file_system = match table.file_system {
+        Disk::Ext4 => FileSystem::Ext4Flushing,
+        Disk::Posix => FileSystem::Posix,
+    };
+    let mut host = Host::new(member.name, process.file_system(file_system));
+    for dependency in &table.after {
+        host = names
+            .resolve(dependency)?
+            .into_iter()
+            .fold(host, Host::after);
+    }
+    let Some(ready) = &table.ready else {
+        return Ok(host);
+    };
+    let Ready { port, log, command } = ready.get_ref();
+    match (port, log, command) {
+        (Some(port @ 1..), None, None) => Ok(host.ready_on_port(*port)),
+        (None, Some(text), None) if !text.is_empty() => Ok(host.ready_on_log(program.fill(text))),
+        (None, None, Some(command)) => {
+            let probe = Program {
+                settings: file.workload.settings(),
+                ..program
+            };
+            Ok(host.ready_on_command(probe.command(command)?))
+        }
+        _ => {
+            let hint = r#"write { port = 80 }, { log = "listening" } or { command = "…" }"#;
+            Err(Mistake::at(
+                ready,
+                "`ready` needs exactly one condition",
+                hint,
+            ))
+        }
+    }
+}
+
+/// The context in which a command runs.
+struct Program<'a> {
+    name: &'static str,
+    number: u32,
+    settings: Settings<'a>,
+    directory: &'a Path,
+}
+
+impl Program<'_> {
+    /// Replaces the placeholders, but not a shell's `${name}`.
+    fn fill(&self, text: &str) -> String {
+        let fill = |part: &str| {
+            let named = part.replace("{name}", self.name);
+            named.replace("{number}", &self.number.to_string())
+        };
+        text.split("${").map(fill).collect::<Vec<_>>().join("${")
+    }
+
+    /// Fills a text that is passed to a process, which cannot receive a zero byte.
+    fn argument(&self, text: &Text) -> Result<Text, Mistake> {
+        if text.get_ref().contains('\0') {
+            return Err(Mistake::at(text, "the text has a zero byte", "remove it"));
+        }
+        Ok(Spanned::new(text.span(), self.fill(text.get_ref())))
+    }
+
+    fn command(&self, command: &Text) -> Result<Process, Mistake> {
+        let is_provided = |program: &Path| {
+            let mut paths = self.settings.files.keys();
+            paths.any(|path| program.starts_with(self.directory.join(path.get_ref())))
+        };
+        self.configure(command::process(
+            &self.argument(command)?,
+            self.directory,
+            is_provided,
+        )?)
+    }
+
+    fn server(&self, server: &Text, replicas: &[&str]) -> Result<Process, Mistake> {
+        let Syntax::Words(words) = split(self.argument(server)?.get_ref()) else {
+            let message = "the arguments of a `server` cannot use a shell";
+            return Err(Mistake::at(server, message, "put them in single quotes"));
+        };
+        let process = match words.first().map_or("", String::as_str) {
+            "postgres" => servers::postgres(),
+            "redis" => servers::redis(),
+            "etcd" => servers::etcd_member(replicas),
+            other => {
+                let name = Spanned::new(server.span(), other.to_owned());
+                return Err(Mistake::unknown(&name, "server", &SERVERS));
+            }
+        };
+        self.configure(process.args(words.iter().skip(1)))
+    }
+
+    fn configure(&self, process: Process) -> Result<Process, Mistake> {
+        let mut process = process.visible(self.directory).current_dir(self.directory);
+        for (name, value) in VARIABLES {
+            process = process.env(name, value);
+        }
+        for (name, value) in self.settings.env {
+            if name.get_ref().is_empty() || name.get_ref().contains(['=', '\0']) {
+                return Err(Mistake::at(name, "invalid name of a variable", MANUAL));
+            }
+            process = process.env(name.get_ref(), self.argument(value)?.into_inner());
+        }
+        for (path, contents) in self.settings.files {
+            let path = self.directory.join(path.get_ref());
+            process = match contents.get_ref() {
+                Contents::Inline { text } => process.file(path, self.fill(text)),
+                Contents::Copy(real) => process.copy(self.real(real, contents.span())?, path),
+            };
+        }
+        for path in self.settings.visible {
+            process = process.visible(self.real(path.get_ref(), path.span())?);
+        }
+        for (call, error) in self.settings.fail_call {
+            if !Process::__is_system_call(call.get_ref()) {
+                let message = format!("Linux has no system call {:?}", call.get_ref());
+                return Err(Mistake::at(call, message, "copy its name from the report"));
+            }
+            process = process.fail_call(call.get_ref(), error_number(error)?);
+        }
+        if let Some(limit) = self.settings.spin_limit {
+            process = process.spin_limit(limit.0);
+        }
+        Ok(process)
+    }
+
+    /// Resolves a path of the real machine, which must exist.
+    fn real(&self, path: &str, span: Range<usize>) -> Result<PathBuf, Mistake> {
+        let joined = self.directory.join(path);
+        let real = joined.canonicalize().map_err(|error| Mistake {
+            span: Some(span),
+            message: format!("cannot read {path:?}: {error}"),
+            hint: "paths are relative to the test file; for the contents of a file, write \
+                   { text = \"…\" }"
+                .to_owned(),
+        })?;
+        // A link must stay visible by its own name.
+        Ok(if path.contains("..") { real } else { joined })
+    }
+}
+
+fn error_number(name: &Text) -> Result<i32, Mistake> {
+    let is_named = |number: &i32| {
+        let error = Errno::from_raw(*number);
+        error != Errno::UnknownErrno && format!("{error:?}") == *name.get_ref()
+    };
+    let unknown = || Mistake::at(name, "unknown error", "use a name such as ENOSYS or EPERM");
+    (1..=133).find(is_named).ok_or_else(unknown)
+}

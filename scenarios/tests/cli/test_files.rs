@@ -1,0 +1,427 @@
+//! `steadfast test`, with shell scripts as the programs, and the examples.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::harness::{CommandOutput, Steadfast, is_packaged};
+
+/// A host that becomes ready one second after each start.
+const HOST: &str = r#"
+[hosts.db]
+command = "sleep 1; echo up; exec sleep 1000"
+ready = { log = "up" }
+"#;
+
+/// Shell functions that print operations of a set.
+const OPERATIONS: &str = r#"
+add() { echo "{\"type\":\"invoke\",\"op\":\"add\",\"value\":$1}"; echo "{\"type\":\"$2\"}"; }
+list() { echo '{"type":"invoke","op":"read"}'; echo "{\"type\":\"ok\",\"value\":[$1]}"; }
+"#;
+
+/// Runs one seed of a test file.
+fn test_in(steadfast: &Steadfast, file: &str) -> CommandOutput {
+    steadfast.write("t.toml", file);
+    steadfast.run("test t.toml --seeds 0..1 --shrink 0")
+}
+
+fn test(file: &str) -> CommandOutput {
+    test_in(&Steadfast::new(), file)
+}
+
+/// Runs a client and a check, which can use [`OPERATIONS`], after the lines `more`.
+fn test_history(client: &str, check: &str, more: &str) -> CommandOutput {
+    let steadfast = Steadfast::new();
+    steadfast.write("set.sh", OPERATIONS);
+    let programs =
+        format!("clients = '''. ./set.sh; {client} '''\ncheck = '''. ./set.sh; {check} '''");
+    test_in(&steadfast, &format!("[workload]\n{programs}\n{more}"))
+}
+
+#[track_caller]
+fn assert_result(output: &CommandOutput, code: i32, parts: &[&str]) {
+    assert_eq!(output.code, code, "{}{}", output.stdout, output.stderr);
+    for part in parts {
+        output.assert_stdout_contains(part);
+    }
+}
+
+#[test]
+fn phases_wait_for_readiness_and_faults_count_from_the_setup() {
+    let steadfast = Steadfast::new();
+    let file = r#"
+[hosts.api]
+replicas = 2
+command = "echo {name} is number {number}; exec sleep 1000"
+after = ["db"]
+ready = { command = "echo probing {name}" }
+[workload]
+setup = "sleep 5; echo set up"
+clients = [{ command = "echo {name} runs", count = 2 }, "sleep 6; echo late"]
+check = "echo checking"
+duration = "2s"
+[faults]
+schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
+"#;
+    assert_result(
+        &test_in(&steadfast, &format!("{HOST}{file}")),
+        0,
+        &["passed"],
+    );
+    let trace = steadfast.run("trace t.toml --seed 0").stdout;
+    let mut rest = trace.as_str();
+    for part in [
+        "[db] up",
+        "[api2] api2 is number 2",
+        "[setup] set up",
+        "[client2] client2 runs",
+        "node crashed",
+        "[db] up",
+        "probing api1",
+        "[client3] late",
+        "[check] checking",
+    ] {
+        let (_, after) = rest
+            .split_once(part)
+            .unwrap_or_else(|| panic!("{part}: {trace}"));
+        rest = after;
+    }
+}
+
+#[test]
+fn failure_of_any_program_fails_the_run() {
+    let host = |command: &str| format!("[hosts.db]\ncommand = '{command}'\nready.port = 80");
+    let step = |line: &str| format!("{HOST}[workload]\ntimeout = '2s'\n{line}");
+    for (file, part) in [
+        (step("setup = 'exit 3'"), "setup failed: exit code 3"),
+        (
+            step("clients = 'echo no >&2; false'"),
+            "client1 failed: exit code 1; no",
+        ),
+        (step("check = 'false'"), "check failed: exit code 1"),
+        (
+            step("clients = 'sleep 1000'"),
+            "client1 had not exited 2s after",
+        ),
+        (
+            step("check = 'sleep 1000'"),
+            "check had not exited 2s after",
+        ),
+        (host("sleep 1000"), "cannot connect to its port 80"),
+        (host("true"), "must keep running in the foreground"),
+        (
+            host("cat /etc/shells /missing"),
+            "/etc/shells; if it needs one of them, add that to `visible`",
+        ),
+    ] {
+        assert_result(&test(&file), 10, &[part]);
+    }
+}
+
+#[test]
+fn host_that_exits_after_a_crash_fails_the_run_unless_it_is_restarted() {
+    let file = r#"
+[hosts.db]
+command = "echo >>/data/starts; sync; [ $(wc -l </data/starts) != 2 ] && echo up && exec sleep 1000"
+ready.log = "up"
+[faults]
+schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }, { kind = "crash", host = "db", at = "5s", for = "1s" }]
+"#;
+    assert_result(&test(file), 10, &["set `restart_on_failure`"]);
+    assert_result(&test(&format!("{file}restart_on_failure = 1")), 0, &[]);
+}
+
+#[test]
+fn set_model_accepts_only_a_complete_final_read() {
+    let client = "add 1 ok; add 2 ok; add 3 info; add 4 fail";
+    for (check, code, part) in [
+        ("list 1,2", 0, "passed"),
+        ("list 3,2,1", 0, "passed"),
+        ("list 1,3", 10, "lacks 1 of 2 acknowledged values: 2"),
+        ("list 1,2; list 2", 10, "client1: add 1 -> acknowledged"),
+        ("list 1,2,2", 10, "repeated, failed or were never added: 2"),
+        ("list 1,2,4,5", 10, "never added: 4, 5"),
+        (
+            "list 1,2; add 5 ok",
+            10,
+            "no successful read starts after this addition",
+        ),
+        ("true", 10, "check printed no successful `read`"),
+    ] {
+        assert_result(&test_history(client, check, "model = 'set'"), code, &[part]);
+    }
+}
+
+#[test]
+fn final_read_may_be_longer_than_a_line_of_output() {
+    let client = "for value in $(seq 1000 1400); do add $value ok; done";
+    let output = test_history(client, "list $(seq -s, 1000 1400)", "model = 'set'");
+    assert_result(&output, 0, &[]);
+}
+
+#[test]
+fn history_that_proves_nothing_fails_the_run() {
+    let invoke = r#"echo '{"type":"invoke","op":"add","value":1}'"#;
+    for (client, part) in [
+        ("true", "client1 printed no operation"),
+        ("add 1 info", "no `add` succeeded"),
+        ("add 1 okay", "not \"okay\""),
+        ("add None ok", "it is not one JSON object"),
+        ("printf 'log: '; add 1 ok", "an event must start its line"),
+        ("add 1 ok >&2", "events belong on standard output"),
+        (r#"echo '{"level":"info"}'"#, "an event needs a `type`"),
+        (
+            &format!("{invoke}; {invoke}"),
+            "previous operation has no completion",
+        ),
+        (
+            r"printf {; head -c 1100000 /dev/zero | tr '\0' ' '",
+            "exceeds 1 MiB",
+        ),
+    ] {
+        assert_result(&test_history(client, "list", "model = 'set'"), 10, &[part]);
+    }
+    assert_result(
+        &test_history("add 1 ok", "list", ""),
+        10,
+        &["no `model` is set"],
+    );
+}
+
+#[test]
+fn printed_history_is_checked_for_linearizability() {
+    let read = |value: u32| {
+        format!(r#"echo '{{"type":"invoke","op":"read"}}'; echo '{{"type":"ok","value":{value}}}'"#)
+    };
+    let model = "model = 'counter'";
+    assert_result(&test_history("add 2 ok", &read(2), model), 0, &[]);
+    assert_result(
+        &test_history("add 2 ok", &read(0), model),
+        10,
+        &["linearizable"],
+    );
+    let buffered = test_history("add 2 ok >/tmp/all; cat /tmp/all", &read(2), model);
+    assert_result(&buffered, 10, &["flush standard output"]);
+}
+
+#[test]
+fn sweep_that_exercises_nothing_is_inconclusive() {
+    let fault = |kind: &str| {
+        let entry = format!("{{ kind = '{kind}', host = 'db', at = '0', for = '1s' }}");
+        format!("model = 'set'\n{HOST}[faults]\nschedule = [{entry}]")
+    };
+    let harmless = test_history("add 1 ok", "list 1", &fault("disk_full"));
+    assert_result(&harmless, 14, &["INCONCLUSIVE"]);
+    harmless.assert_stderr_contains("no fault had an effect");
+    let refused = test_history("add 1 info", "list", &fault("crash"));
+    assert_result(&refused, 14, &["INCONCLUSIVE"]);
+    refused.assert_stderr_contains("no operation of a client succeeded");
+}
+
+#[test]
+fn assertions_of_antithesis_decide_the_run() {
+    for (kind, must_hit, condition, code, part) in [
+        ("always", true, true, 0, "passed"),
+        ("always", true, false, 10, "assertion: balanced"),
+        ("reachability", false, false, 10, "details: {\"sum\":-1}"),
+        ("sometimes", true, false, 0, "held in no run:\n  balanced"),
+        ("never", true, false, 10, "`assert_type` must be"),
+    ] {
+        let line = serde_json::json!({"antithesis_assert": {
+            "hit": true, "must_hit": must_hit, "assert_type": kind, "condition": condition,
+            "message": "balanced", "details": {"sum": -1},
+        }});
+        let command = format!("echo '{line}' >$ANTITHESIS_SDK_LOCAL_OUTPUT; exec sleep 1000");
+        let file = format!(
+            "workload.check = 'true'\nfaults.kinds = []\nhosts.db.command = '''{command}'''"
+        );
+        assert_result(&test(&file), code, &[part]);
+    }
+}
+
+#[test]
+fn preparation_is_cached_until_a_file_that_it_reads_changes() {
+    let steadfast = Steadfast::new();
+    let file = r#"
+faults.kinds = []
+[hosts.db]
+prepare = "cp seed.txt /data/seed.txt"
+command = "cat /data/seed.txt; exec sleep 1000"
+ready.log = "first"
+"#;
+    steadfast.write("seed.txt", "first\n");
+    assert_result(&test_in(&steadfast, file), 0, &[]);
+    assert_result(&test_in(&steadfast, file), 0, &[]);
+    steadfast.write("seed.txt", "second\n");
+    assert_result(
+        &test_in(&steadfast, file),
+        10,
+        &["it has not printed \"first\""],
+    );
+}
+
+#[test]
+fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
+    let steadfast = Steadfast::new();
+    std::fs::create_dir(steadfast.path().join("sub")).unwrap();
+    let script = |sync: &str| {
+        format!(
+            "set -e; [ ! -e /data/a ] || [ -s /data/b ]; : >/data/b; : >/data/a; sync; echo 1 >/data/b; {sync}; echo up; exec sleep 1000"
+        )
+    };
+    steadfast.write("sub/db.sh", script("true"));
+    steadfast.write(
+        "sub/t.toml",
+        "[hosts.db]\ncommand = 'sh db.sh'\nready.log = 'up'",
+    );
+    let sweep = steadfast.run("test sub/t.toml --fail-fast --junit report.xml --shrink 1h");
+    assert_result(
+        &sweep,
+        10,
+        &["(shrunk run)", "faults: 1 planned", "/data/b"],
+    );
+    assert!(steadfast.read("report.xml").contains("<failure"));
+    let (_, command) = sweep.stdout.split_once("reproduce with:\n").unwrap();
+    let (_, arguments) = command
+        .lines()
+        .next()
+        .unwrap()
+        .split_once(" replay ")
+        .unwrap();
+    let replay = format!("replay {arguments}");
+    assert_result(
+        &steadfast.run(&replay),
+        10,
+        &["same digest in two processes"],
+    );
+    steadfast.write("sub/db.sh", script("sync"));
+    assert_result(&steadfast.run(&replay), 0, &["differs from the capsule's"]);
+}
+
+#[test]
+fn mistake_is_reported_with_its_line_and_a_suggestion() {
+    let steadfast = Steadfast::new();
+    steadfast.write("plain.sh", "true");
+    let schedule = |host: &str, at: &str| {
+        format!(
+            "faults.schedule = [{{ kind = 'crash', host = '{host}', at = '{at}', for = '1s' }}]"
+        )
+    };
+    for (line, part) in [
+        ("hosts.a.comand = 'true'", "did you mean `command`?"),
+        ("hosts.a.replicas = 2", "either `command` or `server`"),
+        ("hosts.a.replicas = 33", "from 1 to 32"),
+        ("hosts.A.command = 'true'", "not a valid host name"),
+        ("hosts.check.command = 'true'", "reserved"),
+        ("hosts.a.server = 'postgress'", "did you mean `postgres`?"),
+        (
+            "hosts.a = { command = 'true', after = ['dbb'] }",
+            "did you mean `db`?",
+        ),
+        ("hosts.a = { command = 'true', after = ['a'] }", "cycle"),
+        (
+            "hosts.a = { command = 'true', ready = {} }",
+            "exactly one condition",
+        ),
+        (
+            "hosts.a = { command = 'true', prepare = 'false' }",
+            "preparation failed",
+        ),
+        ("workload.check = 'plain.sh'", "write `./plain.sh`"),
+        ("workload.check = './plain.sh'", "chmod +x"),
+        ("workload.check = 'echo \"'", "open quote"),
+        (
+            "workload.clients = { command = 'true', cont = 2 }",
+            "did you mean `count`?",
+        ),
+        (
+            "workload = { check = 'true', files.a = 'gone' }",
+            "cannot read \"gone\"",
+        ),
+        (
+            "workload = { check = 'true', fail_call.lnk = 'EPERM' }",
+            "no system call",
+        ),
+        ("workload.duration = 10", "\"10s\""),
+        ("workload.model = 'set'", "needs a `check`"),
+        ("faults.kinds = ['partitions']", "did you mean `partition`?"),
+        ("faults.hosts = ['client1']", "choose one of db"),
+        (&schedule("leader", "1s"), "unknown host"),
+        (&schedule("db", "10s"), "raise `duration`"),
+    ] {
+        steadfast.write(
+            "t.toml",
+            format!("hosts.db.command = 'sleep 1000'\n{line}\n"),
+        );
+        steadfast.assert_rejected("test t.toml", &["t.toml, line 2: ", part]);
+    }
+    steadfast.write("t.toml", "");
+    steadfast.assert_rejected("test t.toml", &["nothing would be tested"]);
+    steadfast.assert_rejected("test t.toml --guided", &["test --help"]);
+    steadfast.assert_rejected("test missing.toml", &["cannot read missing.toml"]);
+}
+
+#[test]
+fn file_saved_on_windows_has_the_same_digest() {
+    let steadfast = Steadfast::new();
+    let text = "[workload]\ncheck = '''\necho a\necho b\n'''\n";
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let wide: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let digests = [text.as_bytes(), windows.as_bytes(), &wide].map(|bytes| {
+        steadfast.write("t.toml", bytes);
+        steadfast.json("test t.toml --seeds 0..1 --format json")["digest"].clone()
+    });
+    assert!(
+        digests.iter().all(|digest| *digest == digests[0]),
+        "{digests:?}"
+    );
+}
+
+/// Runs seeds of an example, unless the shell command `requirement` fails.
+fn example(file: &str, requirement: &str, seeds: &str) -> Option<CommandOutput> {
+    let probe = Command::new("sh").args(["-c", requirement]).output();
+    if is_packaged() || !probe.unwrap().status.success() {
+        let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
+        assert!(
+            is_packaged() || !is_required,
+            "a program is missing: {requirement}"
+        );
+        return None;
+    }
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("examples")
+        .join(file);
+    let steadfast = Steadfast::new();
+    let mut command = steadfast.command(&format!(
+        "test --seeds {seeds} --fail-fast --shrink 0 --watchdog 600"
+    ));
+    Some(crate::harness::decode(&command.arg(path).output().unwrap()))
+}
+
+#[test]
+fn nats_example_loses_acknowledged_messages() {
+    let requirement = "PATH=$PATH:/usr/sbin; command -v nats-server && test -x /usr/bin/python3";
+    if let Some(output) = example("nats/nats.toml", requirement, "0..40") {
+        assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
+    }
+}
+
+#[test]
+fn sentinel_example_loses_acknowledged_writes() {
+    let requirement = "command -v redis-server && /usr/bin/python3 -c 'import redis'";
+    if let Some(output) = example("sentinel/sentinel.toml", requirement, "0..40") {
+        assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
+    }
+}
+
+#[test]
+fn orders_example_stores_an_order_twice_until_it_is_fixed() {
+    let requirement = "test -d /usr/lib/postgresql && /usr/bin/python3 -c 'import psycopg2'";
+    if let Some(output) = example("orders/orders.toml", requirement, "0..40") {
+        assert_result(&output, 10, &["values that are repeated"]);
+    }
+    if let Some(output) = example("orders/fixed.toml", requirement, "0..2") {
+        assert_result(&output, 0, &[]);
+    }
+}

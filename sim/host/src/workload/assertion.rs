@@ -1,0 +1,54 @@
+//! Assertions in the JSON lines that the SDKs of Antithesis write.
+
+use serde_json::Value;
+
+/// The field that holds an assertion.
+pub(super) const FIELD: &str = "antithesis_assert";
+
+/// The meaning of one line: a declaration or an evaluation.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Assertion<'a> {
+    pub(super) message: &'a str,
+    /// Whether it fails the run.
+    pub(super) is_violated: bool,
+    /// Whether it is reached as it should be in some run, if it has that requirement.
+    pub(super) is_reached: Option<bool>,
+}
+
+impl<'a> Assertion<'a> {
+    /// Interprets the value of [`FIELD`].
+    pub(super) fn parse(fields: &'a Value) -> Result<Self, String> {
+        let flag = |name: &str| {
+            let flag = fields[name].as_bool();
+            flag.ok_or_else(|| format!("`{name}` must be true or false"))
+        };
+        let message = fields["message"].as_str();
+        let message = message.ok_or("`message` must be a string")?;
+        let is_hit = flag("hit")?;
+        let must_hit = flag("must_hit")?;
+        let (is_violated, is_reached) = match fields["assert_type"].as_str() {
+            Some("always") => (is_hit && !flag("condition")?, is_hit),
+            Some("sometimes") => (false, is_hit && flag("condition")?),
+            Some("reachability") => (is_hit && !must_hit, is_hit),
+            _ => return Err("`assert_type` must be always, sometimes or reachability".to_owned()),
+        };
+        Ok(Self {
+            message,
+            is_violated,
+            is_reached: must_hit.then_some(is_reached),
+        })
+    }
+}
+
+/// Describes the location and the details of an assertion.
+pub(super) fn describe(program: &str, fields: &Value) -> String {
+    let mut text = format!("in {program}");
+    let location = &fields["location"];
+    if let Some(file) = location["file"].as_str() {
+        text += &format!(", at {file}:{}", location["begin_line"]);
+    }
+    if !fields["details"].is_null() {
+        text += &format!("\ndetails: {}", fields["details"]);
+    }
+    text
+}

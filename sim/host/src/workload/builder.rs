@@ -1,0 +1,351 @@
+//! The description of a workload, and its translation into the hosts and clients of a test.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast_sim::check::linearizability::{FinalRead, Linearizable, Model};
+use steadfast_sim::{Test, TestError};
+
+use super::history::{Judgement, Role};
+use super::output::{ASSERTIONS, HISTORY, Reader};
+use super::phases::{ACKNOWLEDGED, CHECK, SCHEDULE, SETUP, Schedule, run_host, run_step};
+use super::readiness::{PROBE, Ready, Startup};
+use crate::{Process, platform};
+
+/// The names that no host or client can have.
+const RESERVED: [&str; 5] = [CHECK, "localhost", PROBE, SCHEDULE, SETUP];
+
+/// The longest duration and timeout.
+const TIME_MAX: Duration = Duration::from_secs(3_600);
+
+/// The variables that direct the SDKs of Antithesis to the device for assertions.
+const SDK_VARIABLES: [(&str, &str); 2] = [
+    ("ANTITHESIS_OUTPUT_DIR", "/dev"),
+    ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS),
+];
+
+/// An error in the description of a [`Workload`]. No seed has run.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum WorkloadError {
+    /// The platform has no process hosts.
+    #[error("{0}")]
+    Unsupported(String),
+    /// A name is reserved or used twice.
+    #[error("the name {0:?} is reserved or already in use: choose another")]
+    Name(&'static str),
+    /// A host can never start.
+    #[error("{0} can never start: its `after` names an unknown host, or leads to a cycle")]
+    Dependency(&'static str),
+    /// The duration or the timeout is out of range.
+    #[error("`{0}` must be more than zero, and at most one hour")]
+    Time(&'static str),
+    /// The workload could never fail, or lacks a program that its model needs.
+    #[error("{0}")]
+    Incomplete(&'static str),
+    /// A program or one of its files is missing, or its preparation has failed.
+    #[error("cannot add {0}: {1}")]
+    Process(&'static str, TestError),
+}
+
+/// A host of a [`Workload`]: a process that keeps running, and the condition under which it is
+/// ready. By default, one of the [`servers`](crate::servers) is ready once it accepts requests,
+/// and any other process as soon as it has started.
+#[derive(Debug, Clone)]
+#[must_use = "pass the host to `Workload::host`"]
+pub struct Host {
+    name: &'static str,
+    process: Process,
+    ready: Ready,
+    after: Vec<&'static str>,
+}
+
+impl Host {
+    /// Creates a host that other programs reach by `name`.
+    pub fn new(name: &'static str, process: Process) -> Self {
+        let ready = match &process.server {
+            Some(server) => Ready::Log(server.ready_text().to_owned()),
+            None => Ready::Started,
+        };
+        Self {
+            name,
+            process,
+            ready,
+            after: Vec::new(),
+        }
+    }
+
+    /// Makes the host ready once it accepts a TCP connection on `port`.
+    pub fn ready_on_port(mut self, port: u16) -> Self {
+        self.ready = Ready::Port(port);
+        self
+    }
+
+    /// Makes the host ready once it has printed a line that contains `text`.
+    pub fn ready_on_log(mut self, text: impl Into<String>) -> Self {
+        self.ready = Ready::Log(text.into());
+        self
+    }
+
+    /// Makes the host ready once `probe` succeeds. It is repeated on the clients' machine.
+    pub fn ready_on_command(mut self, probe: Process) -> Self {
+        self.ready = Ready::Command(Arc::new(probe));
+        self
+    }
+
+    /// Delays the first start of the host until another one is ready. Restarts do not wait.
+    pub fn after(mut self, host: &'static str) -> Self {
+        self.after.push(host);
+        self
+    }
+}
+
+type AddChecker = Box<dyn FnOnce(Test) -> Test>;
+
+/// A test of programs, in phases:
+///
+/// 1. The [hosts](Self::host) start and become ready.
+/// 2. The [setup](Self::setup) runs.
+/// 3. The [clients](Self::client) and the faults start. The times of faults count from here.
+/// 4. After the [duration](Self::duration), all faults end. The hosts become ready again, and the
+///    clients finish.
+/// 5. The [check](Self::check) runs.
+///
+/// A run fails if a host exits, if another program fails, if an assertion of an Antithesis SDK
+/// fails, or if the history that the programs print violates the model. The manual page
+/// `docs/test-files.md` has the details.
+///
+/// ```no_run
+/// use steadfast_host::{Host, Process, Workload, servers};
+/// use steadfast_sim::fault::{FaultKind, Swarm};
+///
+/// let shop = Host::new("shop", Process::command("./shop"));
+/// Workload::new()
+///     .host(Host::new("db", servers::postgres()))
+///     .host(shop.after("db").ready_on_port(80))
+///     .client("customer", Process::command("./order.py"))
+///     .check(Process::command("./list_orders.py"))
+///     .set_model()
+///     .run(steadfast_sim::test("orders").swarm(Swarm::of(FaultKind::NODES)));
+/// ```
+#[must_use = "a workload runs when `run` is called"]
+pub struct Workload {
+    hosts: Vec<Host>,
+    steps: Vec<(&'static str, Role, Process)>,
+    model: Option<(Judgement, AddChecker)>,
+    duration: Duration,
+    timeout: Duration,
+}
+
+impl Default for Workload {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Workload {
+    /// The reachability assertion that must hold in some run for a history to mean anything.
+    #[doc(hidden)]
+    pub const __ACKNOWLEDGED: &str = ACKNOWLEDGED;
+
+    /// Returns an error if the platform has no process hosts.
+    #[doc(hidden)]
+    pub fn __check_platform() -> Result<(), WorkloadError> {
+        platform::check().map_err(WorkloadError::Unsupported)
+    }
+
+    /// Creates a workload without programs.
+    pub const fn new() -> Self {
+        Self {
+            hosts: Vec::new(),
+            steps: Vec::new(),
+            model: None,
+            duration: Duration::from_secs(10),
+            timeout: Duration::from_secs(60),
+        }
+    }
+
+    /// Adds a host.
+    pub fn host(mut self, host: Host) -> Self {
+        self.hosts.push(host);
+        self
+    }
+
+    /// Sets the program that runs once all hosts are ready, before any fault.
+    pub fn setup(mut self, process: Process) -> Self {
+        self.steps.push((SETUP, Role::Setup, process));
+        self
+    }
+
+    /// Adds a program that runs during the faults. It must end by itself.
+    pub fn client(mut self, name: &'static str, process: Process) -> Self {
+        self.steps.push((name, Role::Client, process));
+        self
+    }
+
+    /// Sets the program that runs after the faults and the clients, once all hosts are ready again.
+    pub fn check(mut self, process: Process) -> Self {
+        self.steps.push((CHECK, Role::Check, process));
+        self
+    }
+
+    /// Checks the history that the programs print with [`FinalRead`]. The [check](Self::check)
+    /// must print the final read.
+    pub fn set_model(mut self) -> Self {
+        let add = |test: Test| test.checker(|| FinalRead::new(HISTORY));
+        self.model = Some((Judgement::Set, Box::new(add)));
+        self
+    }
+
+    /// Checks that the history that the programs print is linearizable.
+    pub fn linearizable<M>(mut self, model: M) -> Self
+    where
+        M: Model<Call: Send, Answer: Send> + Clone + Send + Sync + 'static,
+    {
+        let add = |test: Test| test.checker(move || Linearizable::new(HISTORY, model.clone()));
+        self.model = Some((Judgement::Linearizability, Box::new(add)));
+        self
+    }
+
+    /// Sets the simulated time for which faults are injected, in place of [`Test::duration`].
+    /// Defaults to 10 seconds.
+    pub const fn duration(mut self, duration: Duration) -> Self {
+        self.duration = duration;
+        self
+    }
+
+    /// Sets the simulated time that each other wait may take: for readiness, the setup, the end of
+    /// the clients, and the check. Defaults to 60 seconds.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Runs the workload with the seeds, faults and other settings of `test`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if a seed fails, as [`Test::run`] does, or with a [`WorkloadError`].
+    #[track_caller]
+    pub fn run(self, test: Test) {
+        match self.add_to(test) {
+            Ok(test) => test.run_programs(),
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Adds the programs to `test`, after it has run their [preparations](Process::prepare).
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`WorkloadError`] if the workload cannot run.
+    pub fn add_to(self, test: Test) -> Result<Test, WorkloadError> {
+        Self::__check_platform()?;
+        self.validate()?;
+        let mut test = test.__with_processes().__with_controlled_faults();
+        test = test.duration(self.duration);
+        let mut schedule = Schedule {
+            hosts: Vec::new(),
+            steps: Vec::new(),
+            judgement: None,
+            duration: self.duration,
+            timeout: self.timeout,
+        };
+        if let Some((judgement, add_checker)) = self.model {
+            schedule.judgement = Some(judgement);
+            test = add_checker(test);
+        }
+        let reader = |role, ready_text| Reader {
+            role,
+            judgement: schedule.judgement,
+            ready_text,
+        };
+        for host in self.hosts {
+            let name = host.name;
+            let (ready, text) = match host.ready {
+                Ready::Command(probe) => {
+                    let probe = complete(name, Arc::unwrap_or_clone(probe), None)?;
+                    (Ready::Command(probe), None)
+                }
+                Ready::Log(text) => (Ready::Log(text.clone()), Some(text)),
+                ready @ (Ready::Started | Ready::Port(_)) => (ready, None),
+            };
+            let process = complete(name, host.process, Some(reader(Role::Host, text)))?;
+            test = test.host(name, move || run_host(name, process.clone()));
+            let after = host.after;
+            schedule.hosts.push(Startup { name, ready, after });
+        }
+        for (name, role, process) in self.steps {
+            let process = complete(name, process, Some(reader(role, None)))?;
+            test = test.client(name, move || run_step(name, role, process.clone()));
+            schedule.steps.push((name, role));
+        }
+        let schedule = Arc::new(schedule);
+        Ok(test.client(SCHEDULE, move || schedule.clone().run()))
+    }
+
+    fn validate(&self) -> Result<(), WorkloadError> {
+        for (name, time) in [("duration", self.duration), ("timeout", self.timeout)] {
+            if time.is_zero() || time > TIME_MAX {
+                return Err(WorkloadError::Time(name));
+            }
+        }
+        let hosts = self.hosts.iter().map(|host| (host.name, Role::Host));
+        let steps = self.steps.iter().map(|(name, role, _)| (*name, *role));
+        let mut names = BTreeSet::new();
+        for (name, role) in hosts.chain(steps) {
+            let is_chosen = matches!(role, Role::Host | Role::Client);
+            if !names.insert(name) || is_chosen && RESERVED.contains(&name) {
+                return Err(WorkloadError::Name(name));
+            }
+        }
+        if let Some(name) = first_blocked(&self.hosts) {
+            return Err(WorkloadError::Dependency(name));
+        }
+        let has = |role: Role| self.steps.iter().any(|(_, own, _)| *own == role);
+        let judgement = self.model.as_ref().map(|(judgement, _)| *judgement);
+        if judgement == Some(Judgement::Set) && !has(Role::Check) {
+            let text = "the set model needs a `check` that prints the final read";
+            return Err(WorkloadError::Incomplete(text));
+        }
+        let has_condition = self
+            .hosts
+            .iter()
+            .any(|host| !matches!(host.ready, Ready::Started));
+        if !has(Role::Client) && !has(Role::Check) && !has_condition {
+            let text = "nothing would be tested: add clients, a `check` or a readiness condition";
+            return Err(WorkloadError::Incomplete(text));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first host whose dependencies can never all be ready.
+fn first_blocked(hosts: &[Host]) -> Option<&'static str> {
+    let mut started = BTreeSet::new();
+    loop {
+        let mut waiting = hosts.iter().filter(|host| !started.contains(host.name));
+        let can_start = |host: &&Host| host.after.iter().all(|name| started.contains(name));
+        let Some(next) = waiting.clone().find(can_start) else {
+            return waiting.next().map(|host| host.name);
+        };
+        started.insert(next.name);
+    }
+}
+
+fn complete(
+    name: &'static str,
+    mut process: Process,
+    reader: Option<Reader>,
+) -> Result<Arc<Process>, WorkloadError> {
+    for (variable, value) in SDK_VARIABLES {
+        let entry = process.environment.entry(variable.into());
+        entry.or_insert_with(|| value.into());
+    }
+    process.reader = reader;
+    let process = process.complete(name);
+    process
+        .map(Arc::new)
+        .map_err(|error| WorkloadError::Process(name, error))
+}

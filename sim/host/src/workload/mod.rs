@@ -1,0 +1,20 @@
+//! Tests in phases: the hosts start, a setup runs, clients run under faults, and a check follows.
+//!
+//! `builder` describes such a test, and `phases` runs it, with `readiness` for the hosts. `output`
+//! reads what the programs print, which `assertion` and `history` interpret.
+
+#![cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
+    allow(unused, reason = "no process prints anything on this platform")
+)]
+
+mod assertion;
+mod builder;
+mod history;
+mod output;
+mod phases;
+mod progress;
+mod readiness;
+
+pub use builder::{Host, Workload, WorkloadError};
+pub(crate) use output::{ASSERTIONS, JSON_LINE_MAX, Reader, Stream};

@@ -1,0 +1,176 @@
+//! Reads the lines that the programs of a workload print.
+
+use serde_json::{Map, Value};
+use steadfast_sim::{__host, SimRuntime};
+
+use super::assertion::{self, Assertion};
+use super::history::{Event, Judgement, Role, is_event, qualify_process};
+use super::progress::{Progress, Violation, incarnation};
+
+/// The device that receives assertions. The fallback protocol of Antithesis prescribes its name.
+pub(crate) const ASSERTIONS: &str = "/dev/sdk.jsonl";
+
+/// The name of the history, and of its checker.
+pub(super) const HISTORY: &str = "history";
+
+/// The maximum length of a line of JSON, in bytes.
+pub(crate) const JSON_LINE_MAX: usize = 1 << 20;
+
+/// The maximum number of bytes that the programs of a run print.
+const OUTPUT_MAX: usize = 64 << 20;
+
+/// The maximum number of distinct reachability assertions.
+const ASSERTIONS_MAX: usize = 1_000;
+
+/// The number of characters of an invalid line that a report quotes.
+const QUOTED_MAX: usize = 200;
+
+/// A destination of a program's output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stream {
+    Output,
+    Errors,
+    Assertions,
+}
+
+/// The reader of one program's output.
+#[derive(Debug, Clone)]
+pub(crate) struct Reader {
+    pub(super) role: Role,
+    pub(super) judgement: Option<Judgement>,
+    /// The text that marks a host as ready.
+    pub(super) ready_text: Option<String>,
+}
+
+impl Reader {
+    /// Processes a line of the program `name`. Returns `false` if it is ordinary output.
+    pub(crate) fn consume(
+        &self,
+        runtime: &SimRuntime,
+        name: &'static str,
+        stream: Stream,
+        line: &str,
+    ) -> bool {
+        // A crash can leave half a line.
+        if !__host::is_alive(runtime) {
+            return false;
+        }
+        if self
+            .ready_text
+            .as_ref()
+            .is_some_and(|text| line.contains(text))
+            && let Some(incarnation) = incarnation(runtime, name)
+        {
+            Progress::with(runtime, |progress| {
+                progress.announced.insert(name, incarnation)
+            });
+        }
+        let result = self.interpret(runtime, name, stream, line);
+        result.unwrap_or_else(|reason| {
+            let quoted: String = line.chars().take(QUOTED_MAX).collect();
+            let violation = Violation {
+                invariant: "the output is valid",
+                detail: format!("{name} printed a line that cannot be used: {reason}\n{quoted}"),
+            };
+            violation.report(runtime);
+            true
+        })
+    }
+
+    fn interpret(
+        &self,
+        runtime: &SimRuntime,
+        name: &'static str,
+        stream: Stream,
+        line: &str,
+    ) -> Result<bool, String> {
+        let printed = Progress::with(runtime, |progress| {
+            progress.bytes_printed += line.len();
+            progress.bytes_printed
+        });
+        if printed > OUTPUT_MAX {
+            return Err(format!("a run may print at most {} MiB", OUTPUT_MAX >> 20));
+        }
+        let may_be_event = stream == Stream::Output && self.role != Role::Host;
+        let judgement = self.judgement.filter(|_| may_be_event);
+        let is_object = line.trim_start().starts_with('{');
+        let must_parse = stream == Stream::Assertions || judgement.is_some() && is_object;
+        if !is_object && !must_parse {
+            // Ignoring such a line could hide an acknowledged write.
+            if judgement.is_some() && line.contains("{\"") && line.contains("\"type\"") {
+                return Err("an event must start its line".to_owned());
+            }
+            return Ok(false);
+        }
+        let fields: Map<String, Value> = match serde_json::from_str(line) {
+            Ok(fields) => fields,
+            Err(_) if !must_parse => return Ok(false),
+            Err(_) if line.len() >= JSON_LINE_MAX => {
+                return Err(format!("it exceeds {} MiB", JSON_LINE_MAX >> 20));
+            }
+            Err(error) => return Err(format!("it is not one JSON object ({error})")),
+        };
+        if let Some(assertion) = fields.get(assertion::FIELD) {
+            return evaluate(runtime, name, assertion).map(|()| true);
+        }
+        if stream == Stream::Assertions || fields.keys().any(|key| key.starts_with("antithesis_")) {
+            return Ok(true);
+        }
+        match judgement {
+            Some(_) if fields.len() == 1 && fields.contains_key("history_version") => Ok(true),
+            Some(judgement) => self.record(runtime, name, fields, judgement).map(|()| true),
+            None if self.role == Role::Host || !is_event(&fields) => Ok(false),
+            None if may_be_event => Err("it is an event, but no `model` is set".to_owned()),
+            None => Err("events belong on standard output".to_owned()),
+        }
+    }
+
+    /// Adds an event to the history.
+    fn record(
+        &self,
+        runtime: &SimRuntime,
+        name: &'static str,
+        mut fields: Map<String, Value>,
+        judgement: Judgement,
+    ) -> Result<(), String> {
+        if !fields.contains_key("type") {
+            return Err("an event needs a `type`; print other JSON to standard error".to_owned());
+        }
+        let event = Event {
+            program: name,
+            role: self.role,
+            process: qualify_process(name, &mut fields),
+            fields: &fields,
+            time: __host::world(runtime).time(),
+        };
+        Progress::with(runtime, |progress| progress.history.add(event, judgement))?;
+        runtime.note(format!("history {HISTORY} {}", Value::Object(fields)));
+        Ok(())
+    }
+}
+
+fn evaluate(runtime: &SimRuntime, program: &str, fields: &Value) -> Result<(), String> {
+    let assertion = Assertion::parse(fields)?;
+    if assertion.is_violated {
+        let detail = assertion::describe(program, fields);
+        __host::fail(runtime, "assertion", assertion.message, detail);
+    } else if let Some(is_reached) = assertion.is_reached {
+        let message = Progress::with(runtime, |progress| intern(progress, assertion.message))?;
+        __host::sometimes(runtime, message, is_reached);
+    }
+    Ok(())
+}
+
+fn intern(progress: &mut Progress, message: &str) -> Result<&'static str, String> {
+    if let Some(known) = progress.assertions.get(message) {
+        return Ok(known);
+    }
+    if progress.assertions.len() == ASSERTIONS_MAX {
+        return Err(format!(
+            "a run may have at most {ASSERTIONS_MAX} assertions"
+        ));
+    }
+    let message = &*message.to_owned().leak();
+    progress.assertions.insert(message);
+    Ok(message)
+}

@@ -1,0 +1,231 @@
+//! Runs the programs of a workload, each in its phase.
+//!
+//! Every program is a host or a client of the test from the start, and waits until a further
+//! client, the [`Schedule`], releases it.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast_sim::{__host, SimRuntime};
+
+use super::history::{Judgement, Role, Tally};
+use super::progress::{Progress, Violation, incarnation};
+use super::readiness::{Startup, await_hosts};
+use crate::{Process, platform};
+
+/// The names of the programs that a workload has at most once.
+pub(super) const SCHEDULE: &str = "workload";
+pub(super) const SETUP: &str = "setup";
+pub(super) const CHECK: &str = "check";
+
+/// The reachability assertions of every workload that they apply to.
+pub(super) const ACKNOWLEDGED: &str = "an operation of a client succeeds";
+const WRITTEN: &str = "a write succeeds";
+const OVERLAPPED: &str = "a fault takes effect while a client is running";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+fn current() -> Result<SimRuntime, String> {
+    SimRuntime::current().ok_or_else(|| "a process runs only in a simulation".to_owned())
+}
+
+/// Waits until `condition` holds. The [`Schedule`] bounds every such wait.
+async fn until(runtime: &SimRuntime, condition: impl Fn(&mut Progress) -> bool) {
+    while !Progress::with(runtime, &condition) {
+        __host::world(runtime).sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Runs one incarnation of a host.
+pub(super) async fn run_host(name: &'static str, process: Arc<Process>) -> Result<(), String> {
+    let runtime = current()?;
+    let node = __host::node(&runtime);
+    Progress::with(&runtime, |progress| progress.nodes.insert(name, node));
+    until(&runtime, |progress| progress.released.contains(name)).await;
+    platform::run(name, process).await?;
+    if incarnation(&runtime, name).is_some() {
+        return Err("exit code 0, but a host must keep running in the foreground".to_owned());
+    }
+    Ok(())
+}
+
+/// Runs the setup, a client or the check.
+pub(super) async fn run_step(
+    name: &'static str,
+    role: Role,
+    process: Arc<Process>,
+) -> Result<(), String> {
+    let runtime = current()?;
+    until(&runtime, |progress| progress.released.contains(name)).await;
+    if let Err(error) = platform::run(name, process).await {
+        let violation = outage(&runtime).unwrap_or_else(|| Violation {
+            invariant: success_of(role),
+            detail: format!("{name} failed: {error}"),
+        });
+        violation.report(&runtime);
+        return Ok(());
+    }
+    if role == Role::Client && !__host::world(&runtime).plan().episodes.is_empty() {
+        __host::sometimes(&runtime, OVERLAPPED, __host::has_effective_fault(&runtime));
+    }
+    Progress::with(&runtime, |progress| progress.finished.insert(name));
+    Ok(())
+}
+
+const fn success_of(role: Role) -> &'static str {
+    match role {
+        Role::Setup => "the setup succeeds",
+        Role::Host | Role::Client => "every client succeeds",
+        Role::Check => "the check succeeds",
+    }
+}
+
+/// Returns the violation for a host that has exited. A later crash would hide it by a restart.
+fn outage(runtime: &SimRuntime) -> Option<Violation> {
+    let outage = __host::host_outage(runtime)?;
+    Some(Violation {
+        invariant: "every host keeps running",
+        detail: format!(
+            "{outage}\nif a service manager would restart it, set `restart_on_failure`"
+        ),
+    })
+}
+
+/// The order of a workload's programs.
+pub(super) struct Schedule {
+    pub(super) hosts: Vec<Startup>,
+    pub(super) steps: Vec<(&'static str, Role)>,
+    pub(super) judgement: Option<Judgement>,
+    pub(super) duration: Duration,
+    pub(super) timeout: Duration,
+}
+
+impl Schedule {
+    /// Runs all phases, and fails the run at the first violation.
+    pub(super) async fn run(self: Arc<Self>) -> Result<(), String> {
+        let runtime = current()?;
+        let mut phases = pin!(self.phases(&runtime));
+        let mut watch = pin!(async {
+            loop {
+                if let Some(violation) = outage(&runtime) {
+                    return Err(violation);
+                }
+                __host::world(&runtime).sleep(POLL_INTERVAL).await;
+            }
+        });
+        let result = poll_fn(|context| match watch.as_mut().poll(context) {
+            Poll::Pending => phases.as_mut().poll(context),
+            failed @ Poll::Ready(_) => failed,
+        });
+        if let Err(violation) = result.await {
+            violation.report(&runtime);
+        }
+        Ok(())
+    }
+
+    async fn phases(&self, runtime: &SimRuntime) -> Result<(), Violation> {
+        let world = __host::world(runtime);
+        await_hosts(runtime, &self.hosts, self.timeout, "the start").await?;
+        self.release(runtime, Role::Setup);
+        self.await_steps(runtime, Role::Setup, self.timeout).await?;
+
+        runtime.note("the faults and the clients start");
+        __host::start_faults(runtime);
+        self.release(runtime, Role::Client);
+        // Shrinking can shorten the faults, but must not leave the clients less time.
+        let duration = world.plan().limits.safety;
+        let unused = self.duration.saturating_sub(duration);
+        world.sleep(duration).await;
+
+        runtime.note("all faults end");
+        __host::heal_faults(runtime);
+        world.sleep(POLL_INTERVAL).await;
+        await_hosts(runtime, &self.hosts, self.timeout, "the faults ended").await?;
+        self.await_steps(runtime, Role::Client, unused + self.timeout)
+            .await?;
+        self.release(runtime, Role::Check);
+        self.await_steps(runtime, Role::Check, self.timeout).await?;
+        self.judge_history(runtime).map_err(|detail| Violation {
+            invariant: "the history can be judged",
+            detail,
+        })
+    }
+
+    fn names(&self, role: Role) -> impl Iterator<Item = &'static str> {
+        let steps = self.steps.iter().filter(move |(_, own)| *own == role);
+        steps.map(|(name, _)| *name)
+    }
+
+    fn release(&self, runtime: &SimRuntime, role: Role) {
+        Progress::with(runtime, |progress| {
+            progress.released.extend(self.names(role))
+        });
+    }
+
+    async fn await_steps(
+        &self,
+        runtime: &SimRuntime,
+        role: Role,
+        timeout: Duration,
+    ) -> Result<(), Violation> {
+        let running = |progress: &mut Progress| {
+            self.names(role)
+                .find(|name| !progress.finished.contains(name))
+        };
+        let finished = until(runtime, |progress| running(progress).is_none());
+        __host::world(runtime).within(timeout, finished).await;
+        let Some(name) = Progress::with(runtime, running) else {
+            return Ok(());
+        };
+        let since = if role == Role::Client {
+            "the hosts had recovered from the faults"
+        } else {
+            "its start"
+        };
+        Err(Violation {
+            invariant: success_of(role),
+            detail: format!(
+                "{name} had not exited {timeout:?} after {since}\nit must end by itself, and needs \
+                 timeouts for its requests; if it is only slow, raise `timeout`"
+            ),
+        })
+    }
+
+    /// Rejects a history that would pass without having tested anything.
+    fn judge_history(&self, runtime: &SimRuntime) -> Result<(), String> {
+        let Some(judgement) = self.judgement else {
+            return Ok(());
+        };
+        let tally: Tally =
+            Progress::with(runtime, |progress| std::mem::take(&mut progress.history));
+        if let Some(name) = self
+            .names(Role::Client)
+            .find(|name| !tally.invokers.contains(name))
+        {
+            return Err(format!("{name} printed no operation to standard output"));
+        }
+        let is_set = judgement == Judgement::Set;
+        if is_set && !tally.readers.contains(&Role::Check) {
+            return Err("check printed no successful `read`, which the set model needs".to_owned());
+        }
+        let role = if self.names(Role::Client).next().is_some() {
+            Role::Client
+        } else {
+            Role::Setup
+        };
+        let has_read = !is_set && tally.readers.contains(&role);
+        let has_succeeded = has_read || tally.writers.contains(&role);
+        __host::sometimes(runtime, ACKNOWLEDGED, has_succeeded);
+        __host::sometimes(runtime, WRITTEN, !tally.writers.is_empty());
+        if !has_succeeded && !__host::has_effective_fault(runtime) {
+            let operation = if is_set { "`add`" } else { "operation" };
+            return Err(format!(
+                "no {operation} succeeded, although no fault had an effect"
+            ));
+        }
+        Ok(())
+    }
+}

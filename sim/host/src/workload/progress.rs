@@ -1,0 +1,52 @@
+//! The state that the programs of one run share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+use steadfast_sim::{__host, NodeId, SimRuntime};
+
+use super::history::Tally;
+
+/// The progress of a run.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The programs that may start.
+    pub(super) released: BTreeSet<&'static str>,
+    /// The programs, other than hosts, that have succeeded.
+    pub(super) finished: BTreeSet<&'static str>,
+    pub(super) nodes: BTreeMap<&'static str, NodeId>,
+    /// The last incarnation in which each host has printed the text that marks it as ready.
+    pub(super) announced: BTreeMap<&'static str, u32>,
+    pub(super) history: Tally,
+    /// The messages of the reachability assertions.
+    pub(super) assertions: BTreeSet<&'static str>,
+    pub(super) bytes_printed: usize,
+}
+
+impl Progress {
+    /// Calls `access` with the progress of the runtime's run.
+    pub(super) fn with<T>(runtime: &SimRuntime, access: impl FnOnce(&mut Self) -> T) -> T {
+        let shared = runtime.shared_state::<Mutex<Self>>();
+        access(&mut shared.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// Returns the incarnation of a host, unless it is down or stopping.
+pub(super) fn incarnation(runtime: &SimRuntime, host: &str) -> Option<u32> {
+    let node = Progress::with(runtime, |progress| progress.nodes.get(host).copied())?;
+    __host::running_incarnation(runtime, node)
+}
+
+/// The reason why a workload fails its run.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Violation {
+    pub(super) invariant: &'static str,
+    pub(super) detail: String,
+}
+
+impl Violation {
+    /// Ends the run.
+    pub(super) fn report(self, runtime: &SimRuntime) {
+        __host::fail(runtime, "workload", self.invariant, self.detail);
+    }
+}
