@@ -14,8 +14,7 @@ def request(line):
 
 
 if sys.argv[1] == "order":
-    first = 100 * int(sys.argv[2])
-    for number in range(first, first + 10):
+    for number in range(12):
         event(type="invoke", op="add", value=number)
         try:
             request(f"order {number}")

@@ -325,7 +325,7 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
             "exactly one condition",
         ),
         (
-            "hosts.a = { command = 'true', prepare = 'false' }",
+            "hosts.a = { command = 'true', prepare = 'false', ready.port = 1 }",
             "preparation failed",
         ),
         ("workload.check = 'plain.sh'", "write `./plain.sh`"),

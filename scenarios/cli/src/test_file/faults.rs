@@ -18,6 +18,11 @@ const RATE: f64 = 0.6;
 const INTENSITY_MIN: f64 = 3.0;
 const INTENSITY_MAX: f64 = 30.0;
 
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// The share of crashes that are extended to all hosts. Replication hides the others.
+const POWER_FAILURES: f64 = 0.2;
+
 const SCHEDULED_MAX: usize = 64;
 
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -38,7 +43,7 @@ fn kinds() -> [(&'static str, Random, Fault); 12] {
         max: Duration::from_millis(200),
     };
     [
-        basic("crash", FaultKind::Crash, Fault::Crash { wipe_disk: false }),
+        basic("crash", FaultKind::Crash, CRASH),
         basic(
             "crash_wiped",
             FaultKind::CrashWiped,
@@ -107,7 +112,8 @@ pub(super) fn add(mut test: Test, file: &TestFile, names: &Names<'_>) -> Result<
     if !names.hosts().is_empty() {
         test = test.plan(move |plan| {
             let episodes = swarm.draw(plan.seed, &plan.topology);
-            plan.episodes.extend(confine(episodes, &targets, plan.seed));
+            plan.episodes
+                .extend(retarget(episodes, &targets, plan.seed));
         });
     } else if let Some(kind) = table.kinds.iter().flatten().next() {
         let message = "faults affect only hosts, and the file has none";
@@ -160,11 +166,17 @@ fn swarm(table: &FaultsTable, duration: Duration) -> Result<Swarm, Mistake> {
         .calm(0.0))
 }
 
-/// Moves the faults of the whole network to one of `targets`, unless every host is a target.
-fn confine(mut episodes: Vec<Episode>, targets: &[NodeId], seed: u64) -> Vec<Episode> {
+/// Adjusts the targets of random faults. `targets` is empty if every host is one.
+fn retarget(mut episodes: Vec<Episode>, targets: &[NodeId], seed: u64) -> Vec<Episode> {
+    // A swarm of few kinds often repeats an episode exactly.
+    episodes.dedup();
     for (index, episode) in (0..).zip(&mut episodes) {
-        if episode.target == Target::All && !targets.is_empty() {
-            let key = Key::new(seed, "confined").with(index);
+        let key = Key::new(seed, "retarget").with(index);
+        if targets.is_empty() {
+            if episode.fault == CRASH && key.chance(POWER_FAILURES) {
+                episode.target = Target::All;
+            }
+        } else if episode.target == Target::All {
             episode.target = Target::Node(targets[key.below(targets.len() as u64) as usize]);
         }
     }
