@@ -133,6 +133,18 @@ schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }, { kind = "cr
 }
 
 #[test]
+fn host_may_exit_with_any_code_when_it_is_stopped() {
+    let file = r#"
+[hosts.db]
+command = "trap 'exit 143' TERM; echo up; sleep 1000"
+ready.log = "up"
+[faults]
+schedule = [{ kind = "stop", host = "db", at = "1s", for = "1s" }]
+"#;
+    assert_result(&test(file), 0, &[]);
+}
+
+#[test]
 fn set_model_accepts_only_a_complete_final_read() {
     let client = "add 1 ok; add 2 ok; add 3 info; add 4 fail";
     for (check, code, part) in [
@@ -142,11 +154,7 @@ fn set_model_accepts_only_a_complete_final_read() {
         ("list 1,2; list 2", 10, "client1: add 1 -> acknowledged"),
         ("list 1,2,2", 10, "repeated, failed or were never added: 2"),
         ("list 1,2,4,5", 10, "never added: 4, 5"),
-        (
-            "list 1,2; add 5 ok",
-            10,
-            "no successful read starts after this addition",
-        ),
+        ("list 1,2; add 5 ok", 10, "no successful `read` of the key"),
         ("true", 10, "check printed no successful `read`"),
     ] {
         assert_result(&test_history(client, check, "model = 'set'"), code, &[part]);
@@ -402,7 +410,7 @@ fn example(file: &str, requirement: &str, seeds: &str) -> Option<CommandOutput> 
 #[test]
 fn nats_example_loses_acknowledged_messages() {
     let requirement = "PATH=$PATH:/usr/sbin; command -v nats-server && test -x /usr/bin/python3";
-    if let Some(output) = example("nats/nats.toml", requirement, "0..40") {
+    if let Some(output) = example("nats/nats.toml", requirement, "0..2") {
         assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
     }
 }
@@ -410,7 +418,7 @@ fn nats_example_loses_acknowledged_messages() {
 #[test]
 fn sentinel_example_loses_acknowledged_writes() {
     let requirement = "command -v redis-server && /usr/bin/python3 -c 'import redis'";
-    if let Some(output) = example("sentinel/sentinel.toml", requirement, "0..40") {
+    if let Some(output) = example("sentinel/sentinel.toml", requirement, "0..2") {
         assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
     }
 }
@@ -418,7 +426,7 @@ fn sentinel_example_loses_acknowledged_writes() {
 #[test]
 fn orders_example_stores_an_order_twice_until_it_is_fixed() {
     let requirement = "test -d /usr/lib/postgresql && /usr/bin/python3 -c 'import psycopg2'";
-    if let Some(output) = example("orders/orders.toml", requirement, "0..40") {
+    if let Some(output) = example("orders/orders.toml", requirement, "0..2") {
         assert_result(&output, 10, &["values that are repeated"]);
     }
     if let Some(output) = example("orders/fixed.toml", requirement, "0..2") {

@@ -21,11 +21,20 @@ pub(super) enum Judgement {
     Linearizability,
 }
 
+/// An operation without a completion.
+struct Pending {
+    is_read: bool,
+    key: String,
+    invoked: Duration,
+}
+
 /// The operations that the programs have printed so far.
 #[derive(Default)]
 pub(super) struct Tally {
-    /// The operation in flight of each process: whether it is a read, and when it was printed.
-    pending: BTreeMap<String, (bool, Duration)>,
+    /// The operation in flight of each process.
+    pending: BTreeMap<String, Pending>,
+    /// The keys that have been written, and that the check has not read since.
+    pub(super) unchecked_keys: BTreeSet<String>,
     /// The programs that have invoked an operation.
     pub(super) invokers: BTreeSet<&'static str>,
     /// The roles with a successful read.
@@ -71,31 +80,40 @@ impl Tally {
         let text = |name: &str| event.fields.get(name).and_then(Value::as_str);
         let kind = text("type").unwrap_or_default().trim().to_ascii_lowercase();
         if kind == "invoke" {
-            let is_read = matches!(text("op").or(text("f")), Some("read" | "get"));
+            let key = match event.fields.get("key") {
+                None | Some(Value::Null) => String::new(),
+                Some(Value::String(key)) => key.clone(),
+                Some(number) => number.to_string(),
+            };
+            let pending = Pending {
+                is_read: matches!(text("op").or(text("f")), Some("read" | "get")),
+                key,
+                invoked: event.time,
+            };
             self.invokers.insert(event.program);
-            if self
-                .pending
-                .insert(event.process, (is_read, event.time))
-                .is_some()
-            {
+            if self.pending.insert(event.process, pending).is_some() {
                 return Err(
                     "its previous operation has no completion: print `info` after a \
                             timeout, and give each thread a `process` of its own",
                 );
             }
-        } else if let Some((is_read, invoked)) = self.pending.remove(&event.process)
+        } else if let Some(pending) = self.pending.remove(&event.process)
             && kind == "ok"
         {
-            if invoked == event.time && judgement == Judgement::Linearizability {
+            if pending.invoked == event.time && judgement == Judgement::Linearizability {
                 return Err(
                     "it was written together with its invocation, so the order of events \
                             is lost: flush standard output after each line",
                 );
             }
-            if is_read {
+            if pending.is_read {
                 self.readers.insert(event.role);
+                if event.role == Role::Check {
+                    self.unchecked_keys.remove(&pending.key);
+                }
             } else {
                 self.writers.insert(event.role);
+                self.unchecked_keys.insert(pending.key);
             }
         }
         Ok(())

@@ -45,11 +45,13 @@ pub(super) async fn run_host(name: &'static str, process: Arc<Process>) -> Resul
     let node = __host::node(&runtime);
     Progress::with(&runtime, |progress| progress.nodes.insert(name, node));
     until(&runtime, |progress| progress.released.contains(name)).await;
-    platform::run(name, process).await?;
-    if incarnation(&runtime, name).is_some() {
-        return Err("exit code 0, but a host must keep running in the foreground".to_owned());
+    let result = platform::run(name, process).await;
+    // Any exit code is correct in a requested stop. That of a JVM is 143.
+    if incarnation(&runtime, name).is_none() {
+        return Ok(());
     }
-    Ok(())
+    result?;
+    Err("exit code 0, but a host must keep running in the foreground".to_owned())
 }
 
 /// Runs the setup, a client or the check.
@@ -161,7 +163,7 @@ impl Schedule {
 
     fn release(&self, runtime: &SimRuntime, role: Role) {
         Progress::with(runtime, |progress| {
-            progress.released.extend(self.names(role))
+            progress.released.extend(self.names(role));
         });
     }
 
@@ -210,6 +212,11 @@ impl Schedule {
         let is_set = judgement == Judgement::Set;
         if is_set && !tally.readers.contains(&Role::Check) {
             return Err("check printed no successful `read`, which the set model needs".to_owned());
+        }
+        if let Some(key) = tally.unchecked_keys.first().filter(|_| is_set) {
+            return Err(format!(
+                "check printed no successful `read` of the key {key:?}"
+            ));
         }
         let role = if self.names(Role::Client).next().is_some() {
             Role::Client
