@@ -25,7 +25,8 @@ impl Interruption {
         let first_ms = Arc::new(AtomicU64::new(u64::MAX));
         let clock = Stopwatch::start();
         for signal in [SIGINT, SIGTERM] {
-            let (requested, first_ms) = (requested.clone(), first_ms.clone());
+            let requested = requested.clone();
+            let first_ms = first_ms.clone();
             let handler = move || {
                 let now_ms = clock.elapsed().as_millis() as u64;
                 let first_ms = first_ms.fetch_min(now_ms, Ordering::Relaxed);

@@ -127,7 +127,8 @@ fn reached_limit_is_reported_and_does_not_pass() {
     );
     few.assert_stdout_contains("--steps");
     // Rejecting the last read requires trying every order of the strings.
-    let (mut lines, mut seen) = (String::new(), String::new());
+    let mut lines = String::new();
+    let mut seen = String::new();
     for writer in 0..20 {
         lines += &format!("{writer} :invoke :append [k t{writer}]\n");
         seen += &format!("t{writer}");

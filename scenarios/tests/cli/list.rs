@@ -12,10 +12,8 @@ fn list_shows_scenarios_specimens_and_faults() {
         let entries = list[kind].as_array().unwrap();
         assert!(entries.len() >= 6, "{kind}");
         for entry in entries {
-            let (name, description) = (
-                entry["name"].as_str().unwrap(),
-                entry["story"].as_str().unwrap(),
-            );
+            let name = entry["name"].as_str().unwrap();
+            let description = entry["story"].as_str().unwrap();
             let line = text
                 .stdout
                 .lines()

@@ -170,7 +170,8 @@ fn fail_fast_stops_at_the_first_failure() {
         let line = "run journal wait_without_limit --seeds 0..1000 --fail-fast --format json";
         steadfast.json(&format!("{line} --shrink 0 --jobs {jobs}"))
     };
-    let (one, two) = (run(1), run(2));
+    let one = run(1);
+    let two = run(2);
     assert_eq!(result(&one), result(&two));
     assert_eq!(one["failures"][0]["count"], 1);
     assert_eq!(one["total"]["stalled"], 1);

@@ -63,7 +63,8 @@ async fn app() -> Checked {
 
 /// Serves one request. The response is `ok VALUE`, `failed REASON` or `unknown REASON`.
 async fn serve(store: Store, stream: TcpStream) -> Checked {
-    let (mut stream, mut request) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut request = String::new();
     stream.read_line(&mut request).await?;
     let request = request.strip_suffix('\n').ok_or("incomplete request")?;
     let write = async |transaction| match store.transact(transaction).await {

@@ -67,7 +67,8 @@ pub(super) fn coverage(
     let watchdog = arguments.watchdog.build();
     let sweep = new_sweep(scenarios, arguments.jobs, watchdog);
     let mut coverage = Coverage::new();
-    let (mut code, mut failures) = (ExitCode::Passed, 0);
+    let mut code = ExitCode::Passed;
+    let mut failures = 0;
     let explored = sweep.stopped_by(interruption.flag()).explore(
         Exploration::of_seeds(),
         arguments.seeds,

@@ -51,7 +51,8 @@ pub(super) fn merge(
                 "the journals belong to different sweeps: {difference}"
             )));
         }
-        let (done, count) = (part.results.done, part.results.runs().count());
+        let done = part.results.done;
+        let count = part.results.runs().count();
         if done < count {
             return Err(CommandError::usage(
                 format!("{} is not finished: {done} of {count} runs", path.display()),
@@ -96,9 +97,11 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
     let mut groups = parts.chunk_by(|left, right| left.runs.seeds == right.runs.seeds);
     let mut previous: Option<&Part> = None;
     groups.try_for_each(|shards| {
-        let (first, seeds) = (&shards[0], shards[0].runs.seeds);
+        let first = &shards[0];
+        let seeds = shards[0].runs.seeds;
         if let Some(previous) = previous {
-            let (end, start) = (previous.runs.seeds.range().end, seeds.range().start);
+            let end = previous.runs.seeds.range().end;
+            let start = seeds.range().start;
             if start < end {
                 return Err(format!(
                     "{} has seeds {}, and {} has {seeds}: they overlap",
@@ -118,7 +121,8 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
 
 /// Checks parts that have the same seed range. They must be sorted by shard.
 fn check_shards(parts: &[Part]) -> Result<(), String> {
-    let (first, seeds) = (&parts[0], parts[0].runs.seeds);
+    let first = &parts[0];
+    let seeds = parts[0].runs.seeds;
     let count = first.runs.shard.count();
     for pair in parts.windows(2) {
         let [left, right] = [&pair[0], &pair[1]];

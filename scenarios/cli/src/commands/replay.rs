@@ -188,7 +188,8 @@ fn write_result(
         first.run.report.outcome = diverged;
     }
     let report = &first.run.report;
-    let (program, target) = (program(), quoted_target(arguments));
+    let program = program();
+    let target = quoted_target(arguments);
     let command = format!("{program} replay {target}");
     let trace = format!("{program} trace {target} --numbers");
     if is_same {
@@ -274,12 +275,14 @@ fn reseed(
         );
         return Ok(ExitCode::Passed);
     };
-    let (from, to) = (points[step].after, points[step + 1].after);
+    let from = points[step].after;
+    let to = points[step + 1].after;
     output.line(format!(
         "the failure probability rises most between +{from:?} and +{to:?}:"
     ));
     let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-    let (from, to) = (nanoseconds(from), nanoseconds(to));
+    let from = nanoseconds(from);
+    let to = nanoseconds(to);
     for event in story_between(&first.run.trace, from, to, EVENTS_MAX) {
         output.line(format!("  {event}"));
     }

@@ -49,12 +49,11 @@ pub(super) fn selftest(
     for scenario in &scenarios {
         let name = scenario.name();
         let mut args = vec!["selftest", name, "--digests", "--seeds"];
-        let (seeds, seconds) = (
-            arguments.seeds.to_string(),
-            arguments.watchdog.limit().as_secs().to_string(),
-        );
+        let seeds = arguments.seeds.to_string();
+        let seconds = arguments.watchdog.limit().as_secs().to_string();
         args.extend([&*seeds, "--watchdog", &*seconds]);
-        let (mut first, mut second) = (spawn(&args, &[])?, spawn(&args, OTHER_ENVIRONMENT)?);
+        let mut first = spawn(&args, &[])?;
+        let mut second = spawn(&args, OTHER_ENVIRONMENT)?;
         let (left, right) = (lines(&mut first)?, lines(&mut second)?);
         let differs = left.iter().zip(&right).find(|(left, right)| left != right);
         if let Some((left, right)) = differs {
@@ -103,7 +102,8 @@ fn print_digests(
             let planned = run_isolated(&**scenario, Source::Seed(seed), Keep::Report, watchdog)
                 .map_err(|error| comparison_error(&error))?;
             let report = planned.run.report;
-            let (outcome, digest) = (report.outcome.key(), report.digest);
+            let outcome = report.outcome.key();
+            let digest = report.digest;
             output.line(format!(
                 "{seed} {outcome}, {} records, {digest}",
                 report.records
@@ -125,7 +125,8 @@ fn write_divergence(
     let mut difference = None;
     for _ in 0..ATTEMPTS_MAX {
         let args = ["trace", name, "--seed", seed, "--format", "json"];
-        let (first, second) = (spawn(&args, &[])?, spawn(&args, OTHER_ENVIRONMENT)?);
+        let first = spawn(&args, &[])?;
+        let second = spawn(&args, OTHER_ENVIRONMENT)?;
         let traces = (trace(first)?, trace(second)?);
         difference = first_difference(&traces.0, &traces.1);
         if difference.is_some() {

@@ -51,7 +51,8 @@ pub(super) fn shrink(
     let failed = failed_run(scenario, source, watchdog)?;
     let outcome = &failed.run.report.outcome;
     if *outcome == Outcome::Passed {
-        let (name, seed) = (&failed.plan.scenario, failed.plan.seed);
+        let name = &failed.plan.scenario;
+        let seed = failed.plan.seed;
         return Err(CommandError::usage(
             format!("{name} seed {seed} passes, so there is nothing to shrink"),
             format!("use `run {name}` to find failing seeds"),

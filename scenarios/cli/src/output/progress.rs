@@ -93,15 +93,14 @@ impl Progress {
     fn line(&self) -> String {
         match self.time {
             None => {
-                let (done, count) = (
-                    with_separators(self.done),
-                    self.bar.length().map(with_separators),
-                );
+                let done = with_separators(self.done);
+                let count = self.bar.length().map(with_separators);
                 let count = count.unwrap_or_default();
                 format!("{done} of {count} runs done{}", self.status())
             }
             Some((since, time)) => {
-                let (elapsed, time) = (since.elapsed().as_secs(), time.as_secs());
+                let elapsed = since.elapsed().as_secs();
+                let time = time.as_secs();
                 format!("{elapsed} s of {time} s elapsed{}", self.status())
             }
         }

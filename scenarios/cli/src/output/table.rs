@@ -97,7 +97,8 @@ pub(crate) fn abbreviate(number: u64) -> String {
     let unit = UNITS.into_iter().find(|(unit, _)| number >= *unit);
     match unit {
         Some((unit, symbol)) if number >= 100_000 => {
-            let (whole, tenth) = (number / unit, number % unit / (unit / 10));
+            let whole = number / unit;
+            let tenth = number % unit / (unit / 10);
             match whole {
                 0..10 => format!("{whole}.{tenth}{symbol}"),
                 _ => format!("{}{symbol}", with_separators(whole)),

@@ -111,7 +111,8 @@ impl Header {
         if self.scenarios == other.scenarios {
             return None;
         }
-        let (left, right) = (only(self, other), only(other, self));
+        let left = only(self, other);
+        let right = only(other, self);
         if left == right {
             return Some("the scenarios are in a different order".to_owned());
         }
@@ -209,7 +210,8 @@ impl JournalContents {
     fn check(&self, path: &Path, header: &Header) -> Result<(), CommandError> {
         let names = ["in the journal", "in this sweep"];
         let difference = self.header.difference(header, names).or_else(|| {
-            let (existing, current) = (&self.header, header);
+            let existing = &self.header;
+            let current = header;
             if existing.seeds != current.seeds {
                 return Some(describe_mismatch(
                     "the seeds",

@@ -219,7 +219,8 @@ impl Summary {
         } else {
             "stopped"
         };
-        let (runs, planned) = (with_separators(self.total.runs), with_separators(planned));
+        let runs = with_separators(self.total.runs);
+        let planned = with_separators(planned);
         Some(format!("{word} after {runs} of {planned} runs"))
     }
 

@@ -116,7 +116,8 @@ pub(super) struct Buffers(Vec<RemoteIoVec>);
 
 impl Buffers {
     pub(super) fn one(address: u64, len: u64) -> Self {
-        let (base, len) = (address as usize, (len as usize).min(TRANSFER_MAX));
+        let base = address as usize;
+        let len = (len as usize).min(TRANSFER_MAX);
         Self(vec![RemoteIoVec { base, len }])
     }
 

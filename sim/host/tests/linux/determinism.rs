@@ -16,7 +16,8 @@ use super::{SECOND, assert_fails, seeds, test};
 /// Prints values that differ between executions on a real machine.
 fn observer() {
     let observe = || {
-        let (stack, heap) = (0, Box::new(0));
+        let stack = 0;
+        let heap = Box::new(0);
         println!(
             "{:p} {heap:p} {:p}",
             &raw const stack, observer as *const ()

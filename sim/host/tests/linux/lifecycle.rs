@@ -59,8 +59,10 @@ fn crash_resets_statics_and_locks_and_keeps_only_synced_data() {
         }
     }
     fn main() -> Checked {
-        let (_guard, has_run) = (Guard, HAS_RUN.swap(true, Ordering::Relaxed));
-        let (text, has_other) = (fs::read_to_string("log")?, fs::exists("other")?);
+        let _guard = Guard;
+        let has_run = HAS_RUN.swap(true, Ordering::Relaxed);
+        let text = fs::read_to_string("log")?;
+        let has_other = fs::exists("other")?;
         println!("static {has_run}, log {text:?}, other {has_other}");
         let mut log = File::options().append(true).open("log")?;
         log.try_lock()?;
@@ -86,7 +88,8 @@ fn crash_resets_statics_and_locks_and_keeps_only_synced_data() {
 #[test]
 fn clock_faults_and_pauses_reach_the_standard_clocks() {
     fn main() {
-        let (wall, monotonic) = (SystemTime::now(), Instant::now());
+        let wall = SystemTime::now();
+        let monotonic = Instant::now();
         thread::sleep(Duration::from_millis(1_500));
         let [wall, monotonic] = [wall.elapsed().unwrap(), monotonic.elapsed()];
         println!(
@@ -179,7 +182,8 @@ fn failed_process_is_restarted_by_the_policy_with_its_files() {
 #[test]
 fn names_resolve_to_hosts_that_exchange_datagrams() {
     fn server() -> Checked {
-        let (socket, mut buffer) = (UdpSocket::bind("[::]:7")?, [0; 8]);
+        let socket = UdpSocket::bind("[::]:7")?;
+        let mut buffer = [0; 8];
         let (len, from) = socket.recv_from(&mut buffer)?;
         assert_eq!(from.ip().to_string(), "::ffff:10.255.0.1");
         socket.send_to(&buffer[..len], from)?;

@@ -83,7 +83,8 @@ fn watchdog<'de, D: Deserializer<'de>>(value: D) -> Result<Option<u64>, D::Error
     if WATCHDOG_RANGE.contains(&seconds) {
         return Ok(Some(seconds));
     }
-    let (least, most) = (WATCHDOG_RANGE.start(), WATCHDOG_RANGE.end());
+    let least = WATCHDOG_RANGE.start();
+    let most = WATCHDOG_RANGE.end();
     Err(D::Error::custom(format_args!(
         "expected a number of seconds from {least} to {most}"
     )))

@@ -97,7 +97,8 @@ pub(super) fn run_real(
     }
     let interruption = Interruption::install()?;
     let stop = interruption.flag();
-    let (mut runs, mut worst) = (Vec::new(), ExitCode::Passed);
+    let mut runs = Vec::new();
+    let mut worst = ExitCode::Passed;
     'seeds: for seed in seeds.range() {
         for scenario in &runnable {
             let plan = length
@@ -137,7 +138,8 @@ fn runnable(
     scenarios: Vec<Arc<dyn Scenario>>,
     length: Length,
 ) -> Result<Runnable, CommandError> {
-    let (mut runnable, mut skipped) = (Vec::new(), Vec::new());
+    let mut runnable = Vec::new();
+    let mut skipped = Vec::new();
     for scenario in scenarios {
         match length.plan(&*scenario, 0) {
             Ok(_) => runnable.push(scenario),
@@ -171,7 +173,8 @@ fn report_run(
         .then(|| write_trace(arguments.out(), planned))
         .transpose()?;
     if arguments.format == Format::Text {
-        let (plan, seconds) = (&planned.plan, figures.time.as_secs_f64());
+        let plan = &planned.plan;
+        let seconds = figures.time.as_secs_f64();
         output.line(format!(
             "{} seed {}: {outcome} after {seconds:.1} s",
             plan.scenario, plan.seed
@@ -238,7 +241,8 @@ fn rerun_command(arguments: &RunArguments, plan: &Plan) -> String {
 
 /// Writes the trace of a run to the capsule directory.
 fn write_trace(folder: &Path, planned: &PlannedRun) -> Result<PathBuf, CommandError> {
-    let (plan, report) = (&planned.plan, &planned.run.report);
+    let plan = &planned.plan;
+    let report = &planned.run.report;
     let build = current_build()?;
     let header = Header::new(plan.clone(), build.to_string());
     let footer = Footer {

@@ -83,7 +83,8 @@ mod linux {
 
     /// Runs over loopback with both processes on one CPU, as process hosts are.
     fn real_on_one_cpu() -> Result<(), TestError> {
-        let (this, mut one) = (Pid::from_raw(0), CpuSet::new());
+        let this = Pid::from_raw(0);
+        let mut one = CpuSet::new();
         let all = sched_getaffinity(this)?;
         one.set(sched_getcpu()?)?;
         sched_setaffinity(this, &one)?;

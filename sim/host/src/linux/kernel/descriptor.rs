@@ -371,7 +371,8 @@ fn set_asynchronous(call: Call<'_>, description: &Description, is_on: bool) {
 }
 
 pub(super) async fn fcntl(call: Call<'_>, descriptor: i32, command: i32, argument: u64) -> Outcome {
-    let (description, value) = (call.description(descriptor)?, argument as i32);
+    let description = call.description(descriptor)?;
+    let value = argument as i32;
     match command {
         libc::F_DUPFD => duplicate(call, descriptor, 0, value),
         libc::F_DUPFD_CLOEXEC => duplicate(call, descriptor, libc::O_CLOEXEC, value),

@@ -74,7 +74,8 @@ impl Epoll {
     fn take(&self, kernel: &Kernel, context: &mut Context<'_>, max: usize) -> Vec<u8> {
         let mut interests = self.0.borrow_mut();
         interests.retain(|interest| interest.description.strong_count() > 0);
-        let (mut events, mut checked) = (Vec::new(), 0);
+        let mut events = Vec::new();
+        let mut checked = 0;
         for interest in interests.iter_mut() {
             if events.len() == max * size_of::<libc::epoll_event>() {
                 break;
@@ -105,7 +106,8 @@ pub(super) fn control(
     descriptor: i32,
     event: u64,
 ) -> Outcome {
-    let (instance, target) = (call.description(epoll)?, call.description(descriptor)?);
+    let instance = call.description(epoll)?;
+    let target = call.description(descriptor)?;
     let (Object::Epoll(epoll), false) = (&instance.object, Rc::ptr_eq(&instance, &target)) else {
         return fail(Errno::EINVAL);
     };
@@ -115,7 +117,8 @@ pub(super) fn control(
     ) {
         return fail(Errno::EPERM);
     }
-    let (mut interests, description) = (epoll.0.borrow_mut(), Rc::downgrade(&target));
+    let mut interests = epoll.0.borrow_mut();
+    let description = Rc::downgrade(&target);
     let is_same = |interest: &Interest| {
         interest.descriptor == descriptor && interest.description.ptr_eq(&description)
     };

@@ -169,7 +169,8 @@ pub(super) async fn sendfile(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
 
 pub(super) async fn recvfrom(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let [descriptor, buffer, len, flags, name, name_len] = arguments;
-    let (description, buffers) = (socket(call, descriptor, flags)?, Buffers::one(buffer, len));
+    let description = socket(call, descriptor, flags)?;
+    let buffers = Buffers::one(buffer, len);
     let (len, last) = receive(call, &description, &buffers, flags as i32).await?;
     let from = last.from.unwrap_or(Address::Unspecified);
     from.write(call, name, name_len)?;

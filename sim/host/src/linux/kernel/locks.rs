@@ -119,15 +119,14 @@ impl Drop for Holder {
 }
 
 pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: i32) -> Outcome {
-    let (locks, description) = (&call.kernel.machine.locks, call.description(descriptor)?);
+    let locks = &call.kernel.machine.locks;
+    let description = call.description(descriptor)?;
     // Nothing can change an installed file.
     if matches!(description.object, Object::Installed(_)) {
         return Ok(0);
     }
-    let (file, kind) = (
-        File::of(&description, Errno::EINVAL)?,
-        operation & !libc::LOCK_NB,
-    );
+    let file = File::of(&description, Errno::EINVAL)?;
+    let kind = operation & !libc::LOCK_NB;
     if ![libc::LOCK_SH, libc::LOCK_EX, libc::LOCK_UN].contains(&kind) {
         return fail(Errno::EINVAL);
     }
@@ -163,7 +162,8 @@ pub(super) async fn record_lock(
         }
         return Ok(0);
     }
-    let (locks, file) = (&call.kernel.machine.locks, File::of(open, Errno::EBADF)?);
+    let locks = &call.kernel.machine.locks;
+    let file = File::of(open, Errno::EBADF)?;
     let bytes = call.memory.read(address, size_of::<flock>())?;
     let kind = i32::from(i16::from_ne_bytes(field(&bytes, offset_of!(flock, l_type))));
     let new = Lock {

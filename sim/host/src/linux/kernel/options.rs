@@ -80,7 +80,8 @@ fn initial(name: Name) -> Outcome<Vec<u8>> {
 
 pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u32) -> Outcome {
     let description = call.description(descriptor)?;
-    let (socket, size) = (Socket::of(&description)?, initial(name)?.len());
+    let socket = Socket::of(&description)?;
+    let size = initial(name)?.len();
     if (len as usize) < size {
         return fail(Errno::EINVAL);
     }

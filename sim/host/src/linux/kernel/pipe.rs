@@ -151,7 +151,8 @@ impl Pipe {
     }
 
     pub(super) fn events(&self) -> Events {
-        let (mut events, mut closed) = (Events::new(0, 0), 0);
+        let mut events = Events::new(0, 0);
+        let mut closed = 0;
         if let Some(input) = self.input.as_ref().map(|input| input.borrow()) {
             let end = match self.is_socket() {
                 true => libc::EPOLLIN | libc::EPOLLRDHUP,

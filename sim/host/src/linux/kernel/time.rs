@@ -217,7 +217,8 @@ impl Timer {
     pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
         self.follow_wall_clock(kernel, context);
         let has_expired = self.deadline.get().is_some_and(|deadline| {
-            let (mut sleeps, waker) = (self.sleeps.borrow_mut(), context.waker());
+            let mut sleeps = self.sleeps.borrow_mut();
+            let waker = context.waker();
             let known = sleeps.iter().position(|(known, _)| known.will_wake(waker));
             let index = known.unwrap_or_else(|| {
                 let sleep = kernel.runtime.sleep_until(Timestamp(deadline));
@@ -235,7 +236,8 @@ impl Timer {
         let Some(deadline) = self.deadline.get().filter(|_| has_expired) else {
             return Poll::Pending;
         };
-        let (interval, late) = (self.interval.get(), after(kernel, 0) - deadline);
+        let interval = self.interval.get();
+        let late = after(kernel, 0) - deadline;
         let count = 1 + late.checked_div(interval).unwrap_or(0);
         self.set(
             kernel,
@@ -291,7 +293,8 @@ pub(super) fn timerfd(
     new: Option<(i32, u64)>,
     old: u64,
 ) -> Outcome {
-    let (kernel, description) = (call.kernel, call.description(descriptor)?);
+    let kernel = call.kernel;
+    let description = call.description(descriptor)?;
     let Object::Timer(timer) = &description.object else {
         return fail(Errno::EINVAL);
     };

@@ -10,8 +10,11 @@ use super::errno;
 
 on_both_kernels! {
     fn datagrams_keep_their_boundaries_and_are_truncated() {
-        let (sender, receiver) = (UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?);
-        let (from, to, mut buffer) = (sender.local_addr()?, receiver.local_addr()?, [0; 4]);
+        let sender = UdpSocket::bind("127.0.0.1:0")?;
+        let receiver = UdpSocket::bind("127.0.0.1:0")?;
+        let from = sender.local_addr()?;
+        let to = receiver.local_addr()?;
+        let mut buffer = [0; 4];
         sender.send_to(b"abcdef", to)?;
         assert_eq!(receiver.peek_from(&mut buffer)?, (4, from));
         assert_eq!((receiver.recv_from(&mut buffer)?, &buffer), ((4, from), b"abcd"));
@@ -23,7 +26,8 @@ on_both_kernels! {
 
     fn recvmsg_reports_the_sender_and_truncation() {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
-        let (own, socket) = (socket.local_addr()?, SockRef::from(&socket));
+        let own = socket.local_addr()?;
+        let socket = SockRef::from(&socket);
         socket.send_to_vectored(&[b"ab", b"cd"].map(|part| std::io::IoSlice::new(part)), &own.into())?;
         let mut buffer = [MaybeUninit::uninit(); 3];
         let (len, flags, from) = socket.recv_from_vectored(&mut [MaybeUninitSlice::new(&mut buffer)])?;
@@ -31,7 +35,8 @@ on_both_kernels! {
     }
 
     fn connected_socket_learns_that_the_port_is_closed() {
-        let (socket, other) = (UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?);
+        let socket = UdpSocket::bind("127.0.0.1:0")?;
+        let other = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(other.local_addr()?)?;
         assert_eq!(socket.peer_addr()?, other.local_addr()?);
         drop(other);

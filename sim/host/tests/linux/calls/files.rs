@@ -28,7 +28,8 @@ on_both_kernels! {
     }
 
     fn concurrent_writes_do_not_overwrite_each_other(directory: &Path) {
-        let (appended, shared) = (directory.join("appended"), File::create(directory.join("shared"))?);
+        let appended = directory.join("appended");
+        let shared = File::create(directory.join("shared"))?;
         thread::scope(|scope| {
             for _ in 0..3 {
                 scope.spawn(|| {
@@ -43,7 +44,8 @@ on_both_kernels! {
     }
 
     fn invalid_operations_have_the_errors_of_linux(directory: &Path) {
-        let (file, inner) = (directory.join("file"), directory.join("inner"));
+        let file = directory.join("file");
+        let inner = directory.join("inner");
         assert_eq!(errno(File::open(&file)), Errno::ENOENT);
         assert_eq!(errno(File::create(&file)?.read(&mut [0])), Errno::EBADF);
         assert_eq!(errno(File::open(&file)?.write(b"x")), Errno::EBADF);
@@ -61,7 +63,8 @@ on_both_kernels! {
     }
 
     fn open_file_keeps_its_inode_through_rename_and_removal(directory: &Path) {
-        let (old, new) = (directory.join("old"), directory.join("new"));
+        let old = directory.join("old");
+        let new = directory.join("new");
         fs::write(&old, "kept")?;
         fs::write(&new, "replaced")?;
         let mut file = File::open(&old)?;
@@ -89,7 +92,8 @@ on_both_kernels! {
     }
 
     fn copies_and_temporary_files_work(directory: &Path) {
-        let (first, second) = (directory.join("first"), directory.join("second"));
+        let first = directory.join("first");
+        let second = directory.join("second");
         let mut named = tempfile::NamedTempFile::new_in(directory)?;
         named.write_all(b"text")?;
         named.persist_noclobber(&first)?;
@@ -102,7 +106,8 @@ on_both_kernels! {
 
     fn devices_discard_and_produce_bytes() {
         fs::write("/dev/null", "gone")?;
-        let (mut random, mut bytes) = (File::open("/dev/urandom")?, [[0; 16]; 2]);
+        let mut random = File::open("/dev/urandom")?;
+        let mut bytes = [[0; 16]; 2];
         random.read_exact(bytes.as_flattened_mut())?;
         assert!(bytes[0] != bytes[1] && fs::read("/dev/null")?.is_empty() && !random.is_terminal());
     }

@@ -38,7 +38,8 @@ fn conflict(file: &File, byte: i64) -> Option<(i32, i64, i64)> {
 
 on_both_kernels! {
     fn whole_file_lock_excludes_other_handles_until_it_is_closed(directory: &Path) {
-        let (one, other) = (open(directory), open(directory));
+        let one = open(directory);
+        let other = open(directory);
         one.lock_shared()?;
         other.try_lock_shared()?;
         other.unlock()?;
@@ -51,7 +52,8 @@ on_both_kernels! {
     }
 
     fn unlocking_the_middle_splits_a_range(directory: &Path) {
-        let (one, other) = (open(directory), open(directory));
+        let one = open(directory);
+        let other = open(directory);
         fcntl(&one, FcntlArg::F_OFD_SETLK(&range(F_WRLCK, 10, 0)))?;
         fcntl(&one, FcntlArg::F_OFD_SETLK(&range(F_UNLCK, 20, 5)))?;
         let found = [9, 19, 20, 25].map(|byte| conflict(&other, byte));
@@ -61,7 +63,8 @@ on_both_kernels! {
     }
 
     fn closing_any_descriptor_releases_the_record_locks_of_the_process(directory: &Path) {
-        let (one, other) = (open(directory), open(directory));
+        let one = open(directory);
+        let other = open(directory);
         fcntl(&one, FcntlArg::F_SETLK(&range(F_WRLCK, 0, 1)))?;
         fcntl(&other, FcntlArg::F_SETLK(&range(F_RDLCK, 0, 1)))?;
         assert_eq!(conflict(&other, 0), Some((F_RDLCK, 0, 1)));

@@ -52,7 +52,8 @@ fn polled(file: impl AsFd, flags: PollFlags) -> PollFlags {
 on_both_kernels! {
     fn level_repeats_and_edge_needs_new_data() {
         let (mut client, mut server) = connection()?;
-        let (level, edge) = (watching(&server, IN), watching(&server, IN | EDGE));
+        let level = watching(&server, IN);
+        let edge = watching(&server, IN | EDGE);
         assert_eq!((now(&level), now(&edge)), (NONE, NONE));
         client.write_all(b"ab")?;
         assert_eq!((next(&level), next(&edge)), (IN, IN));
@@ -107,7 +108,8 @@ on_both_kernels! {
 
     fn interest_lasts_until_the_last_duplicate_is_closed() {
         let (reader, mut writer) = pipe()?;
-        let (epoll, duplicate) = (watching(&reader, IN), reader.try_clone()?);
+        let epoll = watching(&reader, IN);
+        let duplicate = reader.try_clone()?;
         assert_eq!(epoll.add(&reader, EpollEvent::empty()), Err(Errno::EEXIST));
         assert_eq!(epoll.delete(&duplicate), Err(Errno::ENOENT));
         writer.write_all(b"x")?;

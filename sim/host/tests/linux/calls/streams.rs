@@ -94,7 +94,8 @@ on_both_kernels! {
     fn peek_keeps_the_data_and_vectors_fill_in_order() {
         let (mut client, mut server) = connection()?;
         assert_eq!(client.write_vectored(&[IoSlice::new(b"a"), IoSlice::new(b"bcd")])?, 4);
-        let (mut one, mut other) = ([0; 2], [0; 4]);
+        let mut one = [0; 2];
+        let mut other = [0; 4];
         assert_eq!((server.peek(&mut one)?, &one), (2, b"ab"));
         let vectors = &mut [IoSliceMut::new(&mut one), IoSliceMut::new(&mut other)];
         assert_eq!(server.read_vectored(vectors)?, 4);

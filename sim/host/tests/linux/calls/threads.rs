@@ -13,7 +13,8 @@ use crate::linux::MILLISECOND;
 
 on_both_kernels! {
     fn mutex_excludes_threads_that_sleep_while_holding_it() {
-        let (count, barrier) = (Mutex::new(0), Barrier::new(4));
+        let count = Mutex::new(0);
+        let barrier = Barrier::new(4);
         thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {
@@ -29,7 +30,8 @@ on_both_kernels! {
     }
 
     fn waits_last_at_least_their_timeouts() {
-        let (start, mutex) = (Instant::now(), Mutex::new(()));
+        let start = Instant::now();
+        let mutex = Mutex::new(());
         let waited = Condvar::new().wait_timeout_while(mutex.lock().unwrap(), 5 * MILLISECOND, |()| true);
         assert!(waited.unwrap().1.timed_out());
         let (_sender, receiver) = sync_channel::<()>(0);
@@ -58,7 +60,8 @@ on_both_kernels! {
     }
 
     fn loops_that_yield_or_read_the_clock_let_time_pass() {
-        let (start, is_done) = (Instant::now(), AtomicBool::new(false));
+        let start = Instant::now();
+        let is_done = AtomicBool::new(false);
         while start.elapsed() < 20 * MILLISECOND {}
         thread::scope(|scope| {
             scope.spawn(|| {
@@ -74,7 +77,8 @@ on_both_kernels! {
     fn blocked_signal_is_delivered_when_it_is_unblocked() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let (mut signals, mask) = (signal(SignalKind::user_defined1())?, SigSet::from(Signal::SIGUSR1));
+            let mut signals = signal(SignalKind::user_defined1())?;
+            let mask = SigSet::from(Signal::SIGUSR1);
             mask.thread_block()?;
             raise(Signal::SIGUSR1)?;
             assert!(tokio::time::timeout(5 * MILLISECOND, signals.recv()).await.is_err());

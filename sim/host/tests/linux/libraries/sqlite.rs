@@ -67,10 +67,8 @@ fn crashing(pragmas: &[&str]) -> Test {
             .chain((seed % 2 == 1).then_some(torn))
             .collect()
     };
-    let (others, window) = (
-        Swarm::of(&[FaultKind::Cut, FaultKind::Pause]),
-        100 * MILLISECOND,
-    );
+    let others = Swarm::of(&[FaultKind::Cut, FaultKind::Pause]);
+    let window = 100 * MILLISECOND;
     test()
         .seeds(seeds(6))
         .faults(faults)

@@ -19,14 +19,13 @@ async fn server() -> Checked {
     let config = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(chain, key.into())?;
-    let (acceptor, listener) = (
-        TlsAcceptor::from(Arc::new(config)),
-        TcpListener::bind("0.0.0.0:443").await?,
-    );
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind("0.0.0.0:443").await?;
     loop {
         let handshake = acceptor.accept(listener.accept().await?.0);
         tokio::spawn(async {
-            let (mut stream, mut bytes) = (handshake.await?, Vec::new());
+            let mut stream = handshake.await?;
+            let mut bytes = Vec::new();
             stream.read_to_end(&mut bytes).await?;
             stream.write_all(&bytes).await?;
             stream.shutdown().await
@@ -44,10 +43,8 @@ async fn client() -> Checked {
     let connector = TlsConnector::from(Arc::new(config));
     repeat(async |round| {
         let stream = TcpStream::connect("server:443").await?;
-        let (mut stream, mut echoed) = (
-            connector.connect("server".try_into()?, stream).await?,
-            String::new(),
-        );
+        let mut stream = connector.connect("server".try_into()?, stream).await?;
+        let mut echoed = String::new();
         stream.write_all(payload(round).as_bytes()).await?;
         stream.shutdown().await?;
         stream.read_to_string(&mut echoed).await?;
