@@ -99,7 +99,7 @@ fn failure_of_any_program_fails_the_run() {
             step("clients = 'echo no >&2; false'"),
             "client1 failed: exit code 1; no",
         ),
-        (step("check = 'false'"), "check failed: exit code 1"),
+        (step("check = 'false; true'"), "check failed: exit code 1"),
         (
             step("clients = 'sleep 1000'"),
             "client1 had not exited 2s after",
@@ -146,7 +146,7 @@ schedule = [{ kind = "stop", host = "db", at = "1s", for = "1s" }]
 
 #[test]
 fn set_model_accepts_only_a_complete_final_read() {
-    let client = "add 1 ok; add 2 ok; add 3 info; add 4 fail";
+    let client = r#"add 1 ok; add 2 ok; echo 'got {"type":"pong"}'; add 3 info; add 4 fail"#;
     for (check, code, part) in [
         ("list 1,2", 0, "passed"),
         ("list 3,2,1", 0, "passed"),
@@ -174,6 +174,10 @@ fn history_that_proves_nothing_fails_the_run() {
     for (client, part) in [
         ("true", "client1 printed no operation"),
         ("add 1 info", "no `add` succeeded"),
+        (
+            &format!("add 1 ok; {invoke}"),
+            "exited without printing `ok`",
+        ),
         ("add 1 okay", "not \"okay\""),
         ("add None ok", "it is not one JSON object"),
         ("printf 'log: '; add 1 ok", "an event must start its line"),
@@ -225,6 +229,17 @@ fn sweep_that_exercises_nothing_is_inconclusive() {
     let refused = test_history("add 1 info", "list", &fault("crash"));
     assert_result(&refused, 14, &["INCONCLUSIVE"]);
     refused.assert_stderr_contains("no operation of a client succeeded");
+
+    let steadfast = Steadfast::new();
+    steadfast.write("set.sh", OPERATIONS);
+    steadfast.write(
+        "t.toml",
+        "workload = { clients = '. ./set.sh; add 1 ok', model = 'counter' }",
+    );
+    let unread = steadfast.run("test t.toml --seeds 0..1 --format json --junit report.xml");
+    assert_result(&unread, 14, &["inconclusive"]);
+    unread.assert_stderr_contains("no read succeeded");
+    assert!(steadfast.read("report.xml").contains("INCONCLUSIVE"));
 }
 
 #[test]
@@ -267,6 +282,22 @@ ready.log = "first"
         10,
         &["it has not printed \"first\""],
     );
+}
+
+#[test]
+fn preparation_is_repeated_when_a_file_appears() {
+    for command in ["cat sql/*", "cat sql/2 2>/dev/null || true"] {
+        let steadfast = Steadfast::new();
+        let file = format!(
+            "faults.kinds = []\nworkload.timeout = '1s'\n[hosts.db]\nready.log = 'second'\n\
+             prepare = '({command}) >/data/all'\ncommand = 'cat /data/all; exec sleep 1000'"
+        );
+        std::fs::create_dir(steadfast.path().join("sql")).unwrap();
+        steadfast.write("sql/1", "first\n");
+        assert_result(&test_in(&steadfast, &file), 10, &["it has not printed"]);
+        steadfast.write("sql/2", "second\n");
+        assert_result(&test_in(&steadfast, &file), 0, &[]);
+    }
 }
 
 #[test]

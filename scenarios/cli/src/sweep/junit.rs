@@ -73,7 +73,10 @@ fn unwritable(path: &Path, error: &io::Error) -> CommandError {
 }
 
 fn document(summary: &Summary) -> String {
-    let shortfall = summary.shortfall();
+    let inconclusive = summary
+        .inconclusive
+        .then(|| "INCONCLUSIVE: the runs exercised nothing".to_owned());
+    let shortfall = inconclusive.or(summary.shortfall());
     let mut suites = String::new();
     let mut count = Count::default();
     for scenario in &summary.scenarios {

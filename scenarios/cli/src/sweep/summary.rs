@@ -65,6 +65,9 @@ pub(crate) struct Summary {
     explored: Option<BTreeMap<String, Explored>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     assertions_never_held: Vec<String>,
+    /// Whether the runs passed without exercising anything.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) inconclusive: bool,
     #[serde(skip)]
     options: SummaryOptions,
 }
@@ -181,6 +184,7 @@ impl Summary {
             interrupted_of: options.planned,
             explored: None,
             assertions_never_held: options.never_held.clone(),
+            inconclusive: options.error == Some(ExitCode::Unknown),
             options,
         }
     }

@@ -70,7 +70,7 @@ pub(super) fn process(
     directory: &Path,
     is_provided: impl Fn(&Path) -> bool,
 ) -> Result<Process, Mistake> {
-    let shell = || Process::command("/bin/sh").args(["-c"]);
+    let shell = || Process::command("/bin/sh").args(["-ec"]);
     let words = match split(command.get_ref()) {
         Syntax::Words(words) => words,
         Syntax::Shell => return Ok(shell().args([command.get_ref()])),

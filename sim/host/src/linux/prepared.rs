@@ -3,6 +3,7 @@
 //! A real execution would not do: `initdb` refuses to run as root, and its output would differ
 //! between machines.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
@@ -29,7 +30,7 @@ const DURATION_MAX: Duration = Duration::from_secs(600);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The file that lists the real files that a program has read, separated by zero bytes.
+/// The file that lists the real paths that a program has used, separated by zero bytes.
 const INPUTS: &str = "inputs";
 
 /// The name of the copied directory until its version is known.
@@ -39,7 +40,7 @@ const OUTPUT: &str = "output";
 static PREPARING: Mutex<()> = Mutex::new(());
 
 /// Returns a real copy of the directory `output` that `process` creates. The copy is cached until
-/// the description of `process`, or a real file that it has read, changes.
+/// the description of `process`, or a real path that it has used, changes.
 pub(crate) fn prepared_directory(process: Process, output: &Path) -> Result<PathBuf, TestError> {
     let Source::Command(executable) = &process.source else {
         return Err("only a command can prepare a directory".into());
@@ -74,12 +75,24 @@ fn cache() -> io::Result<PathBuf> {
 fn version(entry: &Path, inputs: &[u8]) -> PathBuf {
     let mut hash = Xxh3::new();
     for path in inputs.split(|byte| *byte == 0) {
-        let contents = fs::read(OsStr::from_bytes(path));
+        let contents = contents(Path::new(OsStr::from_bytes(path)));
         let contents = contents.map_or(0, |bytes| xxh3_64(&bytes));
         hash.update(path);
         hash.update(&contents.to_le_bytes());
     }
     entry.join(format!("{:016x}", hash.digest()))
+}
+
+/// Returns the bytes of a file, or the names in a directory.
+fn contents(path: &Path) -> io::Result<Vec<u8>> {
+    if path.is_file() {
+        return fs::read(path);
+    }
+    let mut names = BTreeSet::new();
+    for entry in path.read_dir()? {
+        names.insert(entry?.file_name().into_encoded_bytes());
+    }
+    Ok(Vec::from_iter(names).join(&0))
 }
 
 /// Runs the process, and moves its output from `unfinished` to its version of `entry`.

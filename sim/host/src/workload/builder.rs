@@ -9,7 +9,10 @@ use steadfast_sim::{Test, TestError};
 
 use super::history::{Judgement, Role};
 use super::output::{ASSERTIONS, HISTORY, Reader};
-use super::phases::{ACKNOWLEDGED, CHECK, SCHEDULE, SETUP, Schedule, run_host, run_step};
+use super::phases::{
+    ACKNOWLEDGED, CHECK, OBSERVED, OVERLAPPED, SCHEDULE, SETUP, Schedule, WRITTEN, run_host,
+    run_step,
+};
 use super::readiness::{PROBE, Ready, Startup};
 use crate::{Process, platform};
 
@@ -145,9 +148,21 @@ impl Default for Workload {
 }
 
 impl Workload {
-    /// The reachability assertion that must hold in some run for a history to mean anything.
+    /// The reachability assertions that must hold in some run for a history to mean anything, each with
+    /// the description of the opposite.
     #[doc(hidden)]
-    pub const __ACKNOWLEDGED: &str = ACKNOWLEDGED;
+    pub const __REQUIRED: [(&str, &str); 3] = [
+        (
+            ACKNOWLEDGED,
+            "no operation of a client succeeded in any run",
+        ),
+        (WRITTEN, "no write succeeded in any run"),
+        (OBSERVED, "no read succeeded in any run"),
+    ];
+
+    /// The reachability assertion that holds if faults affect the clients.
+    #[doc(hidden)]
+    pub const __OVERLAPPED: &str = OVERLAPPED;
 
     /// Returns an error if the platform has no process hosts.
     #[doc(hidden)]
@@ -265,19 +280,20 @@ impl Workload {
             let name = host.name;
             let (ready, text) = match host.ready {
                 Ready::Command(probe) => {
-                    let probe = complete(name, Arc::unwrap_or_clone(probe), None)?;
+                    let probe =
+                        complete(name, Arc::unwrap_or_clone(probe), reader(Role::Host, None))?;
                     (Ready::Command(probe), None)
                 }
                 Ready::Log(text) => (Ready::Log(text.clone()), Some(text)),
                 ready @ (Ready::Started | Ready::Port(_)) => (ready, None),
             };
-            let process = complete(name, host.process, Some(reader(Role::Host, text)))?;
+            let process = complete(name, host.process, reader(Role::Host, text))?;
             test = test.host(name, move || run_host(name, process.clone()));
             let after = host.after;
             schedule.hosts.push(Startup { name, ready, after });
         }
         for (name, role, process) in self.steps {
-            let process = complete(name, process, Some(reader(role, None)))?;
+            let process = complete(name, process, reader(role, None))?;
             test = test.client(name, move || run_step(name, role, process.clone()));
             schedule.steps.push((name, role));
         }
@@ -337,13 +353,13 @@ fn first_blocked(hosts: &[Host]) -> Option<&'static str> {
 fn complete(
     name: &'static str,
     mut process: Process,
-    reader: Option<Reader>,
+    reader: Reader,
 ) -> Result<Arc<Process>, WorkloadError> {
     for (variable, value) in SDK_VARIABLES {
         let entry = process.environment.entry(variable.into());
         entry.or_insert_with(|| value.into());
     }
-    process.reader = reader;
+    process.reader = Some(reader);
     let process = process.complete(name);
     process
         .map(Arc::new)

@@ -24,6 +24,8 @@ pub(super) enum Judgement {
 /// An operation without a completion.
 struct Pending {
     is_read: bool,
+    /// Whether its result depends on the state, like that of a read.
+    is_conditional: bool,
     key: String,
     invoked: Duration,
 }
@@ -41,6 +43,8 @@ pub(super) struct Tally {
     pub(super) readers: BTreeSet<Role>,
     /// The roles with any other successful operation.
     pub(super) writers: BTreeSet<Role>,
+    /// Whether the result of a successful operation has revealed the state.
+    pub(super) has_observed: bool,
 }
 
 /// Returns whether an object is evidently an event of a history.
@@ -71,6 +75,11 @@ pub(super) struct Event<'a> {
 }
 
 impl Tally {
+    /// Returns a process whose last operation has no completion.
+    pub(super) fn first_pending(&self) -> Option<&String> {
+        self.pending.keys().next()
+    }
+
     /// Counts an event. The checker of the model rejects those that are invalid in themselves.
     pub(super) fn add(
         &mut self,
@@ -85,8 +94,10 @@ impl Tally {
                 Some(Value::String(key)) => key.clone(),
                 Some(number) => number.to_string(),
             };
+            let operation = text("op").or(text("f"));
             let pending = Pending {
-                is_read: matches!(text("op").or(text("f")), Some("read" | "get")),
+                is_read: matches!(operation, Some("read" | "get")),
+                is_conditional: matches!(operation, Some("cas" | "acquire")),
                 key,
                 invoked: event.time,
             };
@@ -106,6 +117,7 @@ impl Tally {
                             is lost: flush standard output after each line",
                 );
             }
+            self.has_observed |= pending.is_read || pending.is_conditional;
             if pending.is_read {
                 self.readers.insert(event.role);
                 if event.role == Role::Check {

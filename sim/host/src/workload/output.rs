@@ -97,7 +97,7 @@ impl Reader {
         let must_parse = stream == Stream::Assertions || judgement.is_some() && is_object;
         if !is_object && !must_parse {
             // Ignoring such a line could hide an acknowledged write.
-            if judgement.is_some() && line.contains("{\"") && line.contains("\"type\"") {
+            if judgement.is_some() && line.contains("\"type\"") && line.contains("\"invoke\"") {
                 return Err("an event must start its line".to_owned());
             }
             return Ok(false);

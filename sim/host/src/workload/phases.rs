@@ -23,8 +23,9 @@ pub(super) const CHECK: &str = "check";
 
 /// The reachability assertions of every workload that they apply to.
 pub(super) const ACKNOWLEDGED: &str = "an operation of a client succeeds";
-const WRITTEN: &str = "a write succeeds";
-const OVERLAPPED: &str = "a fault takes effect while a client is running";
+pub(super) const OBSERVED: &str = "a read succeeds";
+pub(super) const WRITTEN: &str = "a write succeeds";
+pub(super) const OVERLAPPED: &str = "a fault takes effect while a client is running";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -209,6 +210,11 @@ impl Schedule {
         {
             return Err(format!("{name} printed no operation to standard output"));
         }
+        if let Some(process) = tally.first_pending() {
+            return Err(format!(
+                "{process} exited without printing `ok`, `fail` or `info` for its last operation"
+            ));
+        }
         let is_set = judgement == Judgement::Set;
         if is_set && !tally.readers.contains(&Role::Check) {
             return Err("check printed no successful `read`, which the set model needs".to_owned());
@@ -226,6 +232,7 @@ impl Schedule {
         let has_read = !is_set && tally.readers.contains(&role);
         let has_succeeded = has_read || tally.writers.contains(&role);
         __host::sometimes(runtime, ACKNOWLEDGED, has_succeeded);
+        __host::sometimes(runtime, OBSERVED, tally.has_observed);
         __host::sometimes(runtime, WRITTEN, !tally.writers.is_empty());
         if !has_succeeded && !__host::has_effective_fault(runtime) {
             let operation = if is_set { "`add`" } else { "operation" };

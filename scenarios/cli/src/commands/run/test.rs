@@ -81,7 +81,7 @@ pub(super) fn run(
 }
 
 /// Returns the reason why a sweep has no verdict although every run passed, if there is one. Warns
-/// about each kind of fault that had no effect.
+/// about faults that had no effect, or none on the clients.
 pub(super) fn inconclusive(totals: &Totals, never_held: &[String]) -> Option<CommandError> {
     if totals.groups.len() > 0 {
         return None;
@@ -89,18 +89,20 @@ pub(super) fn inconclusive(totals: &Totals, never_held: &[String]) -> Option<Com
     let faults = &totals.faults;
     let unused = faults.iter().filter(|(_, figures)| figures.effective == 0);
     for (kind, _) in unused.clone() {
-        // Ignore write errors: the warning is optional.
-        drop(writeln!(
-            io::stderr(),
-            "warning: no `{kind}` fault had an effect"
-        ));
+        warn(&format!("no `{kind}` fault had an effect"));
     }
-    let (message, hint) = if never_held
-        .iter()
-        .any(|name| name == Workload::__ACKNOWLEDGED)
-    {
+    let is_missing = |assertion: &str| never_held.iter().any(|name| name == assertion);
+    if is_missing(Workload::__OVERLAPPED) {
+        warn(
+            "the clients always ended before a fault had an effect: pace them to last for `duration`",
+        );
+    }
+    let missing = Workload::__REQUIRED
+        .into_iter()
+        .find(|(assertion, _)| is_missing(assertion));
+    let (message, hint) = if let Some((_, message)) = missing {
         (
-            "no operation of a client succeeded in any run",
+            message,
             "see the clients' errors with `trace FILE.toml --seed N --domain run`",
         )
     } else if !faults.is_empty() && unused.count() == faults.len() {
@@ -114,4 +116,9 @@ pub(super) fn inconclusive(totals: &Totals, never_held: &[String]) -> Option<Com
     let mut error = CommandError::usage(message, hint);
     error.code = ExitCode::Unknown;
     Some(error)
+}
+
+fn warn(text: &str) {
+    // Ignore write errors: the warning is optional.
+    drop(writeln!(io::stderr(), "warning: {text}"));
 }

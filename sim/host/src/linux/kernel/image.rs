@@ -160,7 +160,7 @@ pub(super) struct ExecutableFile {
     pub(super) path: PathBuf,
 }
 
-/// The real files that the ended programs of a run have opened.
+/// The real paths that the ended programs of a run have opened, listed or found missing.
 #[derive(Default)]
 pub(in crate::platform) struct Dependencies(Mutex<BTreeSet<PathBuf>>);
 
@@ -175,6 +175,8 @@ pub(super) struct Image {
     roots: RefCell<Vec<PathBuf>>,
     /// The directories in which the executed programs are installed, such as that of a JDK.
     prefixes: RefCell<BTreeSet<PathBuf>>,
+    /// The real directories that it has listed, and the real paths that it has found missing.
+    searched: RefCell<BTreeSet<PathBuf>>,
     /// The executable that the program starts with, as it sees it.
     executable: PathBuf,
     /// Whether that path stands for the test's own executable.
@@ -191,6 +193,7 @@ impl Image {
             executable: Path::new("/usr/bin").join(name),
             is_linked: matches!(process.source, Source::Linked(_)),
             dependencies: RefCell::default(),
+            searched: RefCell::default(),
         };
         for root in ROOTS
             .map(PathBuf::from)
@@ -265,7 +268,11 @@ impl Image {
             return Some(Node::Real(OWN_EXECUTABLE.into(), status));
         }
         if self.contains(path) {
-            return unmonitored(|| self.find_real(path, follows));
+            let node = unmonitored(|| self.find_real(path, follows));
+            if node.is_none() {
+                self.searched.borrow_mut().insert(path.to_owned());
+            }
+            return node;
         }
         let roots = self.roots.borrow();
         let leads_on = leaves(&roots).any(|leaf| leaf.starts_with(path));
@@ -304,6 +311,7 @@ impl Image {
     /// Returns the names in a directory.
     pub(super) fn list(&self, path: &Path) -> BTreeSet<OsString> {
         if self.contains(path) {
+            self.searched.borrow_mut().insert(path.to_owned());
             let entries = unmonitored(|| path.read_dir()).into_iter().flatten();
             return entries.flatten().map(|entry| entry.file_name()).collect();
         }
@@ -351,6 +359,7 @@ impl Image {
         let mut paths = self.dependencies.take();
         let of_run = runtime.shared_state::<Dependencies>();
         of_run.paths().extend(paths.iter().cloned());
+        of_run.paths().extend(self.searched.take());
         paths.retain(|path| {
             output
                 .as_ref()
