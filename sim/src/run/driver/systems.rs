@@ -46,6 +46,8 @@ pub(super) async fn stop_processes(
     };
     let since = shared.now().saturating_sub(AFTERMATH);
     let (is_in_time, result) = system.stop(limit).await;
+    // A tree that has given up may have been waiting for its other children to stop.
+    let result = system.end().unwrap_or(Ok(())).and(result);
     let mut state = shared.lock();
     // Overlapping stops can take the quorum away.
     let faults: Vec<_> = state.injector.faults_since(since).collect();

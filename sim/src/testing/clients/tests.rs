@@ -7,6 +7,7 @@ use std::time::Duration;
 use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
+use super::tally::CountsByName;
 use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
 use crate::fault::{Episode, Fault, Target};
@@ -231,12 +232,11 @@ fn unknown_operation_is_rejected_immediately() {
 #[test]
 fn tally_sums_the_counts_of_all_runs() {
     let tally = Tally::new().unwrap();
-    let run = |invoked, ok, error: Option<&str>| OperationCounts {
-        invoked,
-        ok,
-        error: error.map(str::to_owned),
+    let run = |invoked, ok, error: Option<&str>| {
+        let error = error.map(str::to_owned);
+        CountsByName::from_iter([("get".to_owned(), OperationCounts { invoked, ok, error })])
     };
-    tally.add(&run(3, 2, Some("no route\nto n2")));
-    tally.add(&run(4, 4, None));
+    tally.add(vec![run(3, 2, Some("no route\nto n2"))]);
+    tally.add(vec![run(1, 1, None), run(3, 3, None)]);
     assert_eq!(tally.totals(), run(7, 6, Some("no route to n2")));
 }

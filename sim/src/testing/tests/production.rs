@@ -254,7 +254,7 @@ fn restarted_worker_and_large_message_do_not_fail_a_test() {
 fn restarted_worker_and_large_message_get_warnings() {
     let text = output_of("restarted_worker_and_large_message_do_not_fail_a_test");
     for part in [
-        "importer` failed",
+        "importer` keeps failing",
         "the importer is broken",
         "but the limit is",
     ] {

@@ -110,7 +110,7 @@ fn unread_error_is_found_however_its_handle_ends() {
         while !task.is_finished() {
             sleep(SECOND / 4).await;
         }
-        task
+        Some(task)
     });
     assert_found(only_polled, &["never joined"]);
 
@@ -123,6 +123,13 @@ fn unread_error_is_found_however_its_handle_ends() {
         set.shutdown().await;
     });
     assert_found(shut_down, &["swallowed error"]);
+
+    let panicked = host(async || {
+        let mut set = JoinSet::<()>::from_iter([async { panic!("broken") }]);
+        sleep(SECOND).await;
+        set.shutdown().await;
+    });
+    assert_found(panicked, &["it panicked: broken"]);
 
     let local = host(async || {
         let set = LocalSet::new();
@@ -152,7 +159,7 @@ fn error_that_is_read_late_or_after_another_is_not_reported() {
             }
             set.spawn(refuse());
         }
-        pending::<()>().await;
+        tokio::signal::ctrl_c().await.unwrap();
     };
     host(first_of_two)
         .host("pool", two_at_a_time)

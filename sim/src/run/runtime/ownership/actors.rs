@@ -6,7 +6,7 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ActorEvidence, EncodedValue};
 
-use super::finding::{Problem, Site, report};
+use super::finding::{Problem, REPEATS_MIN, Site, report};
 use super::tasks::source;
 use crate::run::runtime::annotate::annotate;
 use crate::run::runtime::{Shared, State};
@@ -25,6 +25,8 @@ pub(crate) struct Actors {
     instances: SortedMap<ProcessId, &'static str>,
     /// The path of each running process, in a test.
     paths: SortedMap<ProcessId, Label>,
+    /// The number of failures without a fault, by node and by actor type or path.
+    failures: SortedMap<(NodeId, Site), u64>,
     /// The actors that processes have spawned, by node and number.
     helpers: SortedMap<(NodeId, u64), Helper>,
     /// Those processes, each with whether it has left its helpers behind.
@@ -172,6 +174,15 @@ pub(crate) fn on_exit(state: &mut State, now: u64, process: ProcessId, reason: &
         && !state.is_stopping
         && !state.injector.explains_error(now)
     {
+        let failures = state
+            .actors
+            .failures
+            .entry((process.node, site.clone()))
+            .or_default();
+        *failures += 1;
+        if *failures < REPEATS_MIN {
+            return;
+        }
         let source = source(state, process.node, None);
         report(
             state,

@@ -16,7 +16,7 @@ use crate::trace::annotation::{ProgramEvent, Source, TaskChange};
 use crate::trace::render::OneLine;
 
 /// The number of panics or failures in one run from which a process counts as failing repeatedly.
-const REPEATS_MIN: u64 = 3;
+pub(super) const REPEATS_MIN: u64 = 3;
 
 /// The maximum length of a finding's description, in characters.
 const DETAIL_MAX: usize = 500;
@@ -116,10 +116,9 @@ impl fmt::Display for Finding {
                 "the operation `{place}` failed {} with no fault to explain it",
                 counted("time")
             ),
-            Problem::FailedProcess => format!(
-                "`{place}` failed {} with no fault to explain it",
-                counted("time")
-            ),
+            Problem::FailedProcess => {
+                format!("`{place}` keeps failing with no fault to explain it")
+            }
             Problem::SystemError => {
                 "the system would have exited with an error, with no fault to explain it".to_owned()
             }
@@ -243,9 +242,8 @@ pub(crate) fn conclude_findings(state: &mut State, now: u64) {
         return;
     };
     for finding in std::mem::take(&mut state.findings.found).into_values() {
-        let must_repeat = finding.problem == Problem::FailedProcess
-            || finding.problem == Problem::Panic && !policy.denies_panics;
-        if must_repeat && finding.count < REPEATS_MIN {
+        if finding.problem == Problem::Panic && finding.count < REPEATS_MIN && !policy.denies_panics
+        {
             continue;
         }
         match policy.invariant(finding.problem, state.ids().count()) {

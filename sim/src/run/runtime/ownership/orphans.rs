@@ -50,11 +50,7 @@ impl Suspects {
         tasks.filter_map(|(number, task)| {
             let site = task.site.as_ref()?;
             let reason = match task.error {
-                Some(_) if task.was_seen_finished => "unread",
-                // A loop that joins finished tasks with each request has not seen the last ones.
-                Some(_) if state.tracked.sites.get(&(task.host, site.clone()))?.checks > 1 => {
-                    return None;
-                }
+                Some(_) if state.tracked.awaits_join(task) => return None,
                 Some(_) => "unread",
                 None => facts(state, task)?.causes().next()?.describe(),
             };

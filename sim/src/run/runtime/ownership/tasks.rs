@@ -180,6 +180,15 @@ impl Tasks {
         }
     }
 
+    /// Returns `true` if a task has failed since the last round of a loop that joins the finished tasks
+    /// of its site from time to time.
+    pub(super) fn awaits_join(&self, task: &Task) -> bool {
+        let site = task.site.clone();
+        let history = site.and_then(|site| self.sites.get(&(task.host, site)));
+        !task.was_seen_finished
+            && history.is_some_and(|history| history.checks > 1 && history.spawned > 1)
+    }
+
     /// Remembers a task's waker, and returns whether this poll must be inspected.
     pub(super) fn before_poll(&mut self, number: u64, waker: &Waker) -> bool {
         self.all.get_mut(&number).is_some_and(|task| {
@@ -359,6 +368,10 @@ pub(super) fn set_handle(state: &mut State, now: u64, number: u64, handle: Handl
                 ProgramEvent::Task(TaskChange::Abandoned),
             );
         }
+        return;
+    }
+    if state.is_stopping && tasks.awaits_join(&tasks.all[&number]) {
+        tasks.all.remove(&number);
         return;
     }
     match handle {

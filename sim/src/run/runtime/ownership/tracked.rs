@@ -2,7 +2,7 @@
 
 use std::any::{Any, type_name};
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, Location};
+use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -15,6 +15,7 @@ use steadfast::runtime::audit::error_in;
 use super::finding::Site;
 use super::tasks::{self, Handle};
 use super::wait::poll_and_inspect;
+use crate::run::panic::payload_text;
 use crate::run::runtime::annotate::{annotate, enter_subscriber};
 use crate::run::runtime::task::{WakerId, io_waits};
 use crate::run::runtime::{NodeInstance, SimRuntime, State};
@@ -79,6 +80,16 @@ impl Running {
         })
     }
 
+    /// Like [`poll`](Self::poll), and records a panic as the task's error.
+    fn poll_catching(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
+        if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.poll(waker, poll))) {
+            if with_state(&self.instance, |state, _| state.ignores_lost_panics) == Some(false) {
+                self.end = TaskChange::Failed(format!("it panicked: {}", payload_text(&*payload)));
+            }
+            resume_unwind(payload);
+        }
+    }
+
     /// Polls the task through `poll`. It is not generic, because every spawned future has its own type.
     fn poll(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
         let _entered = Entered(CURRENT.replace(Some(self.number)));
@@ -125,7 +136,7 @@ impl<F: Future<Output: 'static>> Future for Tracked<F> {
             return this.future.poll(context);
         };
         let mut polled = Poll::Pending;
-        running.poll(context.waker(), &mut |waker| {
+        running.poll_catching(context.waker(), &mut |waker| {
             polled = this.future.as_mut().poll(&mut Context::from_waker(waker));
         });
         if let Poll::Ready(output) = &polled {

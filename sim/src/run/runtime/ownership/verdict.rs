@@ -128,7 +128,9 @@ impl Facts {
         has_deadline: bool,
     ) -> Option<Cause> {
         if operations.contains(&Operation::Accept) {
-            return None;
+            // A task that is owed a reply may also watch for the shutdown.
+            let is_request = !self.is_singleton && operations.contains(&Operation::Handoff);
+            return (self.is_abandoned && is_request).then_some(Cause::Abandoned);
         }
         let awaits_reply = self.upstream.is_some_and(|status| status.awaits_reply);
         let is_owed = |operation: &Operation| {
