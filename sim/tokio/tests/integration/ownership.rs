@@ -180,6 +180,23 @@ fn abandoned_task_is_an_orphan_unless_it_finishes() {
         &["orphan: 1 task", "without aborting it", "a oneshot channel"],
     );
 
+    let with_signal = host(async || {
+        let mut senders = Vec::new();
+        for _ in 0..2 {
+            let (sender, receiver) = oneshot::channel::<()>();
+            let request = tokio::spawn(async {
+                tokio::select! {
+                    _ = receiver => {}
+                    _ = tokio::signal::ctrl_c() => {}
+                }
+            });
+            timeout(SECOND, request).await.unwrap_err();
+            senders.push(sender);
+        }
+        senders
+    });
+    assert_found(with_signal, &["orphan: 2 tasks"]);
+
     let slow = host(async || timeout(SECOND, tokio::spawn(sleep(150 * SECOND))).await);
     slow.check_tasks().run_programs();
 }
