@@ -25,8 +25,8 @@ use super::scheduled::ScheduledFault;
 use super::services::{Boot, Services};
 use super::snapshot;
 use super::stored_plan::{self, StoredPlan};
-#[cfg(not(steadfast_minimal))]
 use super::summary::{warn, warn_if_not_isolated};
+#[cfg(not(steadfast_minimal))]
 use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
 use crate::check::Checker;
