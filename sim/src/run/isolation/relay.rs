@@ -389,7 +389,12 @@ impl Inner {
             self.ahead.push((received, result));
         }
         let status = self.process.wait()?;
-        if status.success() {
+        // A case that failed there is run here later, unless an equal call has taken its place.
+        let is_left = |(failed, _): &(Vec<u8>, Vec<u8>)| {
+            let mut earlier = calls[..last].iter();
+            earlier.all(|call| query(call.input_digest) != *failed)
+        };
+        if status.success() || self.ahead.last().is_some_and(is_left) {
             VARIES.set(Some(true));
             return Ok(None);
         }
