@@ -251,6 +251,7 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
 pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let node = caller.any_node();
     let cluster = caller.system.cluster()?.clone();
+    let was_drained = cluster.drained().contains(&node);
     let drained = Cluster::drain(&cluster, node, caller.limit).await;
     let is_rogue_here = |child: &ClusterChild| {
         child.child_type == ROGUES && child.location == ChildLocation::Node(node)
@@ -264,6 +265,8 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         Ok(()) | Err(ChildError::NoOtherNode(_) | ChildError::Undrained(_)) => Ok(()),
         // A drain gives a child that hangs more time than a run has.
         Err(ChildError::TimedOut(_)) if has_rogue => Ok(()),
+        // The loss of an earlier drain is returned again until the node is undrained.
+        Err(ChildError::HandoverFailed(_)) if was_drained => Ok(()),
         Err(ChildError::HandoverFailed(child))
             if child.scope == ROGUES || child.name.starts_with("flaky") =>
         {
