@@ -24,7 +24,7 @@ pub(crate) use finding::{Finding, Observation, Policy, Problem, Site, conclude_f
 pub(crate) use orphans::{LINGER, Suspects, describe_waits, inspect_all};
 pub(crate) use tasks::source;
 pub(super) use tasks::{Link, Tasks};
-pub(super) use tracked::current_task;
 pub(crate) use tracked::track_program;
 pub use tracked::{TaskOwner, TimeoutStart, Tracked, timed_out, track};
+pub(super) use tracked::{current_task, is_repeated_use};
 pub use wait::own_waker;

@@ -17,25 +17,42 @@ use super::tasks::{self, Handle};
 use super::wait::poll_and_inspect;
 use crate::run::panic::payload_text;
 use crate::run::runtime::annotate::{annotate, enter_subscriber};
+use crate::run::runtime::sockets::EndpointId;
 use crate::run::runtime::task::{WakerId, io_waits};
 use crate::run::runtime::{NodeInstance, SimRuntime, State};
 use crate::trace::annotation::{ProgramEvent, TaskChange};
 
 thread_local! {
     static CURRENT: Cell<Option<u64>> = const { Cell::new(None) };
+
+    /// The connection that the current task used last.
+    static LAST_USED: Cell<Option<EndpointId>> = const { Cell::new(None) };
 }
 
 /// Returns the number of the tracked task that is being polled.
+#[inline]
 pub(crate) fn current_task() -> Option<u64> {
     CURRENT.get()
 }
 
-/// A guard that restores the current task, also after a panic.
-struct Entered(Option<u64>);
+/// Returns `true` if the current task's last use of a connection was also of `end`. That is the usual
+/// case, and then needs no lookup of the task.
+#[inline]
+pub(crate) fn is_repeated_use(end: EndpointId) -> bool {
+    current_task().is_some() && LAST_USED.replace(Some(end)) == Some(end)
+}
 
-impl Drop for Entered {
+/// A guard that restores the current task, also after a panic.
+struct Entered<'a> {
+    outer: Option<u64>,
+    outer_last_used: Option<EndpointId>,
+    last_used: &'a mut Option<EndpointId>,
+}
+
+impl Drop for Entered<'_> {
     fn drop(&mut self) {
-        CURRENT.set(self.0);
+        CURRENT.set(self.outer);
+        *self.last_used = LAST_USED.replace(self.outer_last_used);
     }
 }
 
@@ -58,6 +75,7 @@ struct Running {
     instance: Arc<NodeInstance>,
     number: u64,
     polled_at: Option<u64>,
+    last_used: Option<EndpointId>,
     end: TaskChange,
     inner_error: InnerError,
 }
@@ -75,6 +93,7 @@ impl Running {
             instance,
             number,
             polled_at: None,
+            last_used: None,
             end: TaskChange::Dropped,
             inner_error: |_| None,
         })
@@ -92,7 +111,11 @@ impl Running {
 
     /// Polls the task through `poll`. It is not generic, because every spawned future has its own type.
     fn poll(&mut self, waker: &Waker, poll: &mut dyn FnMut(&Waker)) {
-        let _entered = Entered(CURRENT.replace(Some(self.number)));
+        let _entered = Entered {
+            outer: CURRENT.replace(Some(self.number)),
+            outer_last_used: LAST_USED.replace(self.last_used),
+            last_used: &mut self.last_used,
+        };
         let _subscriber = enter_subscriber();
         let shared = &self.instance.shared;
         let now = shared.now();

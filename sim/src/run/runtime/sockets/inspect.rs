@@ -8,7 +8,7 @@ use super::kernel::{Endpoint, Sockets};
 use super::packet::EndpointId;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
-use crate::run::runtime::ownership::{Link, current_task, source};
+use crate::run::runtime::ownership::{Link, current_task, is_repeated_use, source};
 use crate::trace::annotation::ProgramEvent;
 
 /// The number of bytes of a write that its annotation keeps.
@@ -114,6 +114,12 @@ pub(crate) fn socket_waits(state: &State, is_task: &dyn Fn(&Waker) -> bool) -> V
 /// Records that the running task has used a connection.
 #[inline]
 pub(super) fn on_use(state: &mut State, id: EndpointId) {
+    if !is_repeated_use(id) {
+        record_use(state, id);
+    }
+}
+
+fn record_use(state: &mut State, id: EndpointId) {
     if let Some(end) = state.sockets.get(id) {
         let link = Link {
             end: id,
@@ -139,6 +145,7 @@ pub(super) fn on_write(state: &mut State, now: u64, id: EndpointId, parts: &[&[u
 }
 
 /// Records that the program has read `len` bytes.
+#[inline]
 pub(super) fn on_read(state: &mut State, now: u64, id: EndpointId, len: usize) {
     annotate_endpoint(state, now, id, |end, peer| ProgramEvent::Read {
         sender: end.peer.map_or(0, |sender| sender.number),
