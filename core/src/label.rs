@@ -68,6 +68,12 @@ impl From<String> for Label {
     }
 }
 
+impl From<&String> for Label {
+    fn from(text: &String) -> Self {
+        Self(text.as_str().into())
+    }
+}
+
 impl From<&Self> for Label {
     fn from(label: &Self) -> Self {
         label.clone()

@@ -1,8 +1,11 @@
 //! Re-exports of commonly used items: `use steadfast::prelude::*;`.
 //!
-//! Names that clash with the standard library, such as `Mutex`, are not included. Neither are the
-//! items of [`actor`](crate::actor), whose names clash with the preludes of other actor libraries.
+//! Names that clash with the standard library, such as `Mutex`, are not included. If another glob
+//! import also has an `Actor`, import the one that you mean by name.
 
+pub use crate::actor::{
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ActorType, ClusterActor,
+};
 pub use crate::coordination::{Election, LockGuard, Session};
 pub use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox, Node, ProcessId};
 pub use crate::registry::{Keys, Query, Registration, Registry};

@@ -10,11 +10,13 @@ use std::task::{self, Poll, ready};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tracing::Instrument as _;
 
 use super::definition::{Actor, ClusterActor};
 use super::evidence::{check_encoding, request_failed};
 use crate::cluster::{
-    Cluster, ClusterAddress, Interruption, Message, ReceiverError, Rejection, RemoteError, Timer,
+    Caller, Cluster, ClusterAddress, Interruption, Message, ReceiverError, Rejection, RemoteError,
+    Timer,
 };
 use crate::failure::Severity;
 use crate::label::Label;
@@ -22,6 +24,8 @@ use crate::process::{Address, ExitReason, Node, Reply};
 use crate::runtime::audit::Owner;
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
+use crate::telemetry::CallOutcome;
+use crate::telemetry::spans::{self, CallTrace};
 use crate::types::Key;
 
 /// An error sending to an actor, which says whether the actor has handled the message.
@@ -32,7 +36,7 @@ pub type ActorError = RemoteError;
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "A: ClusterActor")]
 pub(super) enum Envelope<A: Actor> {
-    Call(A::Message, Reply<Response<A>>),
+    Call(A::Message, Reply<Response<A>>, Caller),
     Send(A::Message),
     Stop,
 }
@@ -52,6 +56,8 @@ pub(super) enum NoResult {
     Failed(Box<ExitReason>),
     /// The actor exited before it reached the call.
     Unhandled,
+    /// The reply would have been late. Only a caller that has sent its deadline gets this.
+    Overloaded,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -69,7 +75,7 @@ pub(super) fn reject<A: Actor>(
     let mut count = more;
     for envelope in envelopes {
         match envelope {
-            Envelope::Call(_, reply) => reply.answer(Err(NoResult::Unhandled)),
+            Envelope::Call(_, reply, _) => reply.answer(Err(NoResult::Unhandled)),
             Envelope::Send(_) => count += 1,
             Envelope::Stop => {}
         }
@@ -86,19 +92,42 @@ pub(super) fn reject<A: Actor>(
 
 /// A [`ClusterAddress`] without the bounds that it needs.
 trait Remote<A: Actor>: Send + Sync {
-    fn call(&self, limit: Duration, message: A::Message) -> Sending<'_, Response<A>>;
+    fn call(
+        &self,
+        limit: Duration,
+        message: A::Message,
+        trace: Option<Arc<CallTrace>>,
+    ) -> Sending<'_, Response<A>>;
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()>;
 
-    fn attest_failure(&self, error: &ActorError);
+    fn explain(&self, error: ActorError) -> ActorError;
+
+    fn target(&self) -> Target<'_>;
 }
 
 type Sending<'a, T> = BoxFuture<'a, Result<T, ActorError>>;
 
+/// The actor behind an address.
+struct Target<'a> {
+    /// The caller's node. That of a local actor is known once it has started.
+    node: Option<&'a Node>,
+    actor_type: &'static str,
+    key: &'a str,
+}
+
 impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
-    fn call(&self, limit: Duration, message: A::Message) -> Sending<'_, Response<A>> {
+    fn call(
+        &self,
+        limit: Duration,
+        message: A::Message,
+        trace: Option<Arc<CallTrace>>,
+    ) -> Sending<'_, Response<A>> {
         check_encoding::<A, _>(self.runtime(), &message);
-        Box::pin(self.call(limit, |reply| Envelope::Call(message, reply)))
+        let caller = Caller::new(self.runtime().now(), limit, trace);
+        Box::pin(self.call_as(Some(caller.clone()), limit, |reply| {
+            Envelope::Call(message, reply, caller)
+        }))
     }
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()> {
@@ -108,14 +137,24 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
         Box::pin(self.send(limit, envelope))
     }
 
-    fn attest_failure(&self, error: &ActorError) {
-        request_failed::<A>(self.runtime(), &self.key().name, error);
+    fn explain(&self, error: ActorError) -> ActorError {
+        self.explain(error)
+    }
+
+    fn target(&self) -> Target<'_> {
+        Target {
+            node: Some(self.node()),
+            actor_type: A::NAME,
+            key: &self.key().name,
+        }
     }
 }
 
 /// The state that a local actor shares with its addresses.
 #[derive(Default)]
 pub(super) struct LocalState {
+    /// The name of its type, without the path and the parameters.
+    pub(super) actor_type: &'static str,
     /// Known once the actor has started.
     pub(super) node: Latch<Node>,
     /// The number of requests to stop, for an actor that cannot start and so reads no message.
@@ -123,6 +162,21 @@ pub(super) struct LocalState {
     /// The timer of an earlier operation, which is still set. Setting and cancelling one for each
     /// call would take about as long as the rest of the call.
     spare_timer: Mutex<Timer>,
+}
+
+impl LocalState {
+    pub(super) fn of<A>() -> Self {
+        Self {
+            actor_type: short_name::<A>(),
+            ..Self::default()
+        }
+    }
+}
+
+/// Returns the name of a type, without its path and its parameters.
+pub(super) fn short_name<A>() -> &'static str {
+    let path = type_name::<A>().split('<').next().unwrap_or_default();
+    path.rsplit("::").next().unwrap_or(path)
 }
 
 /// A guard that withdraws a request to stop that the mailbox has not accepted.
@@ -216,7 +270,9 @@ impl<A: Actor> ActorRef<A> {
         }
     }
 
-    /// Sends a message and waits for the reply.
+    /// Sends a message and waits for the reply. The actor skips a call whose timeout has passed.
+    /// After that, it also rejects those that it could not handle in time as
+    /// [`Overloaded`](Rejection::Overloaded).
     ///
     /// # Errors
     ///
@@ -228,27 +284,61 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// If the future is dropped, the message may still be handled.
     pub async fn call(&self, message: A::Message) -> Result<A::Reply, ActorError> {
+        let target = self.target();
+        let metrics = target.node.and_then(|node| {
+            let metrics = node.reporter().actor_metrics(target.actor_type)?;
+            Some((metrics, node.runtime(), node.runtime().now()))
+        });
+        let result = match spans::actor_call(target.actor_type, target.key, self.limit) {
+            None => self.request(message, None).await,
+            Some(span) => {
+                let link = |node: &Node| node.reporter().tracer.link(node.runtime(), &span);
+                let trace = target.node.map_or_else(|| CallTrace::local(&span), link);
+                Box::pin(self.request(message, Some(trace)).instrument(span)).await
+            }
+        };
+        if let Some((metrics, runtime, started_at)) = metrics {
+            let outcome = match &result {
+                Ok(_) => CallOutcome::Replied,
+                Err(RemoteError::NotDelivered(Rejection::Overloaded)) => CallOutcome::Overloaded,
+                Err(RemoteError::NotDelivered(_)) => CallOutcome::NotDelivered,
+                Err(RemoteError::Unknown(_)) => CallOutcome::Unknown,
+                Err(RemoteError::Failed(_)) => CallOutcome::Failed,
+            };
+            metrics.count_call(outcome, runtime.now().since(started_at));
+        }
+        result
+    }
+
+    async fn request(
+        &self,
+        message: A::Message,
+        trace: Option<Arc<CallTrace>>,
+    ) -> Result<A::Reply, ActorError> {
         let response = match &self.route {
             Route::Cluster(remote) => {
-                let response = remote.call(self.limit, message).await;
-                response.inspect_err(|error| self.attest_failure(error))?
+                let response = remote.call(self.limit, message, trace).await;
+                response.map_err(|error| self.failure(error))?
             }
             Route::Local(address, local) => {
                 let mut timer = LazyTimer::new(local, self.limit);
+                let caller = timer.start(trace);
                 let (reply, mut response) = Reply::channel();
-                let sent = timer.send(address, Envelope::Call(message, reply)).await;
-                sent.inspect_err(|error| self.attest_failure(error))?;
+                let envelope = Envelope::Call(message, reply, caller);
+                let sent = timer.send(address, envelope).await;
+                sent.map_err(|error| self.failure(error))?;
                 let response = timer.run(&mut response).await;
                 let timed_out = RemoteError::Unknown(Interruption::TimedOut(self.limit));
                 response
-                    .ok_or(timed_out)
-                    .inspect_err(|error| self.attest_failure(error))?
+                    .ok_or_else(|| self.failure(timed_out))?
                     .ok_or(RemoteError::Failed(ReceiverError::NoReply))?
             }
         };
+        let rejected = |cause| self.failure(RemoteError::NotDelivered(cause));
         response.map_err(|cause| match cause {
             NoResult::Failed(reason) => RemoteError::Failed(ReceiverError::Exited(*reason)),
-            NoResult::Unhandled => RemoteError::NotDelivered(Rejection::NoReceiver),
+            NoResult::Unhandled => rejected(Rejection::NoReceiver),
+            NoResult::Overloaded => rejected(Rejection::Overloaded),
         })
     }
 
@@ -292,23 +382,36 @@ impl<A: Actor> ActorRef<A> {
                     .await
             }
         };
-        sent.inspect_err(|error| self.attest_failure(error))
+        sent.map_err(|error| self.failure(error))
     }
 
-    fn attest_failure(&self, error: &ActorError) {
+    fn target(&self) -> Target<'_> {
         match &self.route {
-            Route::Cluster(remote) => remote.attest_failure(error),
-            Route::Local(_, local) => {
-                if let Some(node) = local.node.peek() {
-                    request_failed::<A>(node.runtime(), "", error);
-                }
-            }
+            Route::Cluster(remote) => remote.target(),
+            Route::Local(_, local) => Target {
+                node: local.node.peek(),
+                actor_type: local.actor_type,
+                key: "",
+            },
         }
+    }
+
+    /// Returns an error with its real cause, and attests it.
+    #[cold]
+    fn failure(&self, mut error: ActorError) -> ActorError {
+        if let Route::Cluster(remote) = &self.route {
+            error = remote.explain(error);
+        }
+        let target = self.target();
+        if let Some(node) = target.node {
+            request_failed::<A>(node.runtime(), target.key, &error);
+        }
+        error
     }
 }
 
-/// The timeout of an operation on a local actor. It starts when the operation first waits, or when
-/// the actor first starts if that is later.
+/// The timeout of an operation on a local actor. It starts with a call or when a send first waits,
+/// or when the actor first starts if that is later.
 struct LazyTimer<'a> {
     local: &'a LocalState,
     limit: Duration,
@@ -325,6 +428,20 @@ impl<'a> LazyTimer<'a> {
             first_start: None,
             running: None,
         }
+    }
+
+    /// Starts the timeout of a call, unless the actor has yet to start.
+    fn start(&mut self, trace: Option<Arc<CallTrace>>) -> Caller {
+        let Some(node) = self.local.node.peek() else {
+            return Caller {
+                trace,
+                ..Caller::UNLIMITED
+            };
+        };
+        let caller = Caller::new(node.runtime().now(), self.limit, trace);
+        let timer = std::mem::take(&mut *self.local.spare_timer.lock());
+        self.running = Some((caller.deadline, timer));
+        caller
     }
 
     /// Returns the output of `work`, or `None` at the timeout.

@@ -150,6 +150,7 @@ pub fn replay<A: ClusterActor>(
         key,
         token: FencingToken(Revision::NONE),
         resumed: Resumed::New,
+        storage: None,
     };
     let mut context = ActorContext::new(None, Some(identity));
     let mut task = task::Context::from_waker(Waker::noop());

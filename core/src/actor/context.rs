@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::address::ActorRef;
 use super::definition::Actor;
+use super::storage::Storage;
 use crate::cluster::Timer;
 use crate::collections::SortedMap;
 use crate::label::Label;
@@ -54,6 +55,8 @@ pub(super) struct Identity {
     pub(super) key: Label,
     pub(super) token: FencingToken,
     pub(super) resumed: Resumed,
+    /// `None` while a handler serves as the model of a test.
+    pub(super) storage: Option<Storage>,
 }
 
 struct Timers<M> {
@@ -146,6 +149,23 @@ impl<A: Actor> ActorContext<A> {
         process
     }
 
+    pub(super) fn has_storage(&self) -> bool {
+        let identity = self.identity.as_ref();
+        identity.is_some_and(|identity| identity.storage.is_some())
+    }
+
+    pub(super) fn storage(&mut self) -> &mut Storage {
+        let identity = self.identity.as_mut();
+        let storage = identity.and_then(|identity| identity.storage.as_mut());
+        storage.unwrap_or_else(|| unreachable!("only an instance of a cluster actor saves"))
+    }
+
+    pub(super) fn set_resumed(&mut self, resumed: Resumed) {
+        if let Some(identity) = &mut self.identity {
+            identity.resumed = resumed;
+        }
+    }
+
     /// Returns the actor's own address. A call to it from a handler times out.
     #[must_use]
     pub fn address(&self) -> ActorRef<A> {
@@ -174,7 +194,9 @@ impl<A: Actor> ActorContext<A> {
     }
 
     /// Stores the state when the handler or hook returns, before the reply is sent and before the
-    /// next message is handled. If that is not possible within 10 seconds, the actor fails.
+    /// next message is handled. If that is not possible within 10 seconds, the actor fails. An
+    /// unchanged state costs a read instead of a write. To store the state in the middle of a
+    /// handler, use [`checkpoint_now`](Self::checkpoint_now).
     ///
     /// A local actor has no stored state, so this has no effect on it.
     pub const fn checkpoint(&mut self) {

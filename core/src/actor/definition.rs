@@ -11,7 +11,8 @@ use super::context::ActorContext;
 use super::format::StoredState;
 use crate::process::Address;
 
-/// The result of a handler or hook. `?` accepts any error, including [`anyhow::Error`].
+/// The result of a handler, a hook or a worker. `?` accepts any error, including those of this
+/// library, an [`ExitReason`](crate::process::ExitReason) and [`anyhow::Error`].
 pub type ActorResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// A state that handles one message at a time.
@@ -208,7 +209,7 @@ impl<M> MailboxLimit<M> {
     {
         if let Some((max, size_of)) = self.bytes {
             mailbox.limit_bytes(max, move |envelope| match envelope {
-                Envelope::Call(message, _) | Envelope::Send(message) => size_of(message),
+                Envelope::Call(message, ..) | Envelope::Send(message) => size_of(message),
                 Envelope::Stop => 0,
             });
         }

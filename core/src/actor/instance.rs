@@ -3,8 +3,6 @@
 //! The actor's record as a cluster child exists only while it is active, and holds no state. The
 //! instance stores its state before it exits, so the next one can only start after that.
 
-use std::error::Error;
-use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -18,13 +16,14 @@ use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::{ActorResult, ClusterActor};
 use super::evidence::{Step, check_encoding};
 use super::format::{self, Draft, Layout};
-use super::runner::{Request, Runner};
+use super::runner::{Inheritance, Request, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
+use super::storage::{Storage, Write, boxed};
 use crate::cluster::{Activity, Body, Ending, Shape, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
+use crate::process::{Address, Context, DeliveryError, ExitReason, FullPolicy};
 use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::Value;
 
@@ -81,15 +80,41 @@ pub(super) fn start<A: ClusterActor>(
 ) -> (Address<Envelope<A>>, Body) {
     let limit = A::mailbox();
     let (address, mut mailbox) = context.mailbox(limit.messages, FullPolicy::Wait);
+    let repeats = inherit(&args.activity, &address);
     limit.limit_bytes(&address);
     // If the start fails, the senders still have their messages for the next instance.
     mailbox.hold(true);
     args.activity.is_starting.store(true, Ordering::Relaxed);
     args.activity.is_saved.store(true, Ordering::Relaxed);
-    let own = address.clone();
-    let shared = shared.clone();
+    let slot = Slot::new(
+        shared.saver.clone(),
+        args.directory,
+        args.name.clone(),
+        args.token,
+        args.fence,
+    );
+    let process = (
+        context,
+        ActorRef::in_cluster(&args.cluster, args.name.clone()),
+    );
+    let identity = Identity {
+        key: args.name,
+        token: args.token,
+        resumed: Resumed::New,
+        storage: Some(Storage::new(slot, args.activity.clone())),
+    };
+    let context = ActorContext::new(Some(process), Some(identity));
+    let mut runner = Runner::new(A::NAME, context, mailbox, Some(args.activity.clone()));
+    runner.repeats = repeats;
+    let loading = Box::pin(Instance::load(
+        shared.clone(),
+        runner,
+        address.clone(),
+        (args.activity, args.progress),
+        args.was_interrupted,
+    ));
     let body = async move {
-        match Box::pin(Instance::load(shared, context, args, own, mailbox)).await? {
+        match loading.await? {
             Ok(mut instance) => instance
                 .run()
                 .await
@@ -100,19 +125,25 @@ pub(super) fn start<A: ClusterActor>(
     (address, Box::pin(body))
 }
 
+/// Puts the messages that a failed instance has left into a new mailbox, and returns
+/// [`Runner::repeats`].
+fn inherit<A: ClusterActor>(activity: &Activity, mailbox: &Address<Envelope<A>>) -> usize {
+    let leftover = activity.leftover.lock().take();
+    let messages = leftover.map(|leftover| leftover.messages.downcast::<Inheritance<A>>());
+    let Some(Ok(mut inheritance)) = messages else {
+        return 0;
+    };
+    let envelopes = std::mem::take(&mut inheritance.envelopes).into_iter();
+    let rejected = envelopes.filter_map(|envelope| mailbox.try_send(envelope).err());
+    inheritance.envelopes = rejected.map(DeliveryError::into_message).collect();
+    inheritance.repeats
+}
+
 struct Instance<A: ClusterActor> {
     shared: Arc<Shared<A>>,
     actor: A,
     runner: Runner<A>,
     own: Address<Envelope<A>>,
-    slot: Slot,
-    /// The fingerprint of a state that need not be stored, if one is known.
-    saved: Option<u128>,
-    /// The fingerprint of a state in a newer layout, which is not stored before the first message,
-    /// so that an earlier release can still load the actor.
-    converted: Option<u128>,
-    /// The layout of the stored state, if there is one.
-    layout: Option<Layout>,
     is_ready_to_move: bool,
     /// See [`StartArgs::progress`].
     progress: Arc<AtomicU64>,
@@ -123,60 +154,50 @@ impl<A: ClusterActor> Instance<A> {
     /// Returns the instance, or the reason why this node cannot decode its state.
     async fn load(
         shared: Arc<Shared<A>>,
-        context: Context,
-        args: StartArgs,
+        mut runner: Runner<A>,
         own: Address<Envelope<A>>,
-        mailbox: Mailbox<Envelope<A>>,
+        (activity, progress): (Arc<Activity>, Arc<AtomicU64>),
+        was_interrupted: bool,
     ) -> Result<Result<Box<Self>, Label>, ExitReason> {
-        let mut slot = Slot::new(
-            shared.saver.clone(),
-            args.directory,
-            args.name.clone(),
-            args.token,
-            args.fence,
-        );
-        let value = match slot.load().await {
+        let name = format!("{}/{}", A::NAME, runner.context.key());
+        runner.watch(name.into(), own.clone()).await;
+        let storage = runner.context.storage();
+        let value = match storage.slot.load().await {
             Ok(value) => value,
             Err(error @ SlotError::External) => return Ok(Err(error.to_string().into())),
             Err(error) => return Err(ExitReason::error(&error)),
         };
         let (actor, layout, resumed) = match value.as_deref().map(format::decode) {
             None => (A::default(), None, Resumed::New),
-            Some(Ok((actor, layout))) if args.was_interrupted => {
+            Some(Ok((actor, layout))) if was_interrupted => {
                 (actor, Some(layout), Resumed::Checkpoint)
             }
             Some(Ok((actor, layout))) => (actor, Some(layout), Resumed::Handover),
             Some(Err(problem)) => return Ok(Err(problem)),
         };
+        storage.layout = layout;
         if layout == Some(Layout::Legacy)
-            && !slot.deployment().has_old_host
+            && !storage.slot.deployment().has_old_host
             && !shared.has_reported_legacy.swap(true, Ordering::Relaxed)
         {
-            context
-                .node()
-                .failure(LegacyStates(A::NAME))
+            let node = runner.context.node();
+            node.failure(LegacyStates(A::NAME))
                 .report(Severity::Warning);
         }
-        let address = ActorRef::in_cluster(&args.cluster, args.name.clone());
-        let identity = Identity {
-            key: args.name,
-            token: args.token,
-            resumed,
-        };
-        let context = ActorContext::new(Some((context, address)), Some(identity));
+        runner.context.set_resumed(resumed);
         Ok(Ok(Box::new(Self {
             shared,
             actor,
-            runner: Runner::new(context, mailbox, Some(args.activity.clone())),
+            runner,
             own,
-            slot,
-            saved: None,
-            converted: None,
-            layout,
             is_ready_to_move: false,
-            progress: args.progress,
-            activity: args.activity,
+            progress,
+            activity,
         })))
+    }
+
+    fn storage(&mut self) -> &mut Storage {
+        self.runner.context.storage()
     }
 
     async fn start(&mut self) -> ActorResult {
@@ -189,14 +210,14 @@ impl<A: ClusterActor> Instance<A> {
             .value(origin, &self.actor)
             .attest(&self.runner.context);
         let mut loaded = Shape::default();
-        if self.layout.is_some() {
+        if self.storage().layout.is_some() {
             loaded = Shape::of(&self.actor).unwrap_or_default();
-            self.saved = self.fingerprint();
+            self.storage().saved = self.fingerprint();
             self.prepare();
         } else {
             self.prepare_default();
         }
-        if self.saved.is_none() {
+        if self.storage().saved.is_none() {
             // An actor that can never be stored must not accept messages.
             Shape::of(&self.actor).map_err(boxed)?;
         }
@@ -212,18 +233,18 @@ impl<A: ClusterActor> Instance<A> {
         }
         self.activity.is_starting.store(false, Ordering::Relaxed);
         let started = self.fingerprint();
-        if started != self.saved && self.layout.is_some() {
+        let layout = self.storage().layout;
+        if started != self.storage().saved && layout.is_some() {
             let shape = Shape::of(&self.actor).unwrap_or_default();
             let has_other_data =
                 |one: &Shape, other| one.other_variants(other).any(|has_data| has_data);
             let has_new_variant =
                 has_other_data(&shape, &loaded) && has_other_data(&loaded, &shape);
-            self.converted =
-                started.filter(|_| has_new_variant || self.layout == Some(Layout::Other));
+            self.storage().converted =
+                started.filter(|_| has_new_variant || layout == Some(Layout::Other));
         }
-        self.activity
-            .is_saved
-            .store(self.is_stored(started), Ordering::Relaxed);
+        let is_saved = self.storage().is_stored(started);
+        self.activity.is_saved.store(is_saved, Ordering::Relaxed);
         self.save_as_requested().await?;
         self.runner.mailbox.hold(false);
         Ok(())
@@ -283,20 +304,25 @@ impl<A: ClusterActor> Instance<A> {
         }
     }
 
-    async fn handle(&mut self, request: Request<A>) -> Result<(), ExitReason> {
-        self.converted = None;
+    async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
+        self.storage().converted = None;
         self.activity.is_saved.store(false, Ordering::Relaxed);
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
         let step = self.step().value("handles", &request.message);
         step.attest(&self.runner.context);
-        let mut result = self
-            .actor
-            .handle(request.message, &mut self.runner.context)
-            .await;
-        if result.is_ok()
-            && let Err(error) = self.save_as_requested().await
-        {
-            result = Err(error);
+        let mut result = {
+            let context = &mut self.runner.context;
+            let mut handler = pin!(self.actor.handle(request.message, context));
+            poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
+        };
+        if result.is_ok() {
+            let mut save = pin!(self.save_as_requested());
+            let saved = poll_fn(|task| request.reply.poll_handler(save.as_mut(), task)).await;
+            result = saved.and(result);
+        }
+        if result.is_ok() && request.is_external {
+            self.activity.has_served.store(true, Ordering::Relaxed);
+            self.activity.is_repeat.store(false, Ordering::Relaxed);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
         self.is_ready_to_move = self.is_ready_to_move && format::encode(&self.actor).is_ok();
@@ -305,7 +331,7 @@ impl<A: ClusterActor> Instance<A> {
         {
             check_encoding::<A, _>(self.runner.context.runtime(), reply);
             let mut step = self.step().value("replies", reply);
-            if step.is_wanted() && !self.is_stored(self.fingerprint()) {
+            if step.is_wanted() && !self.is_stored() {
                 step = step.text("with unsaved changes");
             }
             step.attest(&self.runner.context);
@@ -326,57 +352,38 @@ impl<A: ClusterActor> Instance<A> {
     /// Prepares a default state, which is equivalent to a missing one.
     fn prepare_default(&mut self) {
         self.prepare();
-        self.saved = self.fingerprint();
+        self.storage().saved = self.fingerprint();
     }
 
     fn fingerprint(&self) -> Option<u128> {
         Draft::of(&self.actor).fingerprint
     }
 
-    fn is_stored(&self, fingerprint: Option<u128>) -> bool {
-        fingerprint.is_some() && [self.saved, self.converted].contains(&fingerprint)
+    fn is_stored(&mut self) -> bool {
+        let fingerprint = self.fingerprint();
+        self.storage().is_stored(fingerprint)
     }
 
     /// Stores the state before an optional handover, and declines that if it would lose the state
     /// or leave the actor unavailable.
     async fn prepare_move(&mut self) {
         let is_saved = self.save_if_changed(Urgency::Optional).await.is_ok();
-        let is_available = timeout(
-            self.runner.context.runtime(),
-            PROBE_LIMIT,
-            self.slot.is_available(),
-        );
-        self.is_ready_to_move = is_saved && is_available.await.unwrap_or(false);
+        let runtime = self.runner.context.runtime().clone();
+        self.is_ready_to_move = is_saved
+            && timeout(&runtime, PROBE_LIMIT, self.storage().slot.is_available()).await == Ok(true);
         if !self.is_ready_to_move && self.activity.may_decline.swap(false, Ordering::Relaxed) {
             self.own.hand_over_when_idle(false);
         }
     }
 
-    /// Stores or deletes the state. Meanwhile, the host does not mistake the actor for a hung one.
+    /// Stores or deletes the state.
     async fn save(&mut self, draft: Option<Draft>, urgency: Urgency) -> ActorResult {
-        let fingerprint = draft.as_ref().and_then(|draft| draft.fingerprint);
-        let prefers_legacy = matches!(self.layout, None | Some(Layout::Legacy))
-            && self.slot.deployment().has_old_host;
-        let value = draft.map(|draft| draft.encode(&self.actor, prefers_legacy));
-        let value = value.transpose().map_err(boxed)?;
-        if !prefers_legacy {
-            self.layout = Some(Layout::Current);
-        }
-        // An attempt that fails may still take effect.
-        self.saved = None;
-        self.converted = None;
-        self.activity.is_saving.store(true, Ordering::Relaxed);
-        let is_deletion = value.is_none();
-        let result = self.slot.save(value, urgency).await;
-        let step = match &result {
-            Ok(()) if is_deletion => self.step().text("has deleted its state"),
-            Ok(()) => self.step().value("has saved", &self.actor),
-            Err(error) => self.step().value("cannot save:", &error.to_string()),
+        let context = &mut self.runner.context;
+        let write = match draft {
+            Some(draft) => context.prepare_write(&self.actor, draft)?,
+            None => Write::Delete,
         };
-        step.attest(&self.runner.context);
-        self.activity.is_saving.store(false, Ordering::Relaxed);
-        result?;
-        self.saved = fingerprint;
+        context.write(write, urgency).await?;
         self.activity.is_saved.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -399,7 +406,7 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
         let draft = Draft::of(&self.actor);
-        if !self.is_stored(draft.fingerprint) {
+        if !self.storage().is_stored(draft.fingerprint) {
             return self.save(Some(draft), urgency).await;
         }
         self.activity.is_saved.store(true, Ordering::Relaxed);
@@ -441,11 +448,11 @@ impl<A: ClusterActor> Instance<A> {
         self.activity.is_saved.store(false, Ordering::Relaxed);
         match self.runner.context.save {
             Save::Nothing => {}
-            Save::Checkpoint => self.converted = None,
+            Save::Checkpoint => self.storage().converted = None,
             Save::Delete => return Ok(self.save(None, Urgency::Final).await?),
         }
         self.save_for_handover().await?;
-        if self.converted.is_some()
+        if self.storage().converted.is_some()
             && !self
                 .shared
                 .has_reported_unstored
@@ -468,8 +475,4 @@ impl<A: ClusterActor> Instance<A> {
         }
         Ok(())
     }
-}
-
-fn boxed(problem: impl Display) -> Box<dyn Error + Send + Sync> {
-    problem.to_string().into()
 }

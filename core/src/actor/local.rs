@@ -2,6 +2,7 @@
 
 use std::any::type_name;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,7 +16,9 @@ use super::spawned::Registration;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Node, ProcessId};
-use crate::supervision::{Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit};
+use crate::supervision::{
+    Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit, Served,
+};
 use crate::sync::Mutex;
 
 /// The delays before the restarts of an actor that keeps failing.
@@ -52,7 +55,7 @@ pub(super) struct Shared<A: Actor, F> {
 
 impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
     pub(super) fn new(new: F) -> Arc<Self> {
-        let local = Arc::new(LocalState::default());
+        let local = Arc::new(LocalState::of::<A>());
         let limit = A::mailbox();
         let reporter = local.clone();
         let mailbox =
@@ -83,10 +86,14 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         registration: Option<Registration>,
     ) -> (ChildSpec, ActorRef<A>) {
         let address = self.address();
+        // One client's bad messages must not delay the others for ever longer.
+        let served = registration.as_ref().map(|_| Served::default());
+        let flag = served.clone();
         let spec = ChildSpec::worker(id, move |context| {
             let _registration = &registration;
-            run(self.clone(), context)
+            run(self.clone(), context, flag.clone())
         });
+        let spec = spec.reset_backoff_by(served);
         (spec.restart(Restart::Transient).trap_exit(true), address)
     }
 
@@ -158,6 +165,7 @@ pub(crate) fn supervisor_spec() -> DynamicSupervisorSpec {
 async fn run<A: Actor>(
     shared: Arc<Shared<A, impl Fn() -> A + Send + Sync + 'static>>,
     context: Context,
+    mut served: Option<Served>,
 ) -> Result<ExitReason, ExitReason> {
     let mut runner = {
         shared.local.node.set(context.node().clone());
@@ -169,15 +177,17 @@ async fn run<A: Actor>(
             return Ok(ExitReason::Normal);
         }
         let context = ActorContext::new(Some((context, shared.address())), None);
-        Runner::new(context, mailbox, None)
+        Runner::new(shared.local.actor_type, context, mailbox, None)
     };
+    let path = runner.context.path().clone();
+    Box::pin(runner.watch(path, shared.mailbox.address())).await;
     let mut actor = (shared.new)();
     actor.start(&mut runner.context).await?;
     shared.instances.lock().unstarted = 0;
     drop(shared);
     runner.context.require_finish();
     loop {
-        let Some(request) = poll_fn(|task| runner.poll_next(task)).await? else {
+        let Some(mut request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;
         };
         let step = if request.reply.has_caller() {
@@ -188,8 +198,14 @@ async fn run<A: Actor>(
         Step::new(&runner.context)
             .text(step)
             .attest(&runner.context);
-        let result = actor.handle(request.message, &mut runner.context).await;
+        let result = {
+            let mut handler = pin!(actor.handle(request.message, &mut runner.context));
+            poll_fn(|task| request.reply.poll_handler(handler.as_mut(), task)).await
+        };
         request.reply.respond(&runner.context, result)?;
+        if let Some(served) = served.take_if(|_| request.is_external) {
+            served.set();
+        }
     }
     actor.stop(&mut runner.context).await?;
     Ok(runner.exit_reason())

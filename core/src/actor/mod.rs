@@ -30,7 +30,7 @@
 //! |---|---|
 //! | start a supervised actor on this node | [`System::spawn`](crate::System::spawn), or [`child_spec`] for your own supervisor |
 //! | address actors by key across a cluster | [`ClusterActor`], [`SystemBuilder::actors`](crate::SystemBuilder::actors), [`System::actor`](crate::System::actor) |
-//! | keep a change through a crash | [`ActorContext::checkpoint`] |
+//! | keep a change through a crash | [`ActorContext::checkpoint`], [`ActorContext::checkpoint_now`] |
 //! | change the type of a state | [`ClusterActor::migrate_state`], [`Cluster::convert_states`](crate::cluster::Cluster::convert_states) |
 //! | keep states in your own database | [`CheckpointStore`] |
 //!
@@ -39,11 +39,12 @@
 //! | file | contents |
 //! |---|---|
 //! | `definition.rs`, `context.rs`, `address.rs` | the traits, a handler's context, and addresses |
-//! | `runner.rs` | the inputs of an instance, on one node or in a cluster |
+//! | `runner.rs`, `overload.rs` | the inputs of an instance, on one node or in a cluster, and the calls that it rejects |
+//! | `watch.rs` | the busiest and the stuck actors of a node |
 //! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
 //! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
 //! | `format/` | the encoding of a state |
-//! | `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
+//! | `storage.rs`, `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
 //! | `survey.rs` | the check and conversion of all states of a type |
 //! | `evidence.rs` | the facts that the simulator checks and reports |
 
@@ -56,11 +57,14 @@ mod evidence;
 mod format;
 mod instance;
 mod local;
+mod overload;
 mod runner;
 mod saver;
 mod slot;
 mod spawned;
+mod storage;
 mod survey;
+mod watch;
 
 pub use address::{ActorError, ActorRef};
 pub use checkpoint::{Checkpoint, CheckpointStore};
@@ -74,3 +78,5 @@ pub use format::StoredState;
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
 pub(crate) use spawned::Spawned;
+pub(crate) use watch::Watch;
+pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};

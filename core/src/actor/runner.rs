@@ -1,19 +1,25 @@
 //! The inputs of an instance: its mailbox, its timers and its signals.
 
 use std::any::type_name;
-use std::pin::pin;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{self, Poll};
+
+use tracing::Span;
 
 use super::address::{Envelope, NoResult, Response, reject};
 use super::context::ActorContext;
 use super::definition::{Actor, ActorResult};
 use super::evidence;
-use crate::cluster::{Activity, truncated};
-use crate::process::{Context, ExitReason, Mailbox, Reply, Signal};
+use super::overload::Overload;
+use super::watch::Watched;
+use crate::cluster::{Activity, Caller, Leftover, truncated};
+use crate::label::Label;
+use crate::process::{Address, Context, ExitReason, Mailbox, Node, Reply, Signal};
 use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
-use crate::runtime::{Clock as _, Timestamp};
+use crate::runtime::{Clock as _, Observer as _, Timestamp, panic_text};
 use crate::telemetry;
 
 /// The number of inputs after which an actor yields.
@@ -25,13 +31,52 @@ const LAST_OWN_MESSAGES_MAX: u16 = 2_048;
 pub(super) struct Request<A: Actor> {
     pub(super) message: A::Message,
     pub(super) reply: Responder<A>,
+    /// Whether it is from the mailbox, and not a timer or a message to itself.
+    pub(super) is_external: bool,
 }
 
-pub(super) struct Responder<A: Actor>(Option<Reply<Response<A>>>);
+impl<A: Actor> Request<A> {
+    const fn without_reply(message: A::Message, is_external: bool) -> Self {
+        let reply = Responder {
+            reply: None,
+            span: None,
+        };
+        Self {
+            message,
+            reply,
+            is_external,
+        }
+    }
+
+    const fn own(message: A::Message) -> Self {
+        Self::without_reply(message, false)
+    }
+}
+
+pub(super) struct Responder<A: Actor> {
+    reply: Option<Reply<Response<A>>>,
+    span: Option<Box<Span>>,
+}
 
 impl<A: Actor> Responder<A> {
     pub(super) const fn has_caller(&self) -> bool {
-        self.0.is_some()
+        self.reply.is_some()
+    }
+
+    /// Polls a handler in its span. If it panics, the caller receives the text.
+    pub(super) fn poll_handler<F: Future>(
+        &mut self,
+        handler: Pin<&mut F>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<F::Output> {
+        let _entered = self.span.as_deref().map(Span::enter);
+        catch_unwind(AssertUnwindSafe(|| handler.poll(task))).unwrap_or_else(|panic| {
+            if let Some(reply) = self.reply.take() {
+                let reason = ExitReason::Panic(truncated(&panic_text(&*panic)));
+                reply.answer(Err(NoResult::Failed(Box::new(reason))));
+            }
+            resume_unwind(panic)
+        })
     }
 
     /// Sends the result of a handler to the caller, and returns the reason if it is a failure.
@@ -40,7 +85,7 @@ impl<A: Actor> Responder<A> {
         context: &Context,
         result: ActorResult<A::Reply>,
     ) -> Result<(), ExitReason> {
-        match (result.map_err(ExitReason::from), self.0) {
+        match (result.map_err(ExitReason::from), self.reply) {
             (Ok(value), Some(reply)) => reply.answer(Ok(value)),
             (Ok(value), None) => {
                 if let Some(error) = error_in(&value) {
@@ -76,7 +121,25 @@ fn report_dropped_error(context: &Context, actor: &'static str, error: String) {
     runtime.attest(|| Evidence::Actor(ActorEvidence::ErrorDropped { actor, error }));
 }
 
+/// The messages that an instance of a cluster actor leaves to the next one. They are rejected
+/// unless that takes them.
+pub(super) struct Inheritance<A: Actor> {
+    node: Node,
+    path: Label,
+    pub(super) envelopes: Vec<Envelope<A>>,
+    /// See [`Runner::repeats`].
+    pub(super) repeats: usize,
+}
+
+impl<A: Actor> Drop for Inheritance<A> {
+    fn drop(&mut self) {
+        let envelopes = self.envelopes.drain(..);
+        reject(Some(&self.node), || self.path.clone(), envelopes, 0);
+    }
+}
+
 pub(super) struct Runner<A: Actor> {
+    actor_type: &'static str,
     pub(super) context: ActorContext<A>,
     pub(super) mailbox: Mailbox<Envelope<A>>,
     /// Whether the mailbox ends with this instance.
@@ -89,16 +152,22 @@ pub(super) struct Runner<A: Actor> {
     last_own_messages: u16,
     /// The time at which it had handled all messages of others.
     emptied_at: Option<Timestamp>,
+    overload: Option<Box<Overload>>,
+    /// The number of messages that were already queued at the last failure that counted.
+    pub(super) repeats: usize,
+    watched: Option<Watched>,
 }
 
 impl<A: Actor> Runner<A> {
     pub(super) fn new(
+        actor_type: &'static str,
         context: ActorContext<A>,
         mailbox: Mailbox<Envelope<A>>,
         activity: Option<Arc<Activity>>,
     ) -> Self {
         evidence::started::<A>(&context);
         Self {
+            actor_type,
             context,
             mailbox,
             owns_mailbox: activity.is_some(),
@@ -107,7 +176,16 @@ impl<A: Actor> Runner<A> {
             burst: 0,
             last_own_messages: 0,
             emptied_at: None,
+            overload: None,
+            repeats: 0,
+            watched: None,
         }
+    }
+
+    /// Adds the instance to its node's status, under `name`.
+    pub(super) async fn watch(&mut self, name: Label, own: Address<Envelope<A>>) {
+        let process: &Context = &self.context;
+        self.watched = Watched::new(process, (self.actor_type, name), own).await;
     }
 
     /// Returns the reason with which the instance exits after its last message.
@@ -156,6 +234,9 @@ impl<A: Actor> Runner<A> {
         if self.burst > BURST_MAX {
             task.waker().wake_by_ref();
         } else if let Poll::Ready(request) = self.poll_messages(task) {
+            if let Some(watched) = &self.watched {
+                watched.begin();
+            }
             return Poll::Ready(Ok(request));
         }
         self.burst = 0;
@@ -177,15 +258,14 @@ impl<A: Actor> Runner<A> {
     }
 
     fn poll_messages(&mut self, task: &mut task::Context<'_>) -> Poll<Option<Request<A>>> {
-        let without_reply = |message| Request {
-            message,
-            reply: Responder(None),
-        };
         // Timers and the mailbox take turns, so that neither starves.
         let prefers_timers =
             self.burst % 2 == 1 && self.exit.is_none() && self.emptied_at.is_none();
         if prefers_timers && let Poll::Ready(message) = self.context.poll_timers(task) {
-            return Poll::Ready(Some(without_reply(message)));
+            return Poll::Ready(Some(Request::own(message)));
+        }
+        if self.overload.is_some() && self.exit.is_none() {
+            self.shed();
         }
         loop {
             if std::mem::take(&mut self.context.is_stopping) {
@@ -199,23 +279,122 @@ impl<A: Actor> Runner<A> {
                 }
                 None => self.mailbox.poll_receive(task),
             };
-            return match received {
-                Poll::Ready(Some(Envelope::Call(message, reply))) => {
-                    let reply = Responder(Some(reply));
-                    Poll::Ready(Some(Request { message, reply }))
+            let is_repeat = self.repeats > 0 && matches!(received, Poll::Ready(Some(_)));
+            self.repeats -= usize::from(is_repeat);
+            let request = match received {
+                Poll::Ready(Some(Envelope::Call(message, reply, caller))) => {
+                    let Some(reply) = self.admit(reply, &caller) else {
+                        continue;
+                    };
+                    Request {
+                        message,
+                        reply,
+                        is_external: true,
+                    }
                 }
-                Poll::Ready(Some(Envelope::Send(message))) => {
-                    Poll::Ready(Some(without_reply(message)))
-                }
+                Poll::Ready(Some(Envelope::Send(message))) => Request::without_reply(message, true),
                 Poll::Ready(Some(Envelope::Stop)) => {
                     self.context.is_stopping = true;
                     continue;
                 }
-                Poll::Ready(None) => Poll::Ready(self.take_last_own_message().map(without_reply)),
-                Poll::Pending if prefers_timers => Poll::Pending,
-                Poll::Pending => self.context.poll_timers(task).map(without_reply).map(Some),
+                Poll::Ready(None) => {
+                    return Poll::Ready(self.take_last_own_message().map(Request::own));
+                }
+                Poll::Pending => {
+                    self.wait();
+                    if prefers_timers {
+                        return Poll::Pending;
+                    }
+                    return self.context.poll_timers(task).map(Request::own).map(Some);
+                }
             };
+            if let Some(overload) = &mut self.overload {
+                overload.taken(self.context.runtime().now());
+            }
+            if let Some(activity) = &self.activity {
+                activity.is_repeat.store(is_repeat, Ordering::Relaxed);
+            }
+            return Poll::Ready(Some(request));
         }
+    }
+
+    /// Records that the mailbox has no message, or yields.
+    fn wait(&mut self) {
+        if let Some(watched) = &self.watched {
+            watched.wait();
+        }
+        self.overload.take_if(|overload| {
+            self.mailbox.is_empty() && overload.emptied(self.context.runtime().now())
+        });
+    }
+
+    /// Returns the responder for a call, or rejects the call if it has expired.
+    fn admit(&mut self, reply: Reply<Response<A>>, caller: &Caller) -> Option<Responder<A>> {
+        let now = self.context.runtime().now();
+        if now >= caller.deadline {
+            self.overload.get_or_insert_default().rejected(now);
+            reply.answer(Err(NoResult::Overloaded));
+            return None;
+        }
+        let span = caller.trace.as_ref().map(|trace| {
+            let tracer = &self.context.node().reporter().tracer;
+            Box::new(tracer.handle(self.actor_type, self.context.key(), trace))
+        });
+        let reply = Some(reply);
+        Some(Responder { reply, span })
+    }
+
+    /// Rejects the queued calls whose replies would be late.
+    #[cold]
+    fn shed(&mut self) {
+        let runtime = self.context.runtime();
+        let now = runtime.now();
+        let Some(overload) = &mut self.overload else {
+            return;
+        };
+        let Some(mut forecast) = overload.forecast(now) else {
+            return;
+        };
+        let late = self.mailbox.extract_if(|envelope, is_last| {
+            let reply_by = match envelope {
+                Envelope::Call(.., caller) => caller.reply_by,
+                Envelope::Send(_) | Envelope::Stop => Timestamp::MAX,
+            };
+            forecast.rejects(reply_by, is_last)
+        });
+        overload.reviewed(now, &forecast);
+        runtime.sometimes("steadfast.actor.call_is_shed", !late.is_empty());
+        for envelope in late {
+            if let Envelope::Call(_, reply, _) = envelope {
+                overload.rejected(now);
+                reply.answer(Err(NoResult::Overloaded));
+            }
+        }
+    }
+
+    /// Leaves the messages of a cluster actor's closed mailbox to its host.
+    fn bequeath(&mut self, activity: &Activity) {
+        let envelopes = Vec::from_iter(std::iter::from_fn(|| self.mailbox.try_receive()));
+        if envelopes.is_empty() {
+            return;
+        }
+        let is_send = |envelope: &Envelope<A>| matches!(envelope, Envelope::Send(_));
+        let has_sends = envelopes.iter().any(is_send);
+        let repeats = if activity.is_repeat.load(Ordering::Relaxed) {
+            self.repeats.min(envelopes.len())
+        } else {
+            envelopes.len()
+        };
+        let messages = Box::new(Inheritance {
+            node: self.context.node().clone(),
+            path: self.context.path().clone(),
+            envelopes,
+            repeats,
+        });
+        *activity.leftover.lock() = Some(Leftover {
+            messages,
+            has_sends,
+        });
     }
 }
 
@@ -224,6 +403,9 @@ impl<A: Actor> Drop for Runner<A> {
         let own = std::iter::from_fn(|| self.context.take_own_message()).count();
         if self.owns_mailbox {
             self.mailbox.close();
+        }
+        if let Some(activity) = self.activity.clone() {
+            self.bequeath(&activity);
         }
         let left = std::iter::from_fn(|| self.owns_mailbox.then(|| self.mailbox.try_receive())?);
         let actor = || self.context.path().clone();

@@ -17,7 +17,9 @@ use crate::cluster::{Deployment, Directory, Fence};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{Clock as _, Observer as _};
-use crate::store::{Operation, ReadError, Reserve, Revision, TransactError, Transaction, Value};
+use crate::store::{
+    self, Entry, Operation, ReadError, Reserve, Revision, TransactError, Transaction, Value,
+};
 use crate::types::FencingToken;
 
 /// A first byte that is no version of the state format.
@@ -46,6 +48,8 @@ pub(super) enum SlotError {
     Move(#[from] TransactError),
     #[error("cannot store the actor's state: {0}")]
     Save(Label),
+    #[error("cannot confirm that the actor's state is stored")]
+    Confirm(#[source] ReadError),
     #[error("cannot store the actor's state, because a later instance has started")]
     Fenced,
     #[error("it is in a `CheckpointStore`, which this node lacks: add `ActorType::checkpoints`")]
@@ -135,23 +139,33 @@ impl Slot {
         Ok(row.map_err(SlotError::Load)?.map(Value::from))
     }
 
-    async fn read_key(&mut self) -> Result<Option<Value>, ReadError> {
+    /// Fails if a later instance may have started. It may then have changed the state.
+    pub(super) async fn confirm(&mut self) -> Result<(), SlotError> {
+        let record = self.read(self.fence.key.clone()).await;
+        let record = record.map_err(SlotError::Confirm)?;
+        let holds = self.fence.refresh(record.as_ref());
+        let runtime = self.directory.runtime();
+        runtime.sometimes("steadfast.actor.checkpoint_is_unchanged", holds);
+        holds.then_some(()).ok_or(SlotError::Fenced)
+    }
+
+    /// Reads a key linearizably, and retries while the store is unavailable.
+    async fn read(&self, key: store::Key) -> Result<Option<Entry>, ReadError> {
         let runtime = self.directory.runtime();
         let _permit = self.directory.loads.acquire().await;
         let deadline = runtime.now() + LIMIT;
-        let entry = loop {
-            match self
-                .directory
-                .store()
-                .get(self.saver.store_key(&self.key))
-                .await
-            {
+        loop {
+            match self.directory.store().get(&key).await {
                 Err(ReadError::Unavailable(_)) if runtime.now() < deadline => {
                     runtime.sleep(RETRY_DELAY_MAX).await;
                 }
-                result => break result?,
+                result => return result,
             }
-        };
+        }
+    }
+
+    async fn read_key(&mut self) -> Result<Option<Value>, ReadError> {
+        let entry = self.read(self.saver.store_key(&self.key)).await?;
         self.revision = entry
             .as_ref()
             .map_or(Revision::NONE, |entry| entry.mod_revision);
@@ -231,7 +245,11 @@ impl Slot {
         let mut delay = Duration::from_millis(1);
         let mut is_retry = false;
         loop {
+            // The attempt may be cancelled.
+            let may_be_created = self.may_be_created;
+            self.may_be_created |= value.is_some() && self.revision == Revision::NONE;
             let outcome = self.attempt(value.as_ref(), urgency, is_retry).await;
+            self.may_be_created = may_be_created;
             let was_retry = std::mem::replace(&mut is_retry, true);
             let is_conflict = matches!(outcome, Outcome::Conflict(..));
             runtime.sometimes("steadfast.actor.save_conflicts", is_conflict);

@@ -8,7 +8,7 @@ use std::any::{TypeId, type_name};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::address::ActorRef;
+use super::address::{ActorRef, short_name};
 use super::definition::Actor;
 use super::local::{Shared, Stoppable};
 use crate::cluster::STOP_GRACE;
@@ -56,7 +56,6 @@ impl Spawned {
         node: &Node,
         new: impl Fn() -> A + Send + Sync + 'static,
     ) -> (ChildSpec, ActorRef<A>) {
-        let path = type_name::<A>().split('<').next().unwrap_or_default();
         let shared = Shared::new(new);
         let actor = Arc::downgrade(&shared);
         let position = self.register(TypeId::of::<A>(), actor);
@@ -68,7 +67,7 @@ impl Spawned {
             position,
             _stopped: marker(ActorEvidence::Stopped(number)),
         };
-        let name = path.rsplit("::").next().unwrap_or(path);
+        let name = short_name::<A>();
         let (spec, mut address) = shared.into_spec(name.into(), Some(registration));
         if runtime.is_audited()
             && let Some(by) = node.current_process()

@@ -15,10 +15,10 @@ use super::handle::Cluster;
 use super::jobs::Jobs;
 use super::message::{self, Message};
 use super::messaging::{
-    Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Outbox, Parcel, QueueId,
+    Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Outbox, Parcel, QueueId,
 };
 use crate::collections::CompactSort;
-use crate::process::{DeliveryError, ProcessId, Reply};
+use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::{AnyRuntime, Identity as _};
 use crate::types::Key;
@@ -99,6 +99,21 @@ impl<M: Message> ClusterAddress<M> {
         self.name.cluster.0.hub.runtime()
     }
 
+    pub(crate) fn node(&self) -> &Node {
+        &self.name.cluster.0.hub.node
+    }
+
+    /// Returns the reason why an actor has had no instance, in place of a rejection that only
+    /// implies that.
+    pub(crate) fn explain(&self, error: RemoteError) -> RemoteError {
+        match (error, &self.name.cluster.0.directory) {
+            (RemoteError::NotDelivered(cause), Some(directory)) => {
+                RemoteError::NotDelivered(directory.explain(self.key(), cause))
+            }
+            (error, _) => error,
+        }
+    }
+
     pub(crate) fn key(&self) -> &Key {
         &self.name.key
     }
@@ -131,7 +146,7 @@ impl<M: Message> ClusterAddress<M> {
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn send(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
         let deadline = self.deadline(limit);
-        let sent = self.deliver(&deadline, None, Mode::Send, Some(message));
+        let sent = self.deliver(&deadline, None, Mode::Send, Some(message), None);
         sent.await.map(drop)
     }
 
@@ -152,7 +167,7 @@ impl<M: Message> ClusterAddress<M> {
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn cast(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
         let deadline = self.deadline(limit);
-        let sent = self.deliver(&deadline, None, Mode::Cast, Some(message));
+        let sent = self.deliver(&deadline, None, Mode::Cast, Some(message), None);
         sent.await.map(drop)
     }
 
@@ -170,9 +185,19 @@ impl<M: Message> ClusterAddress<M> {
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> M,
     ) -> Result<T, RemoteError> {
+        self.call_as(None, limit, message).await
+    }
+
+    /// Like [`call`](Self::call). Another node also receives `caller`, for the message to contain.
+    pub(crate) async fn call_as<T: DeserializeOwned>(
+        &self,
+        caller: Option<Caller>,
+        limit: Duration,
+        message: impl FnOnce(Reply<T>) -> M,
+    ) -> Result<T, RemoteError> {
         let deadline = self.deadline(limit);
         let (reply, local_reply) = Reply::channel();
-        let sent = self.deliver(&deadline, None, Mode::Call, Some(message(reply)));
+        let sent = self.deliver(&deadline, None, Mode::Call, Some(message(reply)), caller);
         match sent.await? {
             Response::Encoded(body) => decode(&body),
             Response::Local(_) => match deadline.run(local_reply).await {
@@ -215,7 +240,8 @@ impl<M: Message> ClusterAddress<M> {
             let message = message.clone();
             let send = async move {
                 let deadline = address.deadline(limit);
-                let sent = address.deliver(&deadline, Some(process), Mode::Send, Some(message));
+                let sent =
+                    address.deliver(&deadline, Some(process), Mode::Send, Some(message), None);
                 (process, sent.await.map(drop))
             };
             jobs.insert(id, Box::pin(send));
@@ -244,7 +270,10 @@ impl<M: Message> ClusterAddress<M> {
     /// This method is cancel safe.
     pub async fn process(&self, limit: Duration) -> Result<ProcessId, RemoteError> {
         let deadline = self.deadline(limit);
-        match self.deliver(&deadline, None, Mode::Locate, None).await? {
+        match self
+            .deliver(&deadline, None, Mode::Locate, None, None)
+            .await?
+        {
             Response::Local(process) => Ok(process),
             Response::Encoded(body) => decode(&body),
         }
@@ -261,6 +290,7 @@ impl<M: Message> ClusterAddress<M> {
         member: Option<ProcessId>,
         mode: Mode,
         mut message: Option<M>,
+        caller: Option<Caller>,
     ) -> Result<Response, RemoteError> {
         let name = &self.name;
         let hub = &name.cluster.0.hub;
@@ -280,6 +310,7 @@ impl<M: Message> ClusterAddress<M> {
             return Ok(Response::Local(receiver));
         }
         let mut letter = Letter::new(name.clone(), member, mode, Parcel::new(message));
+        letter.caller = caller;
         if is_remote {
             // Encoding it here keeps the outbox unlocked.
             letter.encode().map_err(RemoteError::NotDelivered)?;

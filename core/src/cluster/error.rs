@@ -90,6 +90,21 @@ pub enum Rejection {
         "the child exceeded its restart limit and is given up; `restart_child` starts it at once: {0}"
     )]
     GivenUp(Label),
+    /// The actor could not have handled the call within its timeout. Retry after a delay.
+    #[error("the actor is overloaded, and could not have replied within the timeout")]
+    Overloaded,
+    /// No running node has this actor type.
+    #[error("no running node has the actor type {0:?}: add it to a builder with `.actors()`")]
+    NoHost(Label),
+    /// The store did not assign the actor to a node until the timeout.
+    #[error(
+        "the actor {0} has not been assigned to a node: the store is slow, full or without a \
+         quorum, or the actor's start is delayed after a lost node"
+    )]
+    NotAssigned(Key),
+    /// The actor's state cannot be loaded or decoded, or its `start` hook fails. Contains the cause.
+    #[error("the actor {0} cannot start: {1}")]
+    CannotStart(Key, Label),
 }
 
 /// The reason why the outcome of a request is unknown.

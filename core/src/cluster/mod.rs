@@ -75,11 +75,12 @@ pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub use message::Message;
 pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, truncated};
+pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
 pub(crate) use shape::Shape;
 pub(crate) use supervisor::{
-    Activity, Body, Departure, Deployment, Directory, Ending, Fence, STATE_LEN_MAX, STOP_GRACE,
-    StartArgs, Survey, batch_len_max, encode_loadable, encode_state,
+    Activity, Body, Departure, Deployment, Directory, Ending, Fence, Leftover, STATE_LEN_MAX,
+    STOP_GRACE, StartArgs, Survey, batch_len_max, encode_loadable, encode_state,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};

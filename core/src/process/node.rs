@@ -42,7 +42,7 @@ struct Shared {
     stopped: AtomicBool,
     stop: Stop,
     reporter: Reporter,
-    extension: Mutex<Option<Weak<dyn Any + Send + Sync>>>,
+    extensions: Mutex<Vec<Weak<dyn Any + Send + Sync>>>,
 }
 
 /// One incarnation of one node: its runtime and its processes. Cheap to clone.
@@ -133,7 +133,7 @@ impl<R: Runtime> Node<R> {
             stopped: AtomicBool::new(false),
             stop: Stop::default(),
             reporter: Reporter::default(),
-            extension: Mutex::default(),
+            extensions: Mutex::default(),
         });
         Self(shared, PhantomData)
     }
@@ -285,11 +285,16 @@ impl<R: Runtime> Node<R> {
 
     /// Attaches state from a higher layer, so that the node's processes can access it.
     pub(crate) fn set_extension(&self, extension: Weak<dyn Any + Send + Sync>) {
-        *self.0.extension.lock() = Some(extension);
+        let mut extensions = self.0.extensions.lock();
+        extensions.retain(|earlier| earlier.strong_count() > 0);
+        extensions.push(extension);
     }
 
-    pub(crate) fn extension(&self) -> Option<Arc<dyn Any + Send + Sync>> {
-        self.0.extension.lock().as_ref()?.upgrade()
+    /// Returns the latest extension of a type that still exists.
+    pub(crate) fn extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        let extensions = self.0.extensions.lock().clone();
+        let mut latest_first = extensions.iter().rev();
+        latest_first.find_map(|extension| extension.upgrade()?.downcast().ok())
     }
 
     /// Records contact from a peer, which ends its outage if one was reported.

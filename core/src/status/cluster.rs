@@ -56,6 +56,9 @@ pub struct ClusterChildStatus {
     pub restarts: u32,
     /// Its last failure, if it exceeded its restart limit.
     pub given_up: Option<Label>,
+    /// The reason why it cannot start.
+    #[serde(default)]
+    pub problem: Option<Label>,
 }
 
 /// This node's queues towards another node.
@@ -128,6 +131,7 @@ fn child_types(cluster: &Cluster, filter: &str) -> Vec<ChildTypeStatus> {
                 node,
                 restarts: child.restarts,
                 given_up,
+                problem: child.problem,
             });
         }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::MessagingStatus;
+use crate::actor::ActorsStatus;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{Incarnation, NodeId};
@@ -57,6 +58,9 @@ pub struct Status {
     /// Cluster children and messages between nodes, if messaging is enabled.
     #[serde(default)]
     pub messaging: Option<MessagingStatus>,
+    /// The actors on this node.
+    #[serde(default)]
+    pub actors: ActorsStatus,
     /// Recent events that need an operator's attention, oldest first.
     pub incidents: Vec<IncidentStatus>,
     /// Descriptions of data that could not be collected or was truncated.

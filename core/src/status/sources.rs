@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use super::probes::LivenessProbe;
 use super::report::{NetworkStatus, ProbeResult, Status};
 use super::{collect, probes};
+use crate::actor::Watch;
 use crate::cluster::Cluster;
 use crate::coordination::Coordinator;
 use crate::label::Label;
@@ -47,6 +48,7 @@ pub(crate) struct Sources {
     pub(super) liveness: LivenessProbe,
     /// The supervisor of the system components.
     pub(super) system: SupervisorRef,
+    pub(super) actors: Arc<Watch>,
     pub(crate) coordinator: OnceLock<Coordinator>,
     #[cfg(feature = "raft")]
     pub(crate) raft: OnceLock<RaftStore>,
@@ -63,6 +65,7 @@ impl Sources {
             settings,
             started_at: node.runtime().now(),
             liveness: LivenessProbe::default(),
+            actors: Watch::new(node, system.clone()),
             system,
             coordinator: OnceLock::new(),
             #[cfg(feature = "raft")]

@@ -66,6 +66,12 @@ pub struct ChildSpec<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> ChildSpec<R> {
+    /// Resets the backoff at each failure before which the child has set the flag.
+    pub(crate) fn reset_backoff_by(mut self, served: Option<super::Served>) -> Self {
+        self.policy.served = served;
+        self
+    }
+
     /// Creates the spec of a worker.
     ///
     /// `body` is an async function that takes the [`Context`] of the child's process. It is

@@ -26,6 +26,7 @@ use crate::runtime::{BoxFuture, Clock as _, Identity as _, Runtime};
 use crate::store::ClusterId;
 use crate::store::Store;
 use crate::supervision::{ChildSpec, Supervisor, SupervisorSpec};
+use crate::telemetry::spans::Propagator;
 use crate::types::{Keys, NodeId, Strategy};
 
 type MakeStore = Arc<dyn Fn(&Node) -> Store + Send + Sync>;
@@ -89,6 +90,7 @@ pub struct SystemBuilder {
     /// The task types and child types, if messaging is enabled.
     messaging: Option<ClusterSpec>,
     actor_types: Vec<AddActorType>,
+    propagator: Option<Propagator>,
 }
 
 impl SystemBuilder {
@@ -102,6 +104,7 @@ impl SystemBuilder {
             children: Vec::new(),
             messaging: None,
             actor_types: Vec::new(),
+            propagator: None,
         }
     }
 
@@ -333,6 +336,20 @@ impl SystemBuilder {
         self.messaging().store_unless_configured().infer_store()
     }
 
+    /// Continues a distributed trace in the actors of other nodes. `export` returns up to 512 bytes
+    /// that identify the span of a call, such as a W3C `traceparent`. On the actor's node, `import`
+    /// makes that text the parent of the handler's span.
+    ///
+    /// Without this, the two spans only have the same field `steadfast.call`.
+    pub fn trace_context(
+        mut self,
+        export: fn(&tracing::Span) -> String,
+        import: fn(&tracing::Span, &str),
+    ) -> Self {
+        self.propagator = Some((export, import));
+        self
+    }
+
     fn store_unless_configured(self) -> Self {
         match (&self.config.store, &self.store) {
             (None, None) => self.store(),
@@ -436,6 +453,9 @@ impl SystemBuilder {
         let cluster = self.cluster(node.runtime().node());
         for add in &self.actor_types {
             add(self.messaging.get_or_insert_default());
+        }
+        if let Some(propagator) = self.propagator {
+            node.reporter().tracer.propagator.get_or_init(|| propagator);
         }
         self.config.validate_components()?;
         self.validate_messaging()?;

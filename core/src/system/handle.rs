@@ -153,8 +153,7 @@ impl System {
 
     /// Returns the system that started a node.
     fn of(node: &Node) -> Result<Self, SystemError> {
-        let shared = node.extension().and_then(|shared| shared.downcast().ok());
-        shared.map(Self).ok_or(SystemError::NoSystem)
+        node.extension().map(Self).ok_or(SystemError::NoSystem)
     }
 
     /// Returns the configuration.

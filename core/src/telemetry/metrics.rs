@@ -9,6 +9,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
 
 use super::ChildChange;
+use super::actors::ActorFamilies;
 use crate::event::{
     CoordinationEvent, ElectionEvent, Event, LockEvent, ProcessEvent, RegistryEvent, SessionEvent,
     StoreEvent, SupervisionEvent,
@@ -20,7 +21,7 @@ use crate::types::ExitReason;
 type OneLabel = [(&'static str, &'static str); 1];
 
 /// Histogram buckets for durations, from 1 ms to 90 s.
-const SECONDS: [f64; 11] = [
+pub(super) const SECONDS: [f64; 11] = [
     0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 90.0,
 ];
 
@@ -40,6 +41,7 @@ pub(crate) struct Metrics {
     locks: LockMetrics,
     leaderships_held: Gauge,
     sessions: Gauge,
+    pub(crate) actors: ActorFamilies,
 }
 
 impl Metrics {
@@ -91,6 +93,7 @@ impl Metrics {
                 Gauge::default(),
             ),
             sessions: add(r, "sessions", "Open sessions", Gauge::default()),
+            actors: ActorFamilies::new(r),
             registry,
         }
     }
@@ -254,7 +257,12 @@ impl LockMetrics {
     }
 }
 
-fn add<M: Metric + Clone>(registry: &mut Registry, name: &str, help: &str, metric: M) -> M {
+pub(super) fn add<M: Metric + Clone>(
+    registry: &mut Registry,
+    name: &str,
+    help: &str,
+    metric: M,
+) -> M {
     registry.register(name, help, metric.clone());
     metric
 }

@@ -145,9 +145,10 @@
 //! Without a subscriber, an event costs one comparison.
 
 // `reporter` is the entry point of a node. It logs through `events` and `emit`, deduplicates
-// outages with `peers`, and feeds `incidents` and `metrics`. `system` logs the node's lifecycle,
-// `spans` creates spans, and `engine_log` filters the output of openraft.
+// outages with `peers`, and feeds `incidents`, `metrics` and `actors`. `system` logs the node's
+// lifecycle, `spans` creates spans, and `engine_log` filters the output of openraft.
 
+mod actors;
 mod emit;
 #[cfg(feature = "raft")]
 mod engine_log;
@@ -162,6 +163,7 @@ pub(crate) mod system;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use actors::CallOutcome;
 #[cfg(feature = "raft")]
 pub(crate) use engine_log::without_engine_log;
 pub(crate) use events::{is_debug_enabled, is_enabled};

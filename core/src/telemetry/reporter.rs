@@ -1,14 +1,16 @@
 //! Logs a node's events and retains incidents and metrics for operators.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use super::actors::ActorMetrics;
 use super::emit::{Source, emit, milliseconds};
 use super::events;
 use super::incidents::{Incident, Incidents, describe};
 #[cfg(feature = "http")]
 use super::metrics::Metrics;
 use super::peers::{EndedOutage, PeerView, Peers};
+use super::spans::Tracer;
 use crate::collections::SortedMap;
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
@@ -24,6 +26,7 @@ const INFO_OUTAGE_MIN: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Reporter {
     peers: Peers,
+    pub(crate) tracer: Tracer,
     retained: OnceLock<Retained>,
     /// The number of errors in replies without a caller, by actor type.
     dropped_replies: Mutex<SortedMap<&'static str, u64>>,
@@ -161,6 +164,18 @@ impl Reporter {
         if let Some(metrics) = self.metrics() {
             metrics.count_cluster_child(change);
         }
+    }
+
+    /// Returns the metrics of a type of actors, if metrics are enabled.
+    #[cfg(feature = "http")]
+    pub(crate) fn actor_metrics(&self, actor_type: &'static str) -> Option<Arc<ActorMetrics>> {
+        Some(self.metrics()?.actors.of(actor_type))
+    }
+
+    #[cfg(not(feature = "http"))]
+    #[expect(clippy::unused_self, reason = "only the HTTP server has metrics")]
+    pub(crate) const fn actor_metrics(&self, _: &'static str) -> Option<Arc<ActorMetrics>> {
+        None
     }
 
     fn membership(&self, runtime: &AnyRuntime, event: &MembershipEvent) {

@@ -61,6 +61,8 @@ impl ExitReason {
     }
 }
 
+impl Error for ExitReason {}
+
 impl fmt::Display for ExitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -148,7 +150,10 @@ impl<T: IntoExit, E: Into<ExitReason>> IntoExit for Result<T, E> {
 
 impl From<Box<dyn Error + Send + Sync>> for ExitReason {
     fn from(error: Box<dyn Error + Send + Sync>) -> Self {
-        Self::error(&*error)
+        match error.downcast() {
+            Ok(reason) => *reason,
+            Err(error) => Self::error(&*error),
+        }
     }
 }
 

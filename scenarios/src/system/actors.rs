@@ -42,6 +42,12 @@ pub(super) enum Order {
     /// Tips itself at once, and after this time.
     Remind(Duration),
     Work(Duration),
+    /// Deposits with an awaited checkpoint, and then waits for this time.
+    Promise(Duration),
+    /// Requests a checkpoint, usually of an unchanged state.
+    Confirm,
+    /// Takes this time, and records that the call with this number was handled.
+    Serve(Duration, Stamp),
     Delete,
     Fail,
     Panic,
@@ -103,6 +109,27 @@ impl Actor for Wallet {
             Order::Remind(delay) => {
                 context.send_self(Order::Tip)?;
                 context.send_after(delay, Order::Tip)?;
+            }
+            Order::Promise(time) => {
+                self.saved += 1;
+                self.total += 1;
+                self.record(context, false);
+                context.checkpoint_now(self).await?;
+                if let Some(known) = ledger(context).lock().wallets.get_mut(context.key()) {
+                    known.acknowledged = known.acknowledged.max(self.saved);
+                }
+                context.sleep(time).await;
+            }
+            Order::Confirm => context.checkpoint(),
+            Order::Serve(time, stamp) => {
+                let shared = ledger(context);
+                shared
+                    .lock()
+                    .handled
+                    .entry(stamp.call)
+                    .or_default()
+                    .push(stamp.number);
+                context.sleep(time).await;
             }
             Order::Work(time) => context.sleep(time).await,
             Order::Delete => {

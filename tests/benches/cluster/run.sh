@@ -14,4 +14,5 @@ programs=${CARGO_TARGET_DIR:-target}/release
 "$programs/cluster" children "${CHILDREN:-10000}"
 "$programs/local-actors"
 "$programs/cluster" actors "${ACTORS:-100000}"
+"$programs/cluster" overload
 "$programs/cluster" flood "${FLOOD_SECONDS:-60}"

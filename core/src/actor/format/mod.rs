@@ -228,6 +228,16 @@ impl Draft {
         }
     }
 
+    /// Returns the length that counts against the limit, if it exceeds `least`.
+    pub(super) fn len_above(&self, actor: &impl ClusterActor, least: usize) -> Option<usize> {
+        let named = self.named.as_ref().map_or(usize::MAX, Vec::len);
+        if named <= least {
+            return None;
+        }
+        let len = encode_state(actor).map_or(named, |bytes| named.min(bytes.len()));
+        (least < len && len <= STATE_LEN_MAX).then_some(len)
+    }
+
     /// Returns a value that [`decode`] accepts. `actor` must be unchanged.
     pub(super) fn encode<A: ClusterActor>(
         self,

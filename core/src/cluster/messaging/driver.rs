@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::frame::{Frame, Lane, Malformed};
+use super::caller::Caller;
+use super::frame::{CALLER, Frame, Lane, Malformed};
 use super::hub::Hub;
 use super::incoming::Incoming;
 use super::link::{self, Packet};
@@ -327,6 +328,9 @@ impl Driver {
                 let exit = self.hub.node.monitor_exit(process);
                 let response = async { Err(ReceiverError::Exited(exit.await)) };
                 incoming.respond(id, Box::pin(response));
+            }
+            Frame::Cancel(CALLER) => {
+                incoming.caller = Caller::decode(self.hub.runtime().now(), body);
             }
             Frame::Cancel(id) => incoming.cancel(id),
             Frame::Accepted(..)

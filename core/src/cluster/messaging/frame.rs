@@ -88,6 +88,10 @@ pub(crate) enum Frame<'a> {
     Goodbye(u64),
 }
 
+/// The number in a [`Frame::Cancel`] whose body is the [`Caller`](super::Caller) of the next
+/// message. No request has it, so a release that does not know it ignores the frame.
+pub(super) const CALLER: u64 = 0;
+
 /// The stream violates the protocol.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;

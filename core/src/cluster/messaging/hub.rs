@@ -5,8 +5,9 @@ use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
+use super::caller::Caller;
 use super::endpoint::Endpoints;
-use super::frame::{Envelope, Frame, Lane, Mode};
+use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
 use super::link::{Epoch, Link};
 use super::outbox::{Outbox, QueueId};
 use super::peer::{Outcome, PENDING_MAX, Peer};
@@ -27,7 +28,7 @@ const MONITOR_QUEUED_MAX: usize = 16 << 20;
 #[derive(Clone, Copy)]
 pub(crate) enum Request<'a> {
     /// A message, with the queue of the outbox that is notified when it is settled.
-    Message(Envelope<'a>, Option<QueueId>),
+    Message(Envelope<'a>, Option<QueueId>, Option<&'a Caller>),
     Task(&'a str, u32),
     Monitor(ProcessId),
 }
@@ -35,7 +36,7 @@ pub(crate) enum Request<'a> {
 impl<'a> Request<'a> {
     const fn frame(self, id: u64) -> Frame<'a> {
         match self {
-            Self::Message(envelope, _) => Frame::Message(id, envelope),
+            Self::Message(envelope, ..) => Frame::Message(id, envelope),
             Self::Task(name, version) => Frame::Task(id, name, version),
             Self::Monitor(process) => Frame::Monitor(id, process),
         }
@@ -43,21 +44,21 @@ impl<'a> Request<'a> {
 
     const fn mode(self) -> Option<Mode> {
         match self {
-            Self::Message(envelope, _) => Some(envelope.mode),
+            Self::Message(envelope, ..) => Some(envelope.mode),
             Self::Task(..) | Self::Monitor(_) => None,
         }
     }
 
     const fn queue(self) -> Option<QueueId> {
         match self {
-            Self::Message(_, queue) => queue,
+            Self::Message(_, queue, _) => queue,
             Self::Task(..) | Self::Monitor(_) => None,
         }
     }
 
     fn describe(self) -> String {
         match self {
-            Self::Message(envelope, _) => {
+            Self::Message(envelope, ..) => {
                 let mode = format!("{:?}", envelope.mode).to_lowercase();
                 format!("{mode} to {}/{}", envelope.scope, envelope.name)
             }
@@ -68,7 +69,7 @@ impl<'a> Request<'a> {
 
     const fn lane(self) -> Lane {
         match self {
-            Self::Message(envelope, _) => envelope.lane,
+            Self::Message(envelope, ..) => envelope.lane,
             Self::Task(..) | Self::Monitor(_) => Lane::NONE,
         }
     }
@@ -219,6 +220,10 @@ impl Hub {
         let id = state.next_number();
         state.counts.sent += u64::from(matches!(request, Request::Message(..)));
         let peer = state.peer(self.runtime(), to);
+        if let Request::Message(.., Some(caller)) = request {
+            let caller = caller.encode(self.runtime().now());
+            peer.write(&Frame::Cancel(CALLER), &caller, None);
+        }
         peer.write(&request.frame(id), body, request.queue());
         let is_cast = request.mode() == Some(Mode::Cast);
         self.attest(|from| ClusterEvidence::Requested {

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::task::Waker;
 
+use super::caller::Caller;
 use super::frame::{Envelope, Frame, Lane, Malformed, Mode};
 use super::hub::Hub;
 use super::link::ACK_DELAY;
@@ -35,7 +36,7 @@ struct Delivery {
 /// The frames of a lane whose first message waits for room in its mailbox.
 #[derive(Default)]
 struct Backlog {
-    frames: VecDeque<Vec<u8>>,
+    frames: VecDeque<(Vec<u8>, Option<Caller>)>,
     /// The total length of their bodies.
     len: usize,
 }
@@ -44,6 +45,8 @@ pub(super) struct Incoming {
     pub(super) from: Member,
     /// The ID of the last request that was read.
     pub(super) last_seen: u64,
+    /// The caller of the next message.
+    pub(super) caller: Option<Caller>,
     backlogs: SortedMap<Lane, Backlog>,
     waiting: Jobs<(Delivery, Result<(), Rejection>)>,
     responses: Jobs<Response>,
@@ -62,6 +65,7 @@ impl Incoming {
         Self {
             from,
             last_seen: 0,
+            caller: None,
             backlogs: SortedMap::new(),
             waiting: Jobs::new(),
             responses: Jobs::new(),
@@ -80,8 +84,9 @@ impl Incoming {
         envelope: &Envelope<'_>,
         body: &[u8],
     ) -> Result<(), Malformed> {
+        let caller = self.caller.take();
         let Some(backlog) = self.backlogs.get_mut(&envelope.lane) else {
-            if !self.offer(hub, id, envelope, body) {
+            if !Caller::decoding(caller, || self.offer(hub, id, envelope, body)) {
                 self.backlogs.insert(envelope.lane, Backlog::default());
             }
             return Ok(());
@@ -92,7 +97,7 @@ impl Incoming {
         }
         let mut frame = Vec::with_capacity(64 + body.len());
         Frame::Message(id, *envelope).write(body, &mut frame);
-        backlog.frames.push_back(frame);
+        backlog.frames.push_back((frame, caller));
         backlog.len += body.len();
         Ok(())
     }
@@ -194,10 +199,10 @@ impl Incoming {
     /// Delivers a lane's backlog until its mailbox is full again.
     fn resume(&mut self, hub: &Hub, lane: Lane) {
         let mut backlog = self.backlogs.remove(&lane).unwrap_or_default();
-        while let Some(frame) = backlog.frames.pop_front() {
+        while let Some((frame, caller)) = backlog.frames.pop_front() {
             if let Ok(Some((Frame::Message(id, envelope), body))) = Frame::read(&mut &frame[..]) {
                 backlog.len -= body.len();
-                if !self.offer(hub, id, &envelope, body) {
+                if !Caller::decoding(caller, || self.offer(hub, id, &envelope, body)) {
                     self.backlogs.insert(lane, backlog);
                     return;
                 }

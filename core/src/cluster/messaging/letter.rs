@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
+use super::caller::Caller;
 use super::endpoint::{Endpoint, rejection};
 use super::frame::{Envelope, Lane, Mode};
 use super::hub::{Hub, PendingRequest};
@@ -132,6 +133,8 @@ pub(crate) struct Letter {
     /// The receiver, if the name is that of a group.
     member: Option<ProcessId>,
     pub(super) mode: Mode,
+    /// Set for a call to an actor.
+    pub(crate) caller: Option<Caller>,
     payload: Box<dyn Payload>,
     body: Option<Vec<u8>>,
     /// The full mailbox of this node in which the message waits for room.
@@ -149,6 +152,7 @@ impl Letter {
             to,
             member,
             mode,
+            caller: None,
             payload: Box::new(parcel),
             body: None,
             waits_at: None,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `link.rs` | an ordered, windowed byte stream between two nodes, without I/O |
 //! | `frame.rs` | the frames of that stream |
+//! | `caller.rs` | the deadline and the trace of a call |
 //! | `outbox.rs`, `letter.rs` | the messages that wait for a receiver, in order |
 //! | `hub.rs`, `peer.rs` | requests to other nodes, and their flow control |
 //! | `incoming.rs`, `endpoint.rs`, `task.rs` | requests from other nodes, and their receivers |
@@ -14,6 +15,7 @@
 //! most-once delivery. Its failure fires monitors and kills remote tasks. One `Requester` request
 //! per message would give no order, allow duplicates and cost a packet each.
 
+mod caller;
 mod driver;
 mod endpoint;
 mod frame;
@@ -25,6 +27,7 @@ mod outbox;
 mod peer;
 mod task;
 
+pub(crate) use caller::Caller;
 pub(super) use driver::run_driver;
 pub(super) use endpoint::{Endpoint, Inlet};
 pub(super) use frame::{Envelope, Lane, Mode, hash};

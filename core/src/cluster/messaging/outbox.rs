@@ -252,7 +252,8 @@ impl Queue {
             process: target.1,
             ..letter.envelope(holder)
         };
-        let request = Request::Message(envelope, is_tracked(letter, holder).then_some(self.id));
+        let queue = is_tracked(letter, holder).then_some(self.id);
+        let request = Request::Message(envelope, queue, letter.caller.as_ref());
         let waiter = self.waiter.take().filter(|waiter| waiter.to == self.node);
         let mut waiter = waiter.unwrap_or_else(|| Waiter::new(hub, self.node));
         let Poll::Ready(queued) = waiter.poll(request, letter.body(), &self.waker) else {
@@ -280,7 +281,7 @@ impl Queue {
     /// Requests the process of the child. The response also settles the message in flight.
     fn locate(&mut self, hub: &Arc<Hub>, envelope: Envelope<'_>) {
         let mode = Mode::Locate;
-        let request = Request::Message(Envelope { mode, ..envelope }, None);
+        let request = Request::Message(Envelope { mode, ..envelope }, None, None);
         if self.locating.is_none()
             && let Poll::Ready(Ok(queued)) =
                 Waiter::new(hub, self.node).poll(request, &[], &self.waker)

@@ -19,6 +19,7 @@ use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox};
 use crate::runtime::{BoxFuture, NodeId};
 use crate::store::Value;
+use crate::sync::Mutex;
 use crate::types::{FencingToken, Key};
 
 /// One instance of a cluster child, with messages of type `M` and a state of type `S`.
@@ -77,8 +78,22 @@ pub(crate) struct Activity {
     pub(crate) steps: AtomicU64,
     /// Whether it has dropped messages that it had accepted.
     pub(crate) has_dropped: AtomicBool,
+    /// Whether it has handled a message from its mailbox.
+    pub(crate) has_served: AtomicBool,
+    /// Whether it is handling a message that was already queued at the last failure that counted.
+    pub(crate) is_repeat: AtomicBool,
+    /// The messages from its predecessor until it takes them, and its own once it has exited.
+    pub(crate) leftover: Mutex<Option<Leftover>>,
     /// Whether it may decline the host's request for a handover, by cancelling it in its mailbox.
     pub(crate) may_decline: AtomicBool,
+}
+
+/// The messages that an instance has not handled.
+pub(crate) struct Leftover {
+    /// Dropping them fails the calls, and reports the others.
+    pub(crate) messages: Box<dyn Any + Send>,
+    /// Whether any has no caller.
+    pub(crate) has_sends: bool,
 }
 
 /// The result of a body that has not failed.

@@ -110,6 +110,11 @@ impl Directory {
         Err(Rejection::NotFound(key.clone()))
     }
 
+    /// See [`View::explain`].
+    pub(crate) fn explain(&self, key: &Key, cause: Rejection) -> Rejection {
+        self.view.lock().explain(key, cause)
+    }
+
     pub(crate) fn list(&self) -> Vec<ClusterChild> {
         let view = self.view.lock();
         let children = view.children.iter();

@@ -548,6 +548,7 @@ impl<'a> Host<'a> {
             .filter(|child| child.record.owner == Some(self.session.id()));
         if owned.is_none() {
             self.backoffs.remove(key);
+            self.instances.leftovers.remove(key);
         }
         if !self.retire(now, key, owned) {
             return;
@@ -606,7 +607,10 @@ impl<'a> Host<'a> {
     /// Lets the node that has requested a drain or a suspension know if a child has lost work.
     fn mark_loss(&mut self, key: &Key, candidates: &[NodeId]) {
         let instance = self.instances.by_key.get(key);
-        if instance.is_some_and(|instance| instance.has_lost_work) {
+        let leftover = self.instances.leftovers.get(key);
+        if instance.is_some_and(|instance| instance.has_lost_work)
+            || leftover.is_some_and(|(_, leftover)| leftover.has_sends)
+        {
             let view = self.settings.directory.view.lock();
             if view.is_suspended && !self.settings.directory.is_stopping()
                 || view.hosts.drained().contains(&self.record.node)
@@ -642,7 +646,9 @@ impl<'a> Host<'a> {
             is_misplaced: !candidates.is_empty() && !candidates.contains(&self.record.node),
             is_on_demand: child_type.state_type.is_none(),
             is_started: instance.is_some(),
-            has_run: instance.is_some_and(Instance::has_run),
+            run: instance.map(Instance::run).unwrap_or_default(),
+            has_leftover: self.instances.leftovers.contains_key(key),
+            candidates: &candidates,
             is_stable: instance.is_some_and(|instance| now >= instance.stable_at),
             termination: instance.and_then(|instance| instance.termination.as_ref()),
         };
@@ -721,7 +727,11 @@ impl<'a> Host<'a> {
         if let Some(Termination::Failed(_)) = termination
             && !self.backoffs.contains_key(key)
         {
-            let delay = child_type.policy.restart_delay(key, record);
+            let delay = if instance.is_some_and(|instance| instance.run().is_repeat) {
+                Duration::ZERO
+            } else {
+                child_type.policy.restart_delay(key, record)
+            };
             self.backoffs.insert(key.clone(), now + delay);
             if let Phase::GivenUp(_) = record.phase {
                 let reporter = self.context.node().reporter();
@@ -785,6 +795,7 @@ impl<'a> Host<'a> {
             let error = HostError::Placement(key.clone(), problem);
             self.report(error, Severity::Warning);
         }
-        placement::by_hash(key, record, nodes)
+        let view = self.settings.directory.view.lock();
+        placement::by_hash(key, record, &view.hosts.preferred(nodes, record))
     }
 }

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::child::{Activity, ChildType, Ending, StartArgs};
+use super::child::{Activity, ChildType, Ending, Leftover, StartArgs};
 use super::handover::{Handover, Progress, Reason, Stage};
-use super::plan::Termination;
+use super::plan::{Run, Termination};
 use super::states::Fence;
 use super::tenure::HostSettings;
 use super::view::StoredRecord;
@@ -63,8 +63,12 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    pub(super) fn has_run(&self) -> bool {
-        !self.activity.is_starting.load(Ordering::Relaxed)
+    pub(super) fn run(&self) -> Run {
+        Run {
+            has_run: !self.activity.is_starting.load(Ordering::Relaxed),
+            has_served: self.activity.has_served.load(Ordering::Relaxed),
+            is_repeat: self.activity.is_repeat.load(Ordering::Relaxed),
+        }
     }
 
     /// Returns `true` if killing it may lose a state.
@@ -85,6 +89,8 @@ impl Instance {
 pub(super) struct Instances<'a> {
     settings: &'a HostSettings,
     pub(super) by_key: SortedMap<Key, Instance>,
+    /// The messages of failed instances, each for the start that follows on this host.
+    pub(super) leftovers: SortedMap<Key, ((Revision, u64), Leftover)>,
     running: SortedMap<ProcessId, (Key, Arc<Endpoint>)>,
     /// The number of running instances that have a request to stop.
     pub(super) stopping: usize,
@@ -101,6 +107,7 @@ impl<'a> Instances<'a> {
         Self {
             settings,
             by_key: SortedMap::new(),
+            leftovers: SortedMap::new(),
             running: SortedMap::new(),
             stopping: 0,
             has_declined: false,
@@ -121,6 +128,10 @@ impl<'a> Instances<'a> {
         now: Timestamp,
     ) {
         let activity = Arc::new(Activity::default());
+        // After any other start, later messages may have been handled.
+        let leftover = self.leftovers.remove(key);
+        let leftover = leftover.filter(|(start, _)| *start == stored.start());
+        *activity.leftover.lock() = leftover.map(|(_, leftover)| leftover);
         let args = StartArgs {
             activity: activity.clone(),
             cluster: self.settings.cluster.clone(),
@@ -356,9 +367,16 @@ impl<'a> Instances<'a> {
             Termination::Failed(_) | Termination::Stopped(None)
         );
         self.count_losses(usize::from(is_interrupted && instance.has_state()));
+        let leftover = instance.activity.leftover.lock().take();
         instance.has_lost_work = unhandled > 0
+            || leftover.as_ref().is_some_and(|leftover| leftover.has_sends)
             || instance.activity.has_dropped.load(Ordering::Relaxed)
-            || is_interrupted && instance.has_run() && !instance.is_passive;
+            || is_interrupted && instance.run().has_run && !instance.is_passive;
+        if let (Termination::Failed(_), Some(leftover)) = (&termination, leftover) {
+            let (created, starts) = instance.start;
+            let next = (created, starts + 1);
+            self.leftovers.insert(key.clone(), (next, leftover));
+        }
         instance.termination = Some(termination);
         if now < instance.stable_at {
             instance.stable_at = Timestamp::MAX;
@@ -396,10 +414,10 @@ impl<'a> Instances<'a> {
         match instance.returned.close() {
             Some(Ending::Undecodable(problem)) => {
                 self.report(
-                    InstanceError::Undecodable(key.clone(), problem),
+                    InstanceError::Undecodable(key.clone(), problem.clone()),
                     Severity::Warning,
                 );
-                Termination::Undecodable
+                Termination::Undecodable(problem)
             }
             Some(Ending::Returned(Ok(state))) if is_stopped => Termination::Stopped(Some(state)),
             Some(Ending::Returned(Err(problem))) if is_stopped => lost(problem),

@@ -43,7 +43,7 @@ mod tenure;
 mod view;
 mod writes;
 
-pub(crate) use child::{Activity, Body, Ending, StartArgs};
+pub(crate) use child::{Activity, Body, Ending, Leftover, StartArgs};
 pub use child::{Child, ChildType};
 pub(crate) use directory::{Directory, run_directory};
 pub(crate) use handover::STOP_GRACE;

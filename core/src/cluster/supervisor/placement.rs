@@ -68,7 +68,11 @@ impl Hosts {
         let newest = SortedMap::from_iter(newest);
         let unreachable = newest.iter();
         let unreachable = unreachable.map(|(node, (_, host))| (*node, &host.extension.unreachable));
-        self.isolated = isolated(&unreachable.collect());
+        let is_available = |node: &NodeId| {
+            let (_, host) = newest[node];
+            !self.drained.contains(node) && !host.child_types.is_empty()
+        };
+        self.isolated = isolated(&unreachable.collect(), is_available);
         let offers = newest.into_iter().map(|(node, (lease, host))| {
             let offer = Offer {
                 lease,
@@ -128,22 +132,38 @@ impl Hosts {
         let candidates = able.filter(|(_, offer)| must_use_avoided || !offer.is_avoided);
         candidates.map(|(node, _)| *node).collect()
     }
+
+    /// Returns the candidates on which a child has not failed to start, or else all of them.
+    pub(super) fn preferred(&self, candidates: &[NodeId], record: &Record) -> Vec<NodeId> {
+        let mut preferred = candidates.to_vec();
+        preferred.retain(|node| {
+            self.lease_of(*node)
+                .is_none_or(|lease| !record.extension.avoided.contains(&lease))
+        });
+        if preferred.is_empty() {
+            return candidates.to_vec();
+        }
+        preferred
+    }
 }
 
 /// Returns the hosts that should leave their children to better connected ones.
 ///
-/// Of two hosts that cannot reach each other, this is the one that reaches fewer hosts, or else
-/// those with the higher IDs. Both must report the other, because a host that has crashed reports
-/// nothing. The best connected host is never among them.
-fn isolated(unreachable: &SortedMap<NodeId, &BTreeSet<NodeId>>) -> BTreeSet<NodeId> {
-    let reach = |node: &NodeId| {
+/// Of two hosts that cannot reach each other, this is the one that is drained or leaving, or else
+/// the one that reaches fewer hosts, or else those with the higher IDs. Both must report the other,
+/// because a host that has crashed reports nothing. The best host is never among them.
+fn isolated(
+    unreachable: &SortedMap<NodeId, &BTreeSet<NodeId>>,
+    is_available: impl Fn(&NodeId) -> bool,
+) -> BTreeSet<NodeId> {
+    let rank = |node: &NodeId| {
         let hosts = unreachable.keys();
         let reached = Vec::from_iter(hosts.filter(|host| !unreachable[node].contains(host)));
-        (reached.len(), Reverse(reached))
+        (is_available(node), reached.len(), Reverse(reached))
     };
     let yields_to = |node: &NodeId, other: &NodeId| {
         let is_mutual = unreachable.get(other).is_some_and(|its| its.contains(node));
-        is_mutual && reach(other) > reach(node)
+        is_mutual && rank(other) > rank(node)
     };
     let isolated = unreachable
         .iter()
@@ -203,6 +223,15 @@ pub(super) mod tests {
         assert!(hosts.set_drained(NodeId(1), true));
         assert_eq!(candidates(&hosts, &[]), [2]);
         assert_eq!(candidates(&hosts, &[LeaseId(2)]), [1]);
+    }
+
+    #[test]
+    fn drained_host_yields_to_one_that_it_cannot_reach() {
+        let mut hosts = hosts(&[(1, &[2]), (2, &[1])]);
+        assert_eq!(candidates(&hosts, &[]), [1]);
+        hosts.set_drained(NodeId(1), true);
+        assert_eq!(candidates(&hosts, &[]), [2]);
+        assert!(!hosts.is_isolated(NodeId(2)));
     }
 
     #[test]

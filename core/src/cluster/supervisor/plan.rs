@@ -1,6 +1,7 @@
 //! The decision of one host about one child. Performs no I/O.
 //!
-//! A child's own failures count against its restart limit. Lost nodes are counted separately,
+//! A child's own failures count against its restart limit, unless an actor has handled a message
+//! since. A batch of queued messages counts once, however many of them fail. Lost nodes are counted separately,
 //! because a child that crashes its node takes its neighbours with it. Children that have lost
 //! several nodes in a row are scattered over the nodes and over time, so that with each further
 //! crash fewer of them are suspected together with the culprit.
@@ -9,8 +10,10 @@ use std::time::Duration;
 
 use super::placement::Hosts;
 use super::record::{Phase, Record};
+use crate::cluster::message::truncated;
 use crate::cluster::messaging::hash;
 use crate::label::Label;
+use crate::runtime::NodeId;
 use crate::store::{LeaseId, Value};
 use crate::supervision::Backoff;
 use crate::types::Key;
@@ -22,6 +25,8 @@ const STAGGER_PERIODS: u32 = 4;
 const STAGGER_MAX: Duration = Duration::from_secs(20);
 /// The number of lost nodes at which a child is given up, in a cluster with few children.
 const LOST_NODES_MIN: u32 = 6;
+/// The number of restarts for which an actor that cannot start stays with its queued messages.
+const STAYS_MAX: u32 = 3;
 /// The delays before further attempts of a child that seems to crash its nodes.
 const CRASH_BACKOFF: Backoff = Backoff {
     base: Duration::from_secs(60),
@@ -70,6 +75,14 @@ impl Policy {
                 let attempt = record.restarts.saturating_add(retries);
                 self.backoff.delay(attempt, random).max(self.period)
             }
+            // It has left the node on which it failed to start, and takes its backoff along.
+            Phase::Active
+                if record.owner.is_none()
+                    && record.restarts > 0
+                    && record.extension.problem.is_some() =>
+            {
+                self.restart_delay(key, record)
+            }
             Phase::Active | Phase::Stopping | Phase::Unreadable => {
                 let has_lost_node = record.owner.is_some() && claimed.owner.is_some();
                 if !has_lost_node || claimed.extension.lost.len() < STAGGERED_FROM {
@@ -96,7 +109,18 @@ pub(super) enum Termination {
     Stopped(Option<Value>),
     Failed(Label),
     /// This node cannot decode its state.
-    Undecodable,
+    Undecodable(Label),
+}
+
+/// How far an instance has got.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Run {
+    /// Whether it may have changed its state.
+    pub(super) has_run: bool,
+    /// See [`Activity::has_served`](super::Activity::has_served).
+    pub(super) has_served: bool,
+    /// See [`Activity::is_repeat`](super::Activity::is_repeat).
+    pub(super) is_repeat: bool,
 }
 
 /// The inputs of the decision, other than the child's record.
@@ -114,8 +138,11 @@ pub(super) struct Conditions<'a> {
     pub(super) is_on_demand: bool,
     /// Whether this host has started an instance for the record's current start.
     pub(super) is_started: bool,
-    /// Whether that instance may have changed its state.
-    pub(super) has_run: bool,
+    pub(super) run: Run,
+    /// Whether that instance has left messages for the next one on this host.
+    pub(super) has_leftover: bool,
+    /// The nodes that should run the child.
+    pub(super) candidates: &'a [NodeId],
     /// Whether that instance has run for its whole restart period.
     pub(super) is_stable: bool,
     pub(super) termination: Option<&'a Termination>,
@@ -192,25 +219,61 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
         Some(Termination::Finished) => return Step::Delete,
         Some(Termination::Stopped(state)) => {
             record.extension.was_interrupted = state.is_none();
+            record.extension.problem = None;
             record.state = state.clone().unwrap_or(record.state);
         }
-        Some(Termination::Undecodable) => {
+        Some(Termination::Undecodable(problem)) => {
             let refused = &mut record.extension.refused;
             refused.retain(|host| conditions.hosts.is_alive(*host));
             refused.push(conditions.own);
+            let problem = format!("no node can decode its state: {problem}");
+            record.extension.problem = Some(truncated(&problem));
         }
         Some(Termination::Failed(reason)) => {
-            record.extension.was_interrupted |= conditions.has_run;
-            record.lost_node = false;
-            if record.restarts >= conditions.policy.intensity {
-                record.phase = Phase::GivenUp(reason.clone());
-            } else {
-                record.restarts += 1;
-            }
-            stays = !must_move;
+            count_failure(&mut record, reason, conditions);
+            let leaves = !conditions.run.has_run && avoid_host(&mut record, conditions);
+            stays = !must_move && !leaves;
         }
     }
     Step::Put(assigned(record, stays.then_some(conditions.own)))
+}
+
+/// Records a failure of the child's own, and gives the child up if it exceeds the limit.
+fn count_failure(record: &mut Record, reason: &Label, conditions: &Conditions<'_>) {
+    let run = conditions.run;
+    record.extension.was_interrupted |= run.has_run;
+    record.extension.problem = (!run.has_run).then(|| reason.clone());
+    record.lost_node = false;
+    if run.has_served {
+        record.restarts = 0;
+        record.extension.retries = 0;
+    }
+    if run.is_repeat {
+        return;
+    }
+    if record.restarts >= conditions.policy.intensity {
+        record.phase = Phase::GivenUp(reason.clone());
+    } else {
+        record.restarts += 1;
+    }
+}
+
+/// Records that an actor cannot start on this host. Returns `true` if it should try another now.
+fn avoid_host(record: &mut Record, conditions: &Conditions<'_>) -> bool {
+    let hosts = conditions.hosts;
+    let avoided = &mut record.extension.avoided;
+    avoided.retain(|host| hosts.is_alive(*host) && *host != conditions.own);
+    avoided.push(conditions.own);
+    let mut leases = conditions
+        .candidates
+        .iter()
+        .map(|node| hosts.lease_of(*node));
+    if leases.all(|lease| lease.is_some_and(|lease| avoided.contains(&lease))) {
+        // The hosts take turns.
+        avoided.remove(0);
+    }
+    let keeps_messages = conditions.has_leftover && record.restarts <= STAYS_MAX;
+    conditions.candidates.len() > 1 && record.extension.pinned.is_none() && !keeps_messages
 }
 
 /// Records that the child's host is gone, and gives the child up if it seems to be the cause.
@@ -240,7 +303,6 @@ fn assigned(mut record: Record, owner: Option<LeaseId>) -> Record {
 mod tests {
     use super::super::placement::tests::hosts;
     use super::*;
-    use crate::runtime::NodeId;
 
     fn idle(hosts: &Hosts) -> Conditions<'_> {
         Conditions {
@@ -252,7 +314,12 @@ mod tests {
             is_misplaced: false,
             is_on_demand: false,
             is_started: false,
-            has_run: false,
+            run: Run {
+                has_run: true,
+                ..Run::default()
+            },
+            has_leftover: false,
+            candidates: &[],
             is_stable: false,
             termination: None,
         }

@@ -73,6 +73,10 @@ pub(super) struct RecordExtension {
     pub(super) is_recalled: bool,
     /// The node that runs it whenever that is available.
     pub(super) pinned: Option<NodeId>,
+    /// The hosts on which it has failed to start, which it avoids while there are others.
+    pub(super) avoided: Vec<LeaseId>,
+    /// The reason why its last instance did not start.
+    pub(super) problem: Option<Label>,
 }
 
 impl Record {
@@ -89,7 +93,8 @@ impl Record {
     }
 
     pub(super) fn read(value: &[u8]) -> Self {
-        match decode(value) {
+        // Release 0.1.3 omits the last two fields of the extension.
+        match decode(value).or_else(|| decode_padded(value)) {
             Some((record, extension)) => Self {
                 extension,
                 ..record
@@ -116,6 +121,7 @@ impl Record {
         self.lost_node = false;
         self.extension.retries = 0;
         self.extension.lost.clear();
+        self.extension.problem = None;
     }
 }
 
@@ -143,7 +149,7 @@ pub(super) struct HostExtension {
 impl HostRecord {
     pub(super) fn read(value: &[u8]) -> Option<Self> {
         // Release 0.1.3 omits the last field of the extension.
-        let decoded = decode(value).or_else(|| decode(&[value, &[0]].concat()));
+        let decoded = decode(value).or_else(|| decode_padded(value));
         decoded.map(|(record, extension)| Self {
             extension,
             ..record
@@ -170,6 +176,15 @@ fn decode<T: DeserializeOwned, E: DeserializeOwned + Default>(value: &[u8]) -> O
         (record, []) => Some((record, E::default())),
         (record, rest) => Some((record, postcard::from_bytes(rest).ok()?)),
     }
+}
+
+/// Decodes a value whose extension lacks its last fields, as if those were empty.
+fn decode_padded<T: DeserializeOwned, E: DeserializeOwned>(value: &[u8]) -> Option<(T, E)> {
+    let (record, rest) = postcard::take_from_bytes(value.strip_prefix(&[VERSION])?).ok()?;
+    Some((
+        record,
+        postcard::from_bytes(&[rest, &[0, 0]].concat()).ok()?,
+    ))
 }
 
 pub(super) fn child_key(key: &Key) -> store::Key {
@@ -250,15 +265,21 @@ mod tests {
             was_interrupted: true,
             is_recalled: false,
             pinned: Some(NodeId(5)),
+            avoided: vec![LeaseId(6)],
+            problem: Some("x".into()),
         };
         let record = Record {
             extension,
             ..plain.clone()
         };
-        let bytes = [1, 0, 0, 0, 0, 0, 1, 9, 2, 1, 3, 1, 4, 1, 0, 1, 5];
+        let bytes = [
+            1, 0, 0, 0, 0, 0, 1, 9, 2, 1, 3, 1, 4, 1, 0, 1, 5, 1, 6, 1, 1, b'x',
+        ];
         assert_eq!(*record.encode(), bytes);
         assert_eq!(Record::read(&bytes), record);
         assert_eq!(postcard::from_bytes(&bytes[1..]), Ok(plain));
+        let released = Record::read(&bytes[..17]).extension;
+        assert_eq!((released.pinned, released.problem), (Some(NodeId(5)), None));
         let host = HostRecord::read(&[1, 3, 0, 1, 7, 1, 2]).unwrap();
         assert_eq!(host.extension.survived, [LeaseId(7)]);
         assert_eq!(host.extension.unreachable, [NodeId(2)].into());

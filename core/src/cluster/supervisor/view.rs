@@ -5,6 +5,7 @@ use std::task::Waker;
 use super::closing::Closing;
 use super::placement::Hosts;
 use super::record::{self, HostRecord, Phase, Record};
+use crate::cluster::error::Rejection;
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 use crate::runtime::NodeId;
@@ -23,6 +24,8 @@ pub struct ClusterChild {
     pub location: ChildLocation,
     /// The number of restarts that count against its limit.
     pub restarts: u32,
+    /// The reason why it cannot start, for example that no node can decode its state.
+    pub problem: Option<Label>,
 }
 
 /// The location of a cluster child.
@@ -119,6 +122,32 @@ impl View {
             name: key.name.clone(),
             location: self.location(record),
             restarts: record.restarts,
+            problem: self.problem(key, record),
+        }
+    }
+
+    /// Returns the reason why a child cannot start, unless it may have started since.
+    fn problem(&self, key: &Key, record: &Record) -> Option<Label> {
+        let problem = record.extension.problem.as_ref()?;
+        let refused = &record.extension.refused;
+        let is_refused = refused.iter().any(|host| self.hosts.is_alive(*host))
+            && self.hosts.candidates(&key.scope, refused).is_empty();
+        (is_refused || record.restarts > 0).then(|| problem.clone())
+    }
+
+    /// Returns the reason why an actor has no instance, if `cause` is a consequence of that.
+    pub(super) fn explain(&self, key: &Key, cause: Rejection) -> Rejection {
+        let stored = self.children.get(key);
+        let problem = stored.and_then(|stored| self.problem(key, &stored.record));
+        let has_no_host =
+            self.revision.is_some() && self.hosts.candidates(&key.scope, &[]).is_empty();
+        match (cause, problem) {
+            (Rejection::NotFound(_), _) if has_no_host => Rejection::NoHost(key.scope.clone()),
+            (Rejection::NotFound(_) | Rejection::NoReceiver, Some(problem)) => {
+                Rejection::CannotStart(key.clone(), problem)
+            }
+            (Rejection::NotFound(_), None) => Rejection::NotAssigned(key.clone()),
+            (cause, _) => cause,
         }
     }
 

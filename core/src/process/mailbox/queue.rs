@@ -77,6 +77,8 @@ enum Handover {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QueueStatus {
     pub(crate) len: usize,
+    /// Whether it has reached its capacity, or senders wait for room.
+    pub(crate) is_full: bool,
     /// The number of messages that were dropped with the receiver.
     pub(crate) dropped: usize,
     /// Whether the queue was closed for a handover, and not by the receiver.
@@ -441,6 +443,44 @@ impl<M> Queue<M> {
         message
     }
 
+    /// See [`Mailbox::extract_if`](super::Mailbox::extract_if).
+    pub(super) fn extract_if(&self, mut select: impl FnMut(&M, bool) -> bool) -> Vec<M> {
+        let mut extracted = Vec::new();
+        self.change(|state| {
+            // A closed queue returns the waiting messages to their senders.
+            let waiting = if state.accepting {
+                state.waiting.len()
+            } else {
+                0
+            };
+            for following in (0..state.messages.len()).rev() {
+                let limit = state.byte_limit.as_ref();
+                let size = limit.and_then(|limit| limit.sizes.front().copied());
+                let Some(message) = state.pop() else { break };
+                if select(&message, following + waiting == 0) {
+                    extracted.push(message);
+                } else {
+                    state.push(message, size.unwrap_or(0));
+                }
+            }
+            let mut wakers = Vec::new();
+            for following in (0..waiting).rev() {
+                let Some(waiter) = state.waiting.pop_front() else {
+                    break;
+                };
+                if select(&waiter.message, following == 0) {
+                    extracted.push(waiter.message);
+                    wakers.extend(waiter.sender);
+                } else {
+                    state.waiting.push_back(waiter);
+                }
+            }
+            wakers.extend(state.refill());
+            wakers
+        });
+        extracted
+    }
+
     /// Changes the state, and then wakes the tasks that `change` returns.
     fn change(&self, change: impl FnOnce(&mut State<M>) -> Vec<Waker>) {
         let wakers = change(&mut self.0.lock());
@@ -505,6 +545,7 @@ impl<M> Queue<M> {
         let state = self.0.lock();
         QueueStatus {
             len: state.messages.len(),
+            is_full: state.messages.len() >= state.capacity || !state.waiting.is_empty(),
             dropped: state.dropped,
             is_handed_over: state.handover == Handover::Closed,
         }

@@ -116,6 +116,12 @@ impl<M> Mailbox<M> {
         self.queue.hold(is_held);
     }
 
+    /// Removes the selected messages, including those that wait for room, which then count as
+    /// accepted. `select` gets each in order, and whether it is the last. It runs under the lock.
+    pub(crate) fn extract_if(&mut self, select: impl FnMut(&M, bool) -> bool) -> Vec<M> {
+        self.queue.extract_if(select)
+    }
+
     /// Returns the number of queued messages, excluding those of waiting senders.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -10,6 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
+use crate::actor::ActorTypeStatus;
 use crate::status::cluster::{ChildTypeStatus, MessagingStatus};
 use crate::status::report::{MemberState, NetworkStatus, Status, StoreStatus};
 use crate::telemetry::Metrics;
@@ -121,6 +122,7 @@ fn registry(status: &Status) -> Registry {
     if let Some(network) = &status.network {
         self::network(r, network);
     }
+    actors(r, &status.actors.types);
     if let Some(messaging) = &status.messaging {
         self::messaging(r, messaging);
         cluster_children(r, status, &messaging.child_types);
@@ -226,6 +228,27 @@ fn messaging(r: &mut Registry, messaging: &MessagingStatus) {
     r.register("remote_unconfirmed_messages", help, unconfirmed);
     let help = "Sends, calls, tasks and monitors awaiting a response, by destination";
     r.register("remote_pending_requests", help, pending);
+}
+
+fn actors(r: &mut Registry, types: &[ActorTypeStatus]) {
+    let mut register = |name: &str, help: &str, value: fn(&ActorTypeStatus) -> usize| {
+        let family = Labelled::default();
+        for actor_type in types {
+            let label = [("type", actor_type.name.to_string())];
+            family.get_or_create(&label).set(count(value(actor_type)));
+        }
+        r.register(name, help, family);
+    };
+    let help = "Actors on this node, by type";
+    register("actors", help, |actors| actors.running);
+    let help = "Actors that have been in one handler for 30 seconds or more, by type";
+    register("actors_stuck", help, |actors| actors.stuck);
+    let help = "Messages in the mailboxes of actors, by type";
+    register("actor_mailbox_messages", help, |actors| actors.queued);
+    let help = "Messages in the longest mailbox of an actor, by type";
+    register("actor_mailbox_messages_max", help, |actors| {
+        actors.queued_max
+    });
 }
 
 fn cluster_children(r: &mut Registry, status: &Status, child_types: &[ChildTypeStatus]) {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::CONNECTIONS_MAX;
 use super::browser_tests::{dom, run};
 use super::exposition::{self, Format};
+use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use crate::process::{Context, ProcessSpec};
 use crate::status::Status;
 use crate::system::{System, SystemError};
@@ -86,6 +87,46 @@ async fn every_path_is_served_until_the_node_stops() {
     assert!(get(address, "/nothing").0.starts_with("HTTP/1.1 404"));
     assert!(system.stop().await);
     assert!(TcpStream::connect(address).is_err());
+}
+
+/// An actor that fails if its message is `false`, and otherwise stores its state.
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Cart;
+
+impl Actor for Cart {
+    type Message = bool;
+    type Reply = ();
+
+    async fn handle(&mut self, succeeds: bool, context: &mut ActorContext<Self>) -> ActorResult {
+        context.checkpoint();
+        succeeds.then_some(()).ok_or("the cart has failed".into())
+    }
+}
+
+impl ClusterActor for Cart {
+    const NAME: &str = "ca\"rt";
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_count_the_calls_and_writes_of_actors_by_type() {
+    let system = System::builder().actors::<Cart>().http("0");
+    let system = system.start().await.unwrap();
+    let cart = system.actor::<Cart>("alice").unwrap();
+    for succeeds in [true, true, false] {
+        assert_eq!(cart.call(succeeds).await.is_ok(), succeeds);
+    }
+    let (_, metrics) = get(system.http_address().unwrap(), "/metrics");
+    for line in [
+        r#"steadfast_actor_calls_total{type="ca\"rt",outcome="ok"} 2"#,
+        r#"steadfast_actor_calls_total{type="ca\"rt",outcome="failed"} 1"#,
+        r#"steadfast_actor_call_seconds_count{type="ca\"rt"} 2"#,
+        r#"steadfast_actor_checkpoint_seconds_count{type="ca\"rt"} 1"#,
+        r#"steadfast_actor_state_bytes_count{type="ca\"rt"} 1"#,
+    ] {
+        assert!(metrics.contains(line), "{line}: {metrics}");
+    }
+    assert!(!metrics.contains("alice"), "{metrics}");
+    system.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -204,6 +245,7 @@ fn documented_metrics_match_the_exported_ones() {
         return;
     }
     let metrics = crate::telemetry::Metrics::new();
+    metrics.actors.of("carts");
     let text = exposition::write(&full(), Some(&metrics), Format::Prometheus).unwrap();
     let names = text.lines().filter_map(|line| {
         let (name, _) = line.strip_prefix("# TYPE ")?.split_once(' ')?;

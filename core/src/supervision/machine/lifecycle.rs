@@ -530,7 +530,8 @@ fn restart_delay<F>(
     let Some(backoff) = child.policy.backoff.or(backoff) else {
         return Duration::ZERO;
     };
-    if uptime >= backoff.reset_after {
+    let served = child.policy.served.as_ref();
+    if served.is_some_and(crate::supervision::Served::take) || uptime >= backoff.reset_after {
         child.attempts = 0;
     }
     child.attempts = child.attempts.saturating_add(1);

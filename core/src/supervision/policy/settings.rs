@@ -1,5 +1,7 @@
 //! The settings of a child and of each kind of supervisor.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -40,8 +42,30 @@ pub(crate) struct ChildPolicy {
     pub(crate) acknowledgement: Acknowledgement,
     pub(crate) limit: Option<RestartLimit>,
     pub(crate) backoff: Option<Backoff>,
+    /// A flag with which an instance resets its backoff.
+    pub(crate) served: Option<Served>,
     pub(crate) peers: Vec<Label>,
     pub(crate) dependencies: Vec<Label>,
+}
+
+/// Whether a child has done useful work since its last restart.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Served(Arc<AtomicBool>);
+
+impl Served {
+    pub(crate) fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take(&self) -> bool {
+        self.0.swap(false, Ordering::Relaxed)
+    }
+}
+
+impl PartialEq for Served {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
 }
 
 impl ChildPolicy {
@@ -66,6 +90,7 @@ impl ChildPolicy {
             },
             limit: None,
             backoff: None,
+            served: None,
             peers: Vec::new(),
             dependencies: Vec::new(),
         }

@@ -138,17 +138,15 @@ impl Client {
     async fn call(&mut self, script: Script) -> Checked {
         self.world.note(format!("call {script:?}"));
         let expected = self.model.handle(&script);
-        let has_reason = script.contains(&Step::Fail);
         let call = self.running.address.call(script);
         let reply = promptly(&self.world, "a call", ms(500), call).await?;
         match expected {
             Some(state) => expect_eq!("a reply", reply, Ok(state)),
-            None if has_reason => expect_matches!(
+            None => expect_matches!(
                 "the reply of a failed handler",
                 reply,
                 Err(ActorError::Failed(ReceiverError::Exited(_)))
             ),
-            None => expect_matches!("the reply after a panic", reply, Err(ActorError::Failed(_))),
         }
     }
 
@@ -219,7 +217,7 @@ impl Client {
         let address = self.running.address.clone();
         address.send(first.clone()).await?;
         self.world.sleep(ms(10)).await;
-        let is_dropped = self.model.handle(&first).is_none() && !self.model.is_local;
+        self.model.handle(&first);
         let mut call = Polled::start(address.call(vec![Step::Push(2)]));
         let mut queued = vec![vec![Step::Push(2)]];
         for number in 3..7 {
@@ -235,10 +233,6 @@ impl Client {
             }
         }
         let reply = promptly(&self.world, "a call", ms(500), call.wait(&self.world)).await?;
-        if is_dropped {
-            self.model.unhandled += usize::from(queued.len() > 1);
-            return expect_matches!("a dropped call", reply, Err(ActorError::NotDelivered(_)));
-        }
         let replies = Vec::from_iter(queued.iter().map(|script| self.model.handle(script)));
         expect_eq!("a queued call", &reply.ok(), &replies[0])
     }

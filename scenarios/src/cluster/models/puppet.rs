@@ -231,7 +231,7 @@ impl Model {
 
     fn store(&mut self, state: Option<State>) {
         if !self.is_local {
-            self.has_written = true;
+            self.has_written |= state.is_none() || state != self.stored;
             self.state = state.clone().unwrap_or_default();
             self.stored = state;
         }

@@ -30,7 +30,7 @@ fn any_key(caller: &mut Caller) -> String {
 /// Calls a wallet, and checks that the reply includes all deposits that were acknowledged before.
 async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Wallet, TestError> {
     let known = caller.ledger.lock().wallets.get(key).copied();
-    let added = u64::from(matches!(order, Order::Deposit));
+    let added = u64::from(matches!(order, Order::Deposit | Order::Promise(_)));
     let least = known.unwrap_or_default().acknowledged + added;
     let state = ActorRef::call(&wallet(caller, key)?, order).await?;
     caller.ensure(
@@ -48,13 +48,15 @@ pub(super) async fn call(caller: &mut Caller) -> Outcome {
     for _ in 0..caller.rng.one_of(&[1, 3, 20]) {
         let number = caller.rng.between(0, WALLETS - 1);
         let delay = Duration::from_millis(caller.rng.one_of(&[0, 10, 100]));
-        let order = match caller.rng.between(0, 7) {
+        let order = match caller.rng.between(0, 9) {
             0 => Order::Read,
             1 => Order::Tip,
             2 => Order::Pay(any_key(caller)),
             3 => Order::Remind(delay),
             // Calls go to higher numbers, so form no cycle.
             4 => Order::Forward(caller.rng.between(number + 1, WALLETS).to_string()),
+            5 => Order::Promise(delay),
+            6 => Order::Confirm,
             _ => Order::Deposit,
         };
         checked_call(caller, &number.to_string(), order).await?;
@@ -102,6 +104,39 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     if handled.len() < 8 {
         let detail = format!("only {handled:?} of 8 messages are handled");
         caller.complain(Excuse::Accident, "an_accepted_message_is_handled", detail);
+    }
+    Ok(())
+}
+
+/// Calls a wallet at up to five times its capacity. A call that it rejects must not be handled.
+pub(super) async fn overload(caller: &mut Caller) -> Outcome {
+    const CALLS: u32 = 80;
+    let key = format!("wallet-{}", caller.id);
+    let address = wallet(caller, &key)?;
+    address.call(Order::Read).await?;
+    let pace = Duration::from_millis(40);
+    let interval = pace / caller.rng.one_of(&[2, 5]);
+    let hurried = address.within(pace * 8);
+    let results = join_all((0..CALLS).map(async |number| {
+        caller.system.sleep(interval * number).await;
+        let stamp = Stamp {
+            call: caller.id,
+            number: number.into(),
+            is_concurrent: true,
+        };
+        hurried.call(Order::Serve(pace, stamp)).await
+    }))
+    .await;
+    address.call(Order::Read).await?;
+    let handled = caller.ledger.lock().handled.get(&caller.id).cloned();
+    for number in handled.unwrap_or_default() {
+        let result = &results[number as usize];
+        let is_rejected = matches!(result, Err(ActorError::NotDelivered(_)));
+        caller.ensure(
+            !is_rejected,
+            "a_rejected_message_never_arrives",
+            (number, result),
+        );
     }
     Ok(())
 }

@@ -37,7 +37,7 @@ const OPERATIONS: &[(&str, Operation)] = operations! {
     supervision: tree, dynamic_children, tasks;
     cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
         dispatch, restart, drain, call_every_object;
-    actor: call, stream, flaky, delete, local;
+    actor: call, stream, overload, flaky, delete, local;
 };
 
 /// Returns the operations that may run at the same time.

@@ -1,0 +1,201 @@
+//! An instance's knowledge of its stored state, and the saves that change it.
+
+use std::error::Error;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::context::ActorContext;
+use super::definition::{ActorResult, ClusterActor};
+use super::evidence::Step;
+use super::format::{Draft, Layout};
+use super::slot::{Slot, SlotError, Urgency};
+use crate::cluster::{Activity, STATE_LEN_MAX};
+use crate::failure::Severity;
+use crate::label::Label;
+use crate::runtime::Clock as _;
+use crate::store::Value;
+
+/// The size of a state from which a warning is reported.
+const LARGE: usize = STATE_LEN_MAX / 5 * 4;
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the state of the actor {0}/{1} has {2} bytes, and cannot be stored beyond {STATE_LEN_MAX}: \
+     remove data from it, or split it over several actors"
+)]
+struct NearLimit(&'static str, Label, usize);
+
+pub(super) struct Storage {
+    pub(super) slot: Slot,
+    /// The fingerprint of a state that need not be stored, if one is known.
+    pub(super) saved: Option<u128>,
+    /// The fingerprint of a state in a newer layout, which is not stored before the first message,
+    /// so that an earlier release can still load the actor.
+    pub(super) converted: Option<u128>,
+    /// The layout of the stored state, if there is one.
+    pub(super) layout: Option<Layout>,
+    activity: Arc<Activity>,
+    is_large: bool,
+}
+
+impl Storage {
+    pub(super) const fn new(slot: Slot, activity: Arc<Activity>) -> Self {
+        Self {
+            slot,
+            saved: None,
+            converted: None,
+            layout: None,
+            activity,
+            is_large: false,
+        }
+    }
+
+    pub(super) fn is_stored(&self, fingerprint: Option<u128>) -> bool {
+        fingerprint.is_some() && [self.saved, self.converted].contains(&fingerprint)
+    }
+
+    async fn save(
+        &mut self,
+        value: Option<Value>,
+        fingerprint: Option<u128>,
+        urgency: Urgency,
+    ) -> Result<(), SlotError> {
+        // An attempt that fails or is cancelled may still take effect.
+        self.saved = None;
+        self.converted = None;
+        self.slot.save(value, urgency).await?;
+        self.saved = fingerprint;
+        Ok(())
+    }
+}
+
+/// A change of the stored state, which no longer borrows the actor.
+pub(super) enum Write {
+    /// The store has this state, so only the instance's fence must be checked.
+    Unchanged,
+    Put {
+        value: Value,
+        fingerprint: Option<u128>,
+        layout: Option<Layout>,
+        step: Step,
+    },
+    Delete,
+}
+
+/// A guard during which the host does not mistake the actor for a hung one.
+struct Saving<'a>(&'a AtomicBool);
+
+impl Drop for Saving<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+}
+
+impl<A: ClusterActor> ActorContext<A> {
+    /// Stores `state`, which must be the actor itself, before the handler or hook continues. Use it
+    /// to record an intent before a call or another external effect.
+    ///
+    /// Later changes need a checkpoint of their own. Like [`checkpoint`](Self::checkpoint), this has
+    /// no effect on a local actor.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the state is not stored within 10 seconds. It may still be stored afterwards, so
+    /// return the error, which restarts the actor from whichever state the store has.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the state may or may not be stored.
+    pub fn checkpoint_now<'a>(
+        &'a mut self,
+        state: &A,
+    ) -> impl Future<Output = ActorResult> + Send + use<'a, A> {
+        let has_storage = self.has_storage();
+        let write = has_storage.then(|| self.prepare_write(state, Draft::of(state)));
+        async move {
+            match write {
+                Some(write) => Box::pin(self.write(write?, Urgency::Checkpoint)).await,
+                None => Ok(()),
+            }
+        }
+    }
+
+    /// Encodes `actor`, whose draft is given, unless the store has it.
+    pub(super) fn prepare_write(&mut self, actor: &A, draft: Draft) -> ActorResult<Write> {
+        let storage = self.storage();
+        let fingerprint = draft.fingerprint;
+        let is_current = storage.layout == Some(Layout::Current);
+        if is_current && fingerprint.is_some() && storage.saved == fingerprint {
+            return Ok(Write::Unchanged);
+        }
+        let prefers_legacy = matches!(storage.layout, None | Some(Layout::Legacy))
+            && storage.slot.deployment().has_old_host;
+        let layout = if prefers_legacy {
+            storage.layout
+        } else {
+            Some(Layout::Current)
+        };
+        let len = draft.len_above(actor, LARGE);
+        let value = draft.encode(actor, prefers_legacy).map_err(boxed)?;
+        if !std::mem::replace(&mut storage.is_large, len.is_some())
+            && let Some(len) = len
+        {
+            let warning = NearLimit(A::NAME, self.key().into(), len);
+            self.node().failure(warning).report(Severity::Warning);
+        }
+        Ok(Write::Put {
+            value,
+            fingerprint,
+            layout,
+            step: Step::new(self).value("has saved", actor),
+        })
+    }
+
+    pub(super) async fn write(&mut self, write: Write, urgency: Urgency) -> ActorResult {
+        let activity = self.storage().activity.clone();
+        activity.is_saving.store(true, Ordering::Relaxed);
+        let _saving = Saving(&activity.is_saving);
+        let result = match write {
+            Write::Unchanged => self.storage().slot.confirm().await.map(|()| None),
+            Write::Put {
+                value,
+                fingerprint,
+                layout,
+                step,
+            } => {
+                let len = value.len();
+                let started_at = self.runtime().now();
+                let storage = self.storage();
+                storage.layout = layout;
+                let saved = storage.save(Some(value), fingerprint, urgency).await;
+                let metrics = self.node().reporter().actor_metrics(A::NAME);
+                if let Some(metrics) = metrics {
+                    metrics.count_save(len, self.runtime().now().since(started_at));
+                }
+                saved.map(|()| Some(step))
+            }
+            Write::Delete => {
+                let step = Step::new(self).text("has deleted its state");
+                let storage = self.storage();
+                storage.layout = None;
+                let deleted = storage.save(None, None, urgency).await;
+                deleted.map(|()| Some(step))
+            }
+        };
+        match result {
+            Ok(None) => {}
+            Ok(Some(step)) => step.attest(self),
+            Err(error) => {
+                let step = Step::new(self).value("cannot save:", &error.to_string());
+                step.attest(self);
+                return Err(error.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn boxed(problem: impl Display) -> Box<dyn Error + Send + Sync> {
+    problem.to_string().into()
+}

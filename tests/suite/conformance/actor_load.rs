@@ -1,0 +1,421 @@
+//! Actors under overload and bad messages, and what an operator sees of them.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use steadfast::cluster::{ChildError, ChildLocation, ReceiverError, Rejection};
+use steadfast::prelude::*;
+use steadfast::store::KeyRange;
+use steadfast_sim::{Test, TestError, World};
+use tracing::span::{Attributes, Id};
+use tracing::{Span, Subscriber};
+use tracing_subscriber::layer::{self, Layer, SubscriberExt as _};
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+use super::actors::is_reported;
+use super::cluster_moves::{LIMIT, TENTH, shared, short, systems, this_node};
+use super::harness::{SECOND, SharedLog, assert_matches};
+
+const STATE: &str = "steadfast-actors/clerks/a";
+const PACE: Duration = Duration::from_millis(20);
+
+/// Replies with the number of jobs that it has done. It cannot start on the nodes in [`Broken`].
+#[derive(Default, Serialize, Deserialize)]
+struct Clerk {
+    jobs: u64,
+    notes: Vec<u8>,
+}
+
+#[derive(Default)]
+struct Broken(std::sync::Mutex<Vec<u32>>);
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Job {
+    Work(Duration),
+    /// Requests a checkpoint without a change.
+    Confirm,
+    /// Deletes its own record, as if it had been replaced, and then confirms.
+    ConfirmStale,
+    /// Awaits a checkpoint, and fails after another change.
+    StoreAndFail,
+    Grow(usize),
+    Fail,
+    Panic,
+}
+
+const QUICK: Job = Job::Work(Duration::ZERO);
+
+impl Actor for Clerk {
+    type Message = Job;
+    type Reply = u64;
+
+    async fn start(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
+        if shared::<Broken>().0.lock().unwrap().contains(&this_node()) {
+            return Err("the printer is offline".into());
+        }
+        Ok(())
+    }
+
+    async fn handle(&mut self, job: Job, context: &mut ActorContext<Self>) -> ActorResult<u64> {
+        match job {
+            Job::Work(time) => {
+                context.sleep(time).await;
+                self.jobs += 1;
+                shared::<SharedLog<Duration>>().write(time);
+            }
+            Job::Confirm => context.checkpoint(),
+            Job::ConfirmStale => {
+                let record = KeyRange::key("steadfast-cluster/children/clerks/a");
+                context.system()?.store()?.delete(record).await?;
+                context.checkpoint();
+            }
+            Job::StoreAndFail => {
+                self.jobs += 1;
+                context.checkpoint_now(self).await?;
+                self.jobs += 1;
+                return Err("the clerk has failed".into());
+            }
+            Job::Grow(len) => {
+                self.notes.resize(self.notes.len() + len, 1);
+                context.checkpoint();
+            }
+            Job::Fail => return Err("the clerk has failed".into()),
+            Job::Panic => panic!("the clerk has panicked"),
+        }
+        Ok(self.jobs)
+    }
+}
+
+impl ClusterActor for Clerk {
+    const NAME: &str = "clerks";
+}
+
+fn clerks(name: &'static str, seconds: u32) -> Test {
+    let test = short(name, seconds).seeds(0..1).end_early();
+    test.system(|builder| builder.actors::<Clerk>())
+}
+
+/// Returns the addresses of a local clerk, and of one on node 2 from that node and from another.
+async fn every_route(world: &World) -> Result<[ActorRef<Clerk>; 3], TestError> {
+    let all = systems(world).await;
+    let remote = all[0].actor::<Clerk>("a")?;
+    remote.call(Job::Confirm).await?;
+    let cluster = all[0].cluster()?;
+    cluster
+        .move_child(Clerk::NAME, "a", NodeId(2), LIMIT)
+        .await?;
+    remote.call(Job::Confirm).await?;
+    let local = all[0].spawn(Clerk::default).await?;
+    Ok([local, all[1].actor("a")?, remote])
+}
+
+fn handled(world: &World) -> Vec<Duration> {
+    world.shared_state::<SharedLog<Duration>>().take()
+}
+
+/// Makes a call at each interval, without waiting for the earlier ones.
+async fn paced(
+    world: &World,
+    clerk: &ActorRef<Clerk>,
+    (count, interval): (u32, Duration),
+    job: Job,
+) -> Vec<Result<u64, ActorError>> {
+    let call = async |number| {
+        world.sleep(interval * number).await;
+        clerk.call(job.clone()).await
+    };
+    join_all((0..count).map(call)).await
+}
+
+fn count_incidents(world: &World, text: &str) -> usize {
+    let incidents = world.incidents().into_iter();
+    incidents
+        .filter(|incident| incident.what.contains(text))
+        .count()
+}
+
+#[test]
+fn overloaded_actor_replies_at_its_capacity_and_sheds_no_send() {
+    clerks("overload", 120).run(async |world| {
+        let marked = PACE + Duration::from_micros(1);
+        for clerk in every_route(&world).await? {
+            // For 4 s, three times as many calls arrive as the 200 that it can handle.
+            let hurried = clerk.within(SECOND / 2);
+            let calls = paced(&world, &hurried, (600, PACE / 3), Job::Work(PACE));
+            let sends = async {
+                for _ in 0..8 {
+                    world.sleep(SECOND / 2).await;
+                    hurried.send(Job::Work(marked)).await.unwrap();
+                }
+            };
+            let (results, ()) = tokio::join!(biased; calls, sends);
+            let count = |expected: fn(&Result<u64, ActorError>) -> bool| {
+                results.iter().filter(|result| expected(result)).count()
+            };
+            let replied = count(Result::is_ok);
+            let rejected =
+                count(|result| *result == Err(ActorError::NotDelivered(Rejection::Overloaded)));
+            assert!(replied >= 170 && rejected >= 300, "{replied}, {rejected}");
+            hurried.call(QUICK).await?;
+            let handled = handled(&world);
+            let with = |time| handled.iter().filter(|other| **other == time).count();
+            assert_eq!(with(marked), 8);
+            assert!(with(PACE) <= replied + 10, "{} of {replied}", with(PACE));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn expired_call_is_skipped_but_one_whose_future_was_dropped_is_handled() {
+    clerks("expired", 30).run(async |world| {
+        for clerk in every_route(&world).await? {
+            clerk.send(Job::Work(SECOND)).await?;
+            let expired = clerk.within(TENTH).call(Job::Work(PACE)).await;
+            assert_matches!(expired, Err(ActorError::Unknown(_)));
+            tokio::select! {
+                biased;
+                reply = clerk.call(Job::Work(TENTH)) => panic!("{reply:?} is early"),
+                () = world.sleep(TENTH) => {}
+            }
+            clerk.call(QUICK).await?;
+            assert_eq!(handled(&world), [SECOND, TENTH, Duration::ZERO]);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn repeated_bad_message_does_not_delay_other_callers() {
+    clerks("poison", 120).run(async |world| {
+        for clerk in every_route(&world).await? {
+            let hurried = clerk.within(SECOND / 2);
+            let bad = paced(&world, &clerk, (15, SECOND), Job::Fail);
+            let good = paced(&world, &hurried, (60, SECOND / 4), QUICK);
+            let (_, good) = tokio::join!(biased; bad, good);
+            assert!(good.iter().all(Result::is_ok), "{good:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn queued_messages_survive_a_batch_of_panics_in_order() {
+    clerks("inherit", 30).run(async |world| {
+        let [.., clerk] = every_route(&world).await?;
+        clerk.send(Job::Work(SECOND)).await?;
+        // More than the restart limit, with no other message between them.
+        for _ in 0..15 {
+            clerk.send(Job::Panic).await?;
+        }
+        clerk.send(Job::Work(PACE)).await?;
+        let last = [Job::Panic, Job::Work(TENTH)];
+        let hurried = clerk.within(SECOND * 5);
+        let results = join_all(last.map(|job| hurried.call(job))).await;
+        let panic = ExitReason::Panic("the clerk has panicked".into());
+        let failed = Err(ActorError::Failed(ReceiverError::Exited(panic)));
+        assert_eq!(results, [failed, Ok(1)]);
+        assert_eq!(handled(&world), [SECOND, PACE, TENTH]);
+        assert!(!is_reported(&world, "without handling"));
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_fails_if_it_drops_the_messages_that_wait_for_a_restart() {
+    let slow = || ActorType::<Clerk>::new().backoff(SECOND * 5, SECOND * 5);
+    let test = short("leftover", 30).system(move |builder| builder.actors_with(slow()));
+    test.end_early().run(async |world| {
+        let [.., clerk] = every_route(&world).await?;
+        for job in [Job::Work(TENTH), Job::Fail, QUICK] {
+            clerk.send(job).await?;
+        }
+        world.sleep(SECOND).await;
+        let system = world.system(NodeId(1)).await;
+        let drained = system.cluster()?.drain(NodeId(2), LIMIT).await;
+        assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
+        let is_reported = || is_reported(&world, "without handling 1 messages");
+        assert!(world.until(SECOND, is_reported).await);
+        Ok(())
+    });
+}
+
+#[test]
+fn unchanged_checkpoint_writes_nothing_and_fails_in_a_stale_instance() {
+    clerks("unchanged", 20).seeds(0..4).run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let clerk = system.actor::<Clerk>("a")?;
+        clerk.call(Job::Confirm).await?;
+        let stored = system.store()?.get(STATE).await?;
+        assert!(stored.is_some());
+        clerk.call(Job::Confirm).await?;
+        assert_eq!(system.store()?.get(STATE).await?, stored);
+        let stale = clerk.call(Job::ConfirmStale).await;
+        assert_matches!(stale, Err(ActorError::Failed(_)));
+        Ok(())
+    });
+}
+
+#[test]
+fn awaited_checkpoint_survives_a_failure_of_its_handler() {
+    clerks("checkpoint_now", 20).run(async |world| {
+        let [local, _, clerk] = every_route(&world).await?;
+        for (clerk, expected) in [(local, 0), (clerk, 1)] {
+            clerk.call(Job::StoreAndFail).await.unwrap_err();
+            assert_eq!(clerk.call(Job::Confirm).await?, expected);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
+    clerks("unstartable", 60).run(async |world| {
+        let system = systems(&world).await.remove(0);
+        *world.shared_state::<Broken>().0.lock().unwrap() = vec![1, 2];
+        for number in 0..6 {
+            let clerk = system.actor::<Clerk>(number.to_string())?;
+            clerk.within(SECOND * 2).call(QUICK).await?;
+        }
+        let failures = count_incidents(&world, "printer");
+        assert!(failures > 0);
+        // This starts a rebalancing.
+        let cluster = system.cluster()?;
+        cluster.drain(NodeId(1), LIMIT).await?;
+        world.sleep(SECOND * 20).await;
+        let children = cluster.children();
+        let here = ChildLocation::Node(NodeId(3));
+        assert!(
+            children.iter().all(|child| child.location == here),
+            "{children:?}"
+        );
+        assert_eq!(count_incidents(&world, "printer"), failures);
+        Ok(())
+    });
+}
+
+#[test]
+fn error_of_a_call_names_the_reason_why_the_actor_has_no_instance() {
+    let test = short("causes", 40).seeds(0..1).end_early();
+    test.system(|builder| builder.actors::<Clerk>())
+        .run(async |world| {
+            let system = systems(&world).await.remove(0);
+            let error = async |key: &str| {
+                let clerk = system.actor::<Clerk>(key).unwrap().within(SECOND);
+                clerk.call(QUICK).await.unwrap_err().to_string()
+            };
+            system.store()?.put(STATE, vec![2, 1, 0, 0xc3]).await?;
+            let undecodable = error("a").await;
+            assert!(
+                undecodable.contains("no node can decode its state"),
+                "{undecodable}"
+            );
+            let child = system
+                .cluster()?
+                .find_child(Clerk::NAME, "a", LIMIT)
+                .await?;
+            assert!(child.unwrap().problem.unwrap().contains("decode"));
+
+            *world.shared_state::<Broken>().0.lock().unwrap() = vec![1, 2, 3];
+            let broken = error("b").await;
+            assert!(
+                broken.contains("cannot start: error: the printer"),
+                "{broken}"
+            );
+
+            let account = system.actor::<super::actors::Account>("a")?.within(SECOND);
+            let unknown = account.call(super::actors::READ).await;
+            assert_matches!(unknown, Err(ActorError::NotDelivered(Rejection::NoHost(_))));
+            Ok(())
+        });
+}
+
+#[test]
+fn stuck_handler_full_mailbox_and_large_state_each_raise_one_warning() {
+    clerks("warnings", 120).run(async |world| {
+        let [local, clerk, _] = every_route(&world).await?;
+        let system = world.system(NodeId(2)).await;
+        for len in [100_000, 10_000, 1] {
+            clerk.call(Job::Grow(len)).await?;
+        }
+        assert_eq!(
+            count_incidents(&world, "the state of the actor clerks/a"),
+            1
+        );
+
+        // A busy actor that makes progress is not stuck.
+        for _ in 0..10 {
+            local.send(Job::Work(SECOND * 7)).await?;
+        }
+        clerk.send(Job::Work(SECOND * 70)).await?;
+        for _ in 0..1_024 {
+            clerk.send(QUICK).await?;
+        }
+        world.sleep(SECOND * 65).await;
+        assert_eq!(count_incidents(&world, "is stuck"), 1);
+        assert!(is_reported(&world, "the actor clerks/a is stuck"));
+        assert_eq!(
+            count_incidents(&world, "the mailbox of the actor clerks/a"),
+            1
+        );
+        let actors = system.status().await.actors;
+        assert_eq!(
+            (&*actors.stuck[0].name, actors.stuck[0].queued),
+            ("clerks/a", 1_024)
+        );
+        let busiest = world.system(NodeId(1)).await.status().await.actors.busiest;
+        assert!(busiest[0].name.contains("Clerk"), "{busiest:?}");
+        clerk.call(QUICK).await?;
+        Ok(())
+    });
+}
+
+/// Logs the name of each span of a call or handler, with that of its parent.
+struct Spans;
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
+    fn on_new_span(&self, _: &Attributes<'_>, id: &Id, context: layer::Context<'_, S>) {
+        let span = context.span(id).unwrap();
+        if ["call", "handle"].contains(&span.name())
+            && span.fields().field("steadfast.call").is_some()
+        {
+            let is_child = span.parent().is_some_and(|parent| parent.name() == "call");
+            let parent = if is_child { " in call" } else { "" };
+            shared::<SharedLog<String>>().write(format!("{}{parent}", span.name()));
+        }
+    }
+}
+
+#[test]
+fn span_of_a_handler_is_connected_to_that_of_its_call() {
+    let export = |_: &Span| format!("trace of n{}", this_node());
+    let import = |_: &Span, text: &str| shared::<SharedLog<String>>().write(text.to_owned());
+    let test = short("spans", 20).seeds(0..1).end_early();
+    let test = test.system(move |builder| builder.actors::<Clerk>().trace_context(export, import));
+    test.run(async |world| {
+        let [local, nearby, remote] = every_route(&world).await?;
+        // All nodes run on this thread, in a process that ends with the run.
+        std::mem::forget(tracing_subscriber::registry().with(Spans).set_default());
+        let log = world.shared_state::<SharedLog<String>>();
+        for clerk in [local, nearby] {
+            clerk.call(QUICK).await?;
+            assert_eq!(log.take(), ["call", "handle in call"]);
+        }
+        remote.call(QUICK).await?;
+        let spans = log.take();
+        assert_eq!(spans[..2], ["call", "handle"]);
+        assert!(spans[2].starts_with("trace of n"), "{spans:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn worker_can_return_any_error_of_the_library_as_an_actor_result() {
+    fn stop() -> ActorResult {
+        Err(ExitReason::SHUTDOWN)?
+    }
+
+    assert_eq!(ExitReason::from(stop().unwrap_err()), ExitReason::SHUTDOWN);
+}
