@@ -7,14 +7,14 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use steadfast::runtime::NodeId;
-use steadfast_ctl::certificates::CertificatesArguments;
+use steadfast_ctl::certificates::{self, CertificatesArguments};
 
 const EXIT_CODES: &str = "\
 Exit codes:
   0  Success
   1  Any other error
   2  Invalid arguments
-  3  The key, lock, child, node or file does not exist
+  3  The key, lock, child, state, node or file does not exist
   4  Refused or not confirmed; nothing was changed
   5  The node or the store is unavailable; nothing was changed
   6  The outcome is unknown; the change may still take effect
@@ -49,8 +49,8 @@ pub(crate) struct Options {
     /// Do not ask for confirmation.
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
-    /// Timeout of the operation, such as 30s. [default: 10s; 1m to restart or move a child; 10m for
-    /// `drain` and `actor`]
+    /// Timeout of the operation, such as 30s. [default: 10s; 10m for `drain`, `actor check` and
+    /// `actor convert`; 1m for the rest of `actor`, and to restart, move or stop a child]
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout)]
     pub(crate) timeout: Option<Duration>,
 }
@@ -77,10 +77,10 @@ pub(crate) enum Command {
     /// List elections, and depose a leader.
     #[command(subcommand)]
     Election(QueueCommand),
-    /// List, find, restart and move cluster children and active actors.
+    /// List, find, restart, move and stop cluster children and active actors.
     #[command(subcommand)]
     Child(ChildCommand),
-    /// Check and convert the stored states of actors.
+    /// List actors, and show, repair, check and convert their stored states.
     #[command(subcommand)]
     Actor(ActorCommand),
     /// Move all children and actors off a node, and keep it empty.
@@ -138,6 +138,37 @@ pub(crate) enum MemberCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ActorCommand {
+    /// List the actors of a type, active or not.
+    List {
+        #[arg(value_name = "TYPE")]
+        actor_type: String,
+        /// The maximum number of actors.
+        #[arg(long, default_value_t = 1000, value_parser = parse_limit)]
+        limit: usize,
+        /// Continue a list at the position that it has printed.
+        #[arg(long, value_name = "POSITION")]
+        from: Option<String>,
+    },
+    /// Print an actor's last stored state as JSON.
+    Show(ChildName),
+    /// Replace an actor's state, and print the previous one. This kills a running instance.
+    Replace {
+        #[command(flatten)]
+        actor: ChildName,
+        /// The state as `show` prints it, or `-` for standard input.
+        #[arg(long)]
+        file: PathBuf,
+    },
+    /// Delete an actor's state, and print it. This kills a running instance.
+    Delete(ChildName),
+    /// Remove the actors of a type that no node has any more.
+    Retire {
+        #[arg(value_name = "TYPE")]
+        actor_type: String,
+        /// Also delete their states in the store.
+        #[arg(long)]
+        states: bool,
+    },
     /// Count the states that are outdated, or that this node cannot read.
     Check(ActorTypeArgument),
     /// Store all outdated states as this node would, also those of inactive actors.
@@ -153,7 +184,7 @@ pub(crate) struct ActorTypeArgument {
 
 #[derive(Debug, Args)]
 pub(crate) struct Escaping {
-    /// Interpret \\, \n, \r, \t and \xFF in keys and values, as this command prints them.
+    /// Interpret \\, \n, \r, \t and \xFF in keys, values and names, as this command prints them.
     #[arg(long)]
     pub(crate) escaped: bool,
 }
@@ -239,11 +270,13 @@ pub(crate) enum QueueCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct ChildName {
-    /// The name of the child type or actor type.
+    /// The name of the child type or actor type, or TYPE/NAME or TYPE:NAME.
     #[arg(value_name = "TYPE")]
     pub(crate) child_type: String,
-    /// The child's name or the actor's key.
-    pub(crate) name: String,
+    /// The child's name or the actor's key, unless TYPE includes it.
+    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) escaping: Escaping,
 }
 
 #[derive(Debug, Subcommand)]
@@ -271,9 +304,12 @@ pub(crate) enum ChildCommand {
     Move {
         #[command(flatten)]
         child: ChildName,
-        #[command(flatten)]
-        target: NodeArgument,
+        /// A node ID, such as 2 or n2. It is required.
+        #[arg(value_parser = parse_node)]
+        node: Option<NodeId>,
     },
+    /// Stop a child and delete its state, or passivate an actor.
+    Stop(ChildName),
 }
 
 /// The settings must equal those in the node's configuration.
@@ -285,16 +321,13 @@ pub(crate) struct NewCluster {
     /// The node's ID: `id` in its configuration.
     #[arg(long, value_parser = parse_node)]
     pub(crate) node: NodeId,
-    /// The cluster name: `cluster` in its configuration.
-    #[arg(long, value_name = "NAME", default_value = "steadfast", value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) cluster: String,
+    /// The cluster name: `cluster` in its configuration. [default: steadfast]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) cluster: Option<String>,
 }
 
-fn parse_node(text: &str) -> Result<NodeId, &'static str> {
-    let number = text.strip_prefix('n').unwrap_or(text).parse();
-    number
-        .map(NodeId)
-        .map_err(|_invalid| "expected a node ID, such as 2 or n2")
+pub(crate) fn parse_node(text: &str) -> Result<NodeId, &'static str> {
+    certificates::parse_node(text).map(NodeId)
 }
 
 fn parse_limit(text: &str) -> Result<usize, &'static str> {

@@ -63,7 +63,7 @@ pub struct CertificatesArguments {
     #[arg(long, value_name = "NAME", default_value = "steadfast", value_parser = parse_cluster)]
     cluster: String,
     /// Node numbers, such as 1,2,3.
-    #[arg(long, value_name = "NUMBERS", required = true, value_delimiter = ',')]
+    #[arg(long, value_name = "NUMBERS", required = true, value_delimiter = ',', value_parser = parse_node)]
     nodes: Vec<u32>,
     /// Output directory. If it already contains a certificate authority (CA), that CA signs
     /// the new certificates.
@@ -72,6 +72,16 @@ pub struct CertificatesArguments {
     /// Validity period of the certificates, in days.
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
     days: u16,
+}
+
+/// Parses a node ID, with or without the `n` that precedes it in messages.
+///
+/// # Errors
+///
+/// Fails if the rest is not a number.
+pub fn parse_node(text: &str) -> Result<u32, &'static str> {
+    let number = text.strip_prefix('n').unwrap_or(text).parse();
+    number.map_err(|_invalid| "expected a node ID, such as 2 or n2")
 }
 
 /// Parses a cluster name, which must be valid as part of a host name.

@@ -6,6 +6,7 @@ mod arguments;
 mod client;
 mod commands;
 mod output;
+mod state;
 mod text;
 
 use std::process::ExitCode;

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::os::unix::ffi::OsStringExt as _;
 
 use serde_json::{Value, json};
+use steadfast::Label;
 use steadfast::control::{Failure, FailureKind};
 
 /// Returns `true` for control characters, line separators, invisible spaces and bidirectional controls.
@@ -55,6 +56,13 @@ pub(crate) fn argument(argument: OsString, is_escaped: bool) -> Result<Vec<u8>, 
     })
 }
 
+/// Returns the name in an argument.
+pub(crate) fn label(text: &str, is_escaped: bool) -> Result<Label, Failure> {
+    let name = String::from_utf8(argument(text.into(), is_escaped)?);
+    let name = name.map_err(|error| FailureKind::Invalid.because(format!("{text}: {error}")))?;
+    Ok(name.into())
+}
+
 fn unescape(text: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut rest = text.iter().copied();
@@ -80,23 +88,27 @@ fn unescape(text: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns bytes as a JSON string if they are UTF-8, and otherwise as `{"hex": "…"}`.
 pub(crate) fn json_bytes(bytes: &[u8]) -> Value {
-    str::from_utf8(bytes).map_or_else(
-        |_invalid| {
-            let mut hex = String::with_capacity(bytes.len() * 2);
-            for byte in bytes {
-                write!(hex, "{byte:02x}").expect("writing to a String cannot fail");
-            }
-            json!({ "hex": hex })
-        },
-        Value::from,
-    )
+    str::from_utf8(bytes).map_or_else(|_invalid| json!({ "hex": hex(bytes) }), Value::from)
 }
 
-/// Returns JSON on one line. `serde_json` alone escapes only the ASCII control characters.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    let mut hex = String::with_capacity(bytes.len() * 2);
+    for byte in bytes {
+        write!(hex, "{byte:02x}").expect("writing to a String cannot fail");
+    }
+    hex
+}
+
+/// Returns JSON on one line.
 pub(crate) fn json_line(value: &Value) -> String {
+    sanitize_json(&value.to_string())
+}
+
+/// Escapes the unsafe characters in JSON. `serde_json` escapes only the ASCII control characters.
+pub(crate) fn sanitize_json(json: &str) -> String {
     let mut line = String::new();
-    for character in value.to_string().chars() {
-        if is_unsafe(character) {
+    for character in json.chars() {
+        if is_unsafe(character) && character != '\n' {
             line += &format!("\\u{:04x}", u32::from(character));
         } else {
             line.push(character);

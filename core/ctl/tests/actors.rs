@@ -58,6 +58,7 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
     let report = || run("actor check --format json").json()["wallet"].clone();
     assert_eq!(report()["outdated"], 60);
     run("actor check").expect(0, "60 states have no field names");
+    run("actor show wallet/w21").expect(0, "\"balance\": 1021");
     run("actor convert").expect(4, "earlier releases");
     run("actor convert wallets -y").expect(1, "[\"wallet\"]");
     run("actor convert wallet -y").expect(0, "none is outdated");

@@ -5,4 +5,5 @@
 mod actors;
 mod commands;
 mod harness;
+mod repair;
 mod runbook;

@@ -44,7 +44,7 @@
 //! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
 //! | `format/` | the encoding of a state |
 //! | `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
-//! | `survey.rs` | the check and conversion of all states of a type |
+//! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
 //! | `evidence.rs` | the facts that the simulator checks and reports |
 
 mod address;
@@ -56,6 +56,8 @@ mod evidence;
 mod format;
 mod instance;
 mod local;
+#[cfg(all(unix, feature = "control"))]
+mod repair;
 mod runner;
 mod saver;
 mod slot;
@@ -74,3 +76,8 @@ pub use format::StoredState;
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
 pub(crate) use spawned::Spawned;
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use {
+    format::edit::Replacement,
+    repair::{Actors, Repair, RepairError},
+};

@@ -21,7 +21,7 @@ use crate::store::{Compare, Entry, KeyRange, Operation, Read, Transaction, Value
 use crate::sync::yield_now;
 use crate::types::{ErrorCause, FencingToken, Key};
 
-const PAGE_LEN: usize = 64;
+pub(super) const PAGE_LEN: usize = 64;
 const PROBLEMS_MAX: usize = 20;
 /// The number of failed conversions whose cause is kept. An instance makes up for most of them.
 const FAILURES_MAX: usize = 1_024;
@@ -31,33 +31,74 @@ const MOVE_LIMIT: Duration = Duration::from_secs(10);
 const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn new<A: ClusterActor>(saver: Arc<Saver>) -> Survey {
-    Arc::new(move |cluster, directory, converts| {
-        let surveyor = Surveyor {
-            cluster,
-            directory,
-            saver: saver.clone(),
-            inspect: |value| format::decode::<A>(value).map(|(_, layout)| layout),
-            convert: |value| format::encode(&format::decode::<A>(value)?.0),
-        };
-        Box::pin(surveyor.run(converts))
-    })
+    Survey {
+        #[cfg(all(unix, feature = "control"))]
+        codec: Arc::new(super::repair::Codec::new::<A>(saver.clone())),
+        visit: Arc::new(move |cluster, directory, converts| {
+            let surveyor = Surveyor {
+                cluster,
+                directory,
+                saver: saver.clone(),
+                inspect: |value| format::decode::<A>(value).map(|(_, layout)| layout),
+                convert: |value| format::encode(&format::decode::<A>(value)?.0),
+            };
+            Box::pin(surveyor.run(converts))
+        }),
+    }
+}
+
+/// Returns the prefix of a type's states in the system's store.
+pub(super) fn prefix(actor_type: &str) -> String {
+    format!("steadfast-actors/{actor_type}/")
+}
+
+/// Returns the states that follow `after`, in the database or else in the system's store.
+pub(super) async fn page(
+    directory: &Directory,
+    actor_type: &str,
+    database: Option<&dyn Database>,
+    after: &str,
+    limit: usize,
+) -> Result<Vec<Item>, ChildError> {
+    if let Some(database) = database {
+        let rows = guarded(directory.runtime(), database.list(after, limit)).await;
+        let rows = rows.map_err(ChildError::States)?;
+        if rows.iter().any(|row| *row.key == *after) {
+            let problem = "`CheckpointStore::list` must return only the keys that follow `after`";
+            return Err(ChildError::States(problem.into()));
+        }
+        return Ok(rows.into_iter().map(Item::Row).collect());
+    }
+    let prefix = prefix(actor_type);
+    // No key of an actor contains the byte 0xff.
+    let range = KeyRange::between(
+        format!("{prefix}{after}\0"),
+        [prefix.as_bytes(), &[0xff]].concat(),
+    );
+    let read = Read::new(range).limit(limit);
+    let reading = directory.store().read(read).await?;
+    let item = |entry: Entry| {
+        let key = String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned();
+        Item::Entry(key.into(), entry)
+    };
+    Ok(reading.entries.into_iter().map(item).collect())
 }
 
 /// A state in the system's store, with its actor's key, or in the database.
-enum Item {
+pub(super) enum Item {
     Entry(Label, Entry),
     Row(Checkpoint),
 }
 
 impl Item {
-    const fn key(&self) -> &Label {
+    pub(super) const fn key(&self) -> &Label {
         match self {
             Self::Entry(key, _) | Self::Row(Checkpoint { key, .. }) => key,
         }
     }
 
     /// Returns the state, unless it is deleted or has moved.
-    fn state(&self) -> Option<&[u8]> {
+    pub(super) fn state(&self) -> Option<&[u8]> {
         match self {
             Self::Entry(_, entry) => {
                 let state = entry.value.strip_prefix(&[MOVING]).unwrap_or(&entry.value);
@@ -126,9 +167,6 @@ impl Surveyor {
         if page.is_empty() && database.is_some() && !cursor.is_in_database {
             cursor.is_in_database = true;
             page = self.page(database, "").await?;
-        } else if page.iter().any(|item| **item.key() == *cursor.after) {
-            let problem = "`CheckpointStore::list` must return only the keys that follow `after`";
-            return Err(ChildError::States(problem.into()));
         }
         let Some(last) = page.last() else {
             return Ok(None);
@@ -142,30 +180,8 @@ impl Surveyor {
         database: Option<&dyn Database>,
         after: &str,
     ) -> Result<Vec<Item>, ChildError> {
-        if let Some(database) = database {
-            let rows = guarded(self.directory.runtime(), database.list(after, PAGE_LEN)).await;
-            return Ok(rows
-                .map_err(ChildError::States)?
-                .into_iter()
-                .map(Item::Row)
-                .collect());
-        }
-        let prefix = self.saver.store_key("");
-        // No key of an actor contains the byte 0xff.
-        let range = KeyRange::between(
-            [&self.saver.store_key(after), &[0][..]].concat(),
-            [&prefix, &[0xff][..]].concat(),
-        );
-        let reading = self
-            .directory
-            .store()
-            .read(Read::new(range).limit(PAGE_LEN))
-            .await?;
-        let item = |entry: Entry| {
-            let key = String::from_utf8_lossy(&entry.key[prefix.len()..]).into_owned();
-            Item::Entry(key.into(), entry)
-        };
-        Ok(reading.entries.into_iter().map(item).collect())
+        let actor_type = &self.saver.actor_type;
+        page(&self.directory, actor_type, database, after, PAGE_LEN).await
     }
 
     fn must_move(&self, item: &Item) -> bool {

@@ -484,7 +484,7 @@ impl Cluster {
         };
         self.request(limit, |requests| async move {
             requests.load_view().await;
-            survey(self.clone(), directory.clone(), converts).await
+            (survey.visit)(self.clone(), directory.clone(), converts).await
         })
         .await
     }

@@ -83,3 +83,5 @@ pub(crate) use supervisor::{
     StartArgs, Survey, batch_len_max, encode_loadable, encode_state,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use supervisor::{Hold, RetireError};

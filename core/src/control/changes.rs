@@ -7,6 +7,7 @@ use super::failure::{Failure, FailureKind};
 use super::handler::{Handler, root};
 use super::protocol::{Change, Outcome, Response, quoted};
 use super::server::Connection;
+use crate::actor::Replacement;
 use crate::cluster::{ChildError, ChildLocation, StateReport};
 use crate::coordination::Overview;
 use crate::label::Label;
@@ -19,12 +20,21 @@ use crate::store::{
 use crate::sync::first;
 use crate::types::{FencingToken, NodeId};
 
-/// The prefixes of the keys that Steadfast itself writes.
-const RESERVED: [&str; 4] = [
-    "steadfast/",
-    "steadfast-actors/",
-    "steadfast-cluster/",
-    "steadfast-reserve",
+/// The prefixes of the keys that Steadfast itself writes, each with the risk and the alternative.
+const RESERVED: [(&str, &str); 4] = [
+    (
+        "steadfast/",
+        "grant a lock twice: use `lock break` or `election break`",
+    ),
+    (
+        "steadfast-actors/",
+        "lose a state: use `actor replace`, `actor delete` or `actor retire`",
+    ),
+    (
+        "steadfast-cluster/",
+        "run a child twice: use `child stop`, `child restart`, `actor retire` or `undrain`",
+    ),
+    ("steadfast-reserve", "bypass the store's quota"),
 ];
 
 /// The number of a session's other locks that a plan names.
@@ -33,26 +43,31 @@ const NAMED_MAX: usize = 10;
 /// The interval between the progress reports of a drain.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
+const CONVERSION_EFFECTS: [&str; 2] = [
+    "This rewrites all outdated states, which earlier releases may then be unable to read.",
+    "All nodes must run this release of the service, and states of Steadfast 0.1.3 must still \
+     have the types that stored them, or they are converted incorrectly.",
+];
+
 const ETCD_REMOVAL: &str = "its nodes are not members, so drain and stop the node instead; \
                             `etcdctl member remove` removes one of etcd's own servers";
 const ETCD_TRANSFER: &str = "`etcdctl move-leader` changes the leader of its servers";
 
 /// Returns the keys that a write affects, unless they can include one of Steadfast's.
 fn writable(key: &Key, is_prefix: bool) -> Result<KeyRange, Failure> {
-    let overlaps = |reserved: &&&str| {
+    let overlaps = |(reserved, _): &&(&str, &str)| {
         key.starts_with(reserved.as_bytes()) || (is_prefix && reserved.as_bytes().starts_with(key))
     };
     match RESERVED.iter().find(overlaps) {
-        Some(reserved) => Err(FailureKind::Refused.because(format!(
-            "the keys that start with {reserved:?} belong to Steadfast, and changing them can \
-             grant a lock twice or lose a state: use the commands for locks and children"
+        Some((reserved, risk)) => Err(FailureKind::Refused.because(format!(
+            "the keys that start with {reserved:?} belong to Steadfast, and changing them can {risk}"
         ))),
         None if is_prefix => Ok(KeyRange::prefix(key)),
         None => Ok(KeyRange::key(key)),
     }
 }
 
-fn count(number: usize, noun: &str) -> String {
+pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
@@ -69,36 +84,11 @@ impl Handler<'_> {
     pub(super) async fn plan(&self, mut change: Change) -> Result<Response, Failure> {
         let effects = match &mut change {
             Change::Put { key, overwrite, .. } => {
-                writable(key, false)?;
-                let shown = quoted(key);
-                let existing = self.store()?.get(&*key).await?;
-                *overwrite = existing.is_some();
-                let effect = existing.map(|entry| {
-                    let size = count(entry.value.len(), "byte");
-                    let lease = entry
-                        .lease
-                        .map_or("", |_| ", and detaches it from its lease");
-                    format!("This replaces the value of {shown} ({size}){lease}.")
-                });
+                let effect = self.put_effect(key).await?;
+                *overwrite = effect.is_some();
                 effect.into_iter().collect()
             }
-            Change::Delete { key, is_prefix } => {
-                let read = Read::new(writable(key, *is_prefix)?).limit(1);
-                let reading = self.store()?.read(read).await?;
-                let found = reading.count;
-                let shown = quoted(key);
-                let is_leased = reading.entries.iter().any(|entry| entry.lease.is_some());
-                let effect = match (found, *is_prefix) {
-                    (0, _) => return Err(no_key(key, *is_prefix)),
-                    (_, false) => format!("This deletes the key {shown}."),
-                    (_, true) => {
-                        format!("This deletes all keys that start with {shown}, currently {found}.")
-                    }
-                };
-                let warning = "A deleted key has a lease, so a running process may rely on it.";
-                let warning = is_leased.then(|| warning.to_owned());
-                [effect].into_iter().chain(warning).collect()
-            }
+            Change::Delete { key, is_prefix } => self.deletion_effects(key, *is_prefix).await?,
             Change::Break {
                 name,
                 is_election,
@@ -112,12 +102,27 @@ impl Handler<'_> {
             Change::RestartChild {
                 child_type, name, ..
             } => self.restart_effects(child_type, name).await?,
-            Change::ConvertStates(_) => vec![
-                "This rewrites all outdated states, which earlier releases may then be unable to read.".to_owned(),
-                "All nodes must run this release of the service, and states of Steadfast 0.1.3 must \
-                 still have the types that stored them, or they are converted incorrectly."
-                    .to_owned(),
-            ],
+            Change::ConvertStates(_) => CONVERSION_EFFECTS.map(str::to_owned).into(),
+            Change::StopChild(child_type, name) => self.stop_effects(child_type, name).await?,
+            Change::ReplaceState {
+                actor_type,
+                name,
+                version,
+                bytes,
+            } => {
+                let state = Replacement {
+                    version: *version,
+                    bytes: bytes.clone(),
+                };
+                self.repair_effects(actor_type, name, Some(state)).await?
+            }
+            Change::DeleteState(actor_type, name) => {
+                self.repair_effects(actor_type, name, None).await?
+            }
+            Change::Retire {
+                actor_type,
+                with_states,
+            } => self.retirement_effects(actor_type, *with_states).await?,
             Change::TransferLeadership(_) | Change::Drain(_) | Change::Undrain(_) => Vec::new(),
         };
         Ok(Response::Plan { effects, change })
@@ -152,19 +157,24 @@ impl Handler<'_> {
                 child_type,
                 name,
                 node,
+            } => self.restart(&child_type, &name, node).await?,
+            Change::StopChild(child_type, name) => self.stop(&child_type, &name).await?,
+            Change::ReplaceState {
+                actor_type,
+                name,
+                version,
+                bytes,
             } => {
-                let cluster = self.cluster()?;
-                let child = format!("{child_type}/{name}");
-                if let Some(node) = node {
-                    let moving = cluster.move_child(child_type, name, node, self.timeout);
-                    moving.await?;
-                    Outcome::new(format!("moved {child} to {node}"))
-                } else {
-                    let restarting = cluster.restart_child(child_type, name, self.timeout);
-                    restarting.await?;
-                    Outcome::new(format!("restarted {child}"))
-                }
+                let state = Some(Replacement { version, bytes });
+                self.repair(&actor_type, &name, state, connection).await?
             }
+            Change::DeleteState(actor_type, name) => {
+                self.repair(&actor_type, &name, None, connection).await?
+            }
+            Change::Retire {
+                actor_type,
+                with_states,
+            } => self.retire(&actor_type, with_states).await?,
             Change::Drain(node) => self.drain(node, connection).await?,
             Change::Undrain(node) => {
                 let cluster = self.cluster()?;
@@ -178,6 +188,38 @@ impl Handler<'_> {
             }
         };
         Ok(Response::Done(outcome))
+    }
+
+    /// Returns the effect of writing a key, if it exists.
+    async fn put_effect(&self, key: &Key) -> Result<Option<String>, Failure> {
+        writable(key, false)?;
+        let shown = quoted(key);
+        let existing = self.store()?.get(key).await?;
+        Ok(existing.map(|entry| {
+            let size = count(entry.value.len(), "byte");
+            let lease = entry
+                .lease
+                .map_or("", |_| ", and detaches it from its lease");
+            format!("This replaces the value of {shown} ({size}){lease}.")
+        }))
+    }
+
+    async fn deletion_effects(&self, key: &Key, is_prefix: bool) -> Result<Vec<String>, Failure> {
+        let read = Read::new(writable(key, is_prefix)?).limit(1);
+        let reading = self.store()?.read(read).await?;
+        let found = reading.count;
+        let shown = quoted(key);
+        let is_leased = reading.entries.iter().any(|entry| entry.lease.is_some());
+        let effect = match (found, is_prefix) {
+            (0, _) => return Err(no_key(key, is_prefix)),
+            (_, false) => format!("This deletes the key {shown}."),
+            (_, true) => {
+                format!("This deletes all keys that start with {shown}, currently {found}.")
+            }
+        };
+        let warning = "A deleted key has a lease, so a running process may rely on it.";
+        let warning = is_leased.then(|| warning.to_owned());
+        Ok([effect].into_iter().chain(warning).collect())
     }
 
     async fn put(&self, key: Key, value: Value, overwrite: bool) -> Result<Outcome, Failure> {
@@ -319,6 +361,45 @@ impl Handler<'_> {
             "This stops {child_type}/{name} on {node}. If it hangs, it is killed, and loses its \
              queued messages and the changes since its last stored state."
         )])
+    }
+
+    async fn restart(
+        &self,
+        child_type: &Label,
+        name: &Label,
+        node: Option<NodeId>,
+    ) -> Result<Outcome, Failure> {
+        self.find_child(child_type, name).await?;
+        let cluster = self.cluster()?;
+        let child = format!("{child_type}/{name}");
+        if let Some(node) = node {
+            let moving = cluster.move_child(child_type, name, node, self.remaining());
+            moving.await?;
+            Ok(Outcome::new(format!("moved {child} to {node}")))
+        } else {
+            let restarting = cluster.restart_child(child_type, name, self.remaining());
+            restarting.await?;
+            Ok(Outcome::new(format!("restarted {child}")))
+        }
+    }
+
+    async fn stop_effects(&self, child_type: &Label, name: &Label) -> Result<Vec<String>, Failure> {
+        let mut effects = self.restart_effects(child_type, name).await?;
+        let is_actor = self.cluster()?.actor_types().contains(child_type);
+        effects.push(if is_actor {
+            format!("{child_type}/{name} keeps its state, and starts with its next message.")
+        } else {
+            format!("This removes {child_type}/{name}. Unless it is an actor, its state is lost.")
+        });
+        Ok(effects)
+    }
+
+    async fn stop(&self, child_type: &Label, name: &Label) -> Result<Outcome, Failure> {
+        self.find_child(child_type, name).await?;
+        let cluster = self.cluster()?;
+        let stopping = cluster.stop_child(child_type, name, self.remaining());
+        stopping.await?;
+        Ok(Outcome::new(format!("stopped {child_type}/{name}")))
     }
 
     /// Returns the number of children on a node, according to this node's view.

@@ -4,7 +4,8 @@ use std::error::Error;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::ChildError;
+use crate::actor::RepairError;
+use crate::cluster::{ChildError, RetireError};
 #[cfg(feature = "raft")]
 use crate::store::{ChangeMembersError, TransferError};
 use crate::store::{LeaseError, ReadError, TransactError, Unavailable, WatchError};
@@ -135,6 +136,28 @@ impl From<ChildError> for Failure {
             | ChildError::Undrained(_) => FailureKind::Failed,
         };
         kind.of(&error)
+    }
+}
+
+impl From<RepairError> for Failure {
+    fn from(error: RepairError) -> Self {
+        let kind = match error {
+            RepairError::Store(error) => return error.into(),
+            RepairError::ForeignType(_) | RepairError::External => FailureKind::Refused,
+            RepairError::Rejected(_) => FailureKind::Invalid,
+            RepairError::Load(_) => FailureKind::Failed,
+            RepairError::Save(_) => FailureKind::Unknown,
+        };
+        kind.of(&error)
+    }
+}
+
+impl From<RetireError> for Failure {
+    fn from(error: RetireError) -> Self {
+        if let RetireError::Store(error) = error {
+            return error.into();
+        }
+        FailureKind::Refused.of(&error)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::cluster::{ChildError, ChildLocation, Cluster, ClusterChild, StateRepo
 use crate::collections::CompactSort;
 use crate::coordination::{CoordinatorOptions, Overview, Selection};
 use crate::label::Label;
-use crate::runtime::Clock as _;
+use crate::runtime::{Clock as _, Timestamp};
 use crate::status::{Queues, Sources};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
@@ -36,16 +36,24 @@ const ETCD_BACKUP: &str = "use `etcdctl snapshot save`";
 pub(super) struct Handler<'a> {
     pub(super) sources: &'a Sources,
     pub(super) timeout: Duration,
+    deadline: Timestamp,
     consistency: Consistency,
 }
 
 impl<'a> Handler<'a> {
     pub(super) fn new(sources: &'a Sources, timeout: Duration, consistency: Consistency) -> Self {
+        let timeout = timeout.min(TIMEOUT_MAX);
         Self {
             sources,
-            timeout: timeout.min(TIMEOUT_MAX),
+            timeout,
+            deadline: sources.node.runtime().now() + timeout,
             consistency,
         }
+    }
+
+    /// Returns the time until the request's timeout.
+    pub(super) fn remaining(&self) -> Duration {
+        self.deadline.since(self.sources.node.runtime().now())
     }
 
     /// Returns the error for a component that this node lacks, or has not started yet.
@@ -193,10 +201,14 @@ impl<'a> Handler<'a> {
         limit: usize,
     ) -> Result<Response, Failure> {
         let mut children = self.cluster()?.children();
+        let is_full_name = |child: &ClusterChild| {
+            let rest = text.strip_prefix(&*child.child_type);
+            rest.and_then(|rest| rest.strip_prefix(['/', ':'])) == Some(&*child.name)
+        };
         children.retain(|child| {
             child_type.is_none_or(|child_type| child.child_type == *child_type)
                 && node.is_none_or(|node| child.location == ChildLocation::Node(node))
-                && child.name.contains(text)
+                && (child.name.contains(text) || is_full_name(child))
         });
         children.compact_sort_by_key(|child| matches!(child.location, ChildLocation::Node(_)));
         let total = children.len();
@@ -217,7 +229,8 @@ impl<'a> Handler<'a> {
         {
             Ok(Some(child)) => Ok(child),
             Ok(None) => Err(FailureKind::NotFound.because(format!(
-                "{child_type}/{name} is neither a child nor an active actor"
+                "{child_type}/{name} is neither a child nor an active actor; an inactive actor \
+                 starts with its next message, and `actor list` shows those"
             ))),
             Err(error @ ChildError::TimedOut(_)) => Err(FailureKind::Unavailable.of(&error)),
             Err(error) => Err(error.into()),
@@ -244,13 +257,9 @@ impl<'a> Handler<'a> {
         if types.is_empty() {
             return Err(self.missing("actor types: use a node that runs actors", false));
         }
-        let runtime = self.sources.node.runtime();
-        let deadline = runtime.now() + self.timeout;
         let mut reports = Vec::new();
         for name in types {
-            let report = cluster
-                .survey(&name, converts, deadline.since(runtime.now()))
-                .await;
+            let report = cluster.survey(&name, converts, self.remaining()).await;
             let named = |failure: Failure| failure.kind.because(format!("{name}: {failure}"));
             let report =
                 match report {
@@ -282,7 +291,7 @@ pub(super) fn root() -> Label {
     CoordinatorOptions::default().root
 }
 
-fn describe(child: ClusterChild) -> Child {
+pub(super) fn describe(child: ClusterChild) -> Child {
     let (node, given_up) = match child.location {
         ChildLocation::Node(node) => (Some(node), None),
         ChildLocation::Pending => (None, None),

@@ -9,9 +9,11 @@
 //! | `server.rs` | connections and their limits |
 //! | `handler.rs` | the components that requests use, and requests that only read |
 //! | `changes.rs` | requests that change the cluster, with their checks |
+//! | `actors.rs` | requests that list, show, repair and retire actors |
 //! | `backup.rs` | backups of running and of stopped nodes |
 //! | `failure.rs` | the classification of errors |
 
+mod actors;
 #[cfg(feature = "raft")]
 mod backup;
 mod changes;
@@ -27,7 +29,7 @@ mod tests;
 pub use backup::inspect;
 pub use failure::{Failure, FailureKind};
 pub use protocol::{
-    Change, Child, Command, NodeReport, Outcome, REQUEST_LEN_MAX, Request, Response, decode,
-    encode, quoted,
+    ActorState, Change, Child, Command, Cursor, NodeReport, Outcome, REQUEST_LEN_MAX, Request,
+    Response, decode, encode, quoted,
 };
 pub(crate) use server::child_spec;

@@ -72,11 +72,23 @@ pub enum Command {
     Child(Label, Label),
     /// Returns `States` for this type of actors, or for all that the node runs.
     States(Option<Label>),
+    /// Returns `Actors`, which may be fewer than `limit` although there are more.
+    Actors {
+        /// The name of their type.
+        actor_type: Label,
+        /// The start of the page.
+        from: Cursor,
+        /// The maximum number of actors.
+        limit: usize,
+    },
+    /// Returns `ActorState` for the actor that has this type and key.
+    ActorState(Label, Label),
     /// Returns `BackupStarted`, the file as `Data`, and `Done`.
     Backup,
     /// Checks a change without applying it, and returns `Plan`.
     Plan(Change),
-    /// Applies a change, and returns `Done`. A drain returns `Progress` before.
+    /// Applies a change, and returns `Done`. Before that, a drain returns `Progress`, and the change
+    /// of a state returns the previous `ActorState`, if there is one.
     Apply(Change),
 }
 
@@ -127,6 +139,28 @@ pub enum Change {
     Undrain(NodeId),
     /// Converts the states of this type of actors, or of all that the node runs.
     ConvertStates(Option<Label>),
+    /// Stops the cluster child, or passivates the actor, that has this type and name.
+    StopChild(Label, Label),
+    /// Replaces the state of an actor.
+    ReplaceState {
+        /// The name of its type.
+        actor_type: Label,
+        /// Its key.
+        name: Label,
+        /// The state version if `bytes` is MessagePack, or `None` if it is a stored value.
+        version: Option<u32>,
+        /// The new state.
+        bytes: Value,
+    },
+    /// Deletes the state of the actor that has this type and key.
+    DeleteState(Label, Label),
+    /// Removes the actors of a type that no node has.
+    Retire {
+        /// The name of the type.
+        actor_type: Label,
+        /// Whether their states are deleted too.
+        with_states: bool,
+    },
 }
 
 /// Describes the change for the log, without the value of a key.
@@ -160,6 +194,25 @@ impl fmt::Display for Change {
             Self::Undrain(node) => write!(f, "undrain {node}"),
             Self::ConvertStates(Some(name)) => write!(f, "convert the states of {name:?}"),
             Self::ConvertStates(None) => f.write_str("convert the states of all actors"),
+            Self::StopChild(child_type, name) => {
+                write!(f, "stop the child {name:?} of {child_type:?}")
+            }
+            Self::ReplaceState {
+                actor_type, name, ..
+            } => write!(f, "replace the state {name:?} of {actor_type:?}"),
+            Self::DeleteState(actor_type, name) => {
+                write!(f, "delete the state {name:?} of {actor_type:?}")
+            }
+            Self::Retire {
+                actor_type,
+                with_states,
+            } => {
+                let states = if *with_states { "with" } else { "without" };
+                write!(
+                    f,
+                    "remove the actors of {actor_type:?} {states} their states"
+                )
+            }
         }
     }
 }
@@ -206,6 +259,19 @@ pub enum Response {
     },
     /// The stored states of each type of actors.
     States(Vec<(Label, StateReport)>),
+    /// A page of the actors of one type.
+    Actors {
+        /// Each key, with the actor's record if it is active.
+        actors: Vec<(Label, Option<Child>)>,
+        /// The start of the next page, unless this is the last.
+        next: Option<Cursor>,
+        /// Whether the type has states in a `CheckpointStore` that the node lacks.
+        lacks_database: bool,
+        /// The actor types that the node runs.
+        types: Vec<Label>,
+    },
+    /// The stored state of an actor.
+    ActorState(ActorState),
     /// A backup was taken. Contains its approximate length in bytes.
     BackupStarted(u64),
     /// The next part of a backup.
@@ -250,6 +316,28 @@ pub struct Child {
     pub restarts: u32,
     /// Its last failure, if it exceeded its restart limit.
     pub given_up: Option<Label>,
+}
+
+/// A position in the list of a type's actors. The default is its start.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Cursor {
+    /// Whether the list has reached the type's `CheckpointStore`.
+    pub is_in_database: bool,
+    /// The last key that was visited there, or else in the system's store.
+    pub after: String,
+}
+
+/// The stored state of an actor.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ActorState {
+    /// The stored value.
+    pub stored: Value,
+    /// Its state version and its contents as MessagePack, or the reason why they are unknown.
+    pub named: Result<(u32, Value), Label>,
+    /// The reason why the node cannot load it, although it has its type.
+    pub problem: Option<Label>,
 }
 
 /// The result of a change or a backup.

@@ -156,6 +156,12 @@ impl Server {
                 .states(actor_type, false)
                 .await
                 .map(Response::States),
+            Command::Actors {
+                actor_type,
+                from,
+                limit,
+            } => handler.list_actors(&actor_type, &from, limit).await,
+            Command::ActorState(actor_type, name) => handler.show_state(&actor_type, &name).await,
             Command::Backup => {
                 let permit = self.backups.try_acquire();
                 let _permit = permit.map_err(|_full| at_limit(BACKUPS_MAX, "backups"))?;

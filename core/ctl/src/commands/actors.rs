@@ -1,25 +1,232 @@
-//! `actor`: checks and converts the stored states of actors.
+//! `actor`: lists actors, and shows, repairs, checks and converts their stored states.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Serialize;
 use serde_json::json;
 use steadfast::Label;
 use steadfast::cluster::StateReport;
-use steadfast::control::{Change, Command, Failure, FailureKind, Response};
+use steadfast::control::{Change, Child, Command, Cursor, Failure, FailureKind, Response};
 
-use super::Remote;
-use crate::arguments::ActorCommand;
+use super::{Remote, children, keys};
+use crate::arguments::{ActorCommand, ChildName};
 use crate::client::unexpected;
-use crate::output::table;
-use crate::text::{escape, sanitize};
+use crate::output::{cell, table};
+use crate::state::{self, Document};
+use crate::text::{escape, label, sanitize, sanitize_json};
 
 pub(super) fn run(remote: &Remote<'_>, command: ActorCommand) -> Result<(), Failure> {
     match command {
+        ActorCommand::List {
+            actor_type,
+            limit,
+            from,
+        } => {
+            let from = from.as_deref().map(parse_cursor).transpose()?;
+            list(remote, &actor_type.into(), from.unwrap_or_default(), limit)
+        }
+        ActorCommand::Show(actor) => show(remote, &actor),
+        ActorCommand::Replace { actor, file } => {
+            let (actor_type, name) = actor.split()?;
+            let (version, bytes) = state::parse(&keys::read_value(&file)?).map_err(|problem| {
+                FailureKind::Invalid.because(format!("{}: {problem}", file.display()))
+            })?;
+            let change = Change::ReplaceState {
+                actor_type,
+                name,
+                version,
+                bytes: bytes.into(),
+            };
+            repair(remote, change)
+        }
+        ActorCommand::Delete(actor) => {
+            let (actor_type, name) = actor.split()?;
+            repair(remote, Change::DeleteState(actor_type, name))
+        }
+        ActorCommand::Retire { actor_type, states } => remote.change(Change::Retire {
+            actor_type: actor_type.into(),
+            with_states: states,
+        }),
         ActorCommand::Check(actors) => check(remote, actors.name.map(Label::from)),
         ActorCommand::Convert(actors) => {
             remote.change(Change::ConvertStates(actors.name.map(Label::from)))
         }
     }
+}
+
+fn parse_cursor(text: &str) -> Result<Cursor, Failure> {
+    let Some((place @ ("store" | "database"), after)) = text.split_once(':') else {
+        return Err(FailureKind::Invalid.because("--from needs store:KEY or database:KEY"));
+    };
+    let mut cursor = Cursor::default();
+    cursor.is_in_database = place == "database";
+    cursor.after = label(after, true)?.to_string();
+    Ok(cursor)
+}
+
+fn list(
+    remote: &Remote<'_>,
+    actor_type: &Label,
+    from: Cursor,
+    limit: usize,
+) -> Result<(), Failure> {
+    let mut listed = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut notes = Vec::new();
+    let mut cursor = Some(from);
+    // One more page shows whether the list ends at the limit.
+    while let Some(from) = cursor.clone() {
+        let room = limit - listed.len();
+        let command = Command::Actors {
+            actor_type: actor_type.clone(),
+            from,
+            limit: room.max(1),
+        };
+        let Response::Actors {
+            mut actors,
+            next,
+            lacks_database,
+            types,
+        } = remote.client.call(command)?
+        else {
+            return Err(unexpected());
+        };
+        actors.retain(|(name, _)| seen.insert(name.clone()));
+        if actors.len() > room {
+            break;
+        }
+        listed.append(&mut actors);
+        cursor = next;
+        if cursor.is_none() && lacks_database {
+            notes.push(
+                "This node lacks the type's `CheckpointStore`, so inactive actors are missing."
+                    .to_owned(),
+            );
+        } else if cursor.is_none() && listed.is_empty() {
+            notes.push(format!(
+                "Found no actor. This node runs the types {types:?}."
+            ));
+        }
+    }
+    let next = cursor.map(|cursor| {
+        let place = if cursor.is_in_database {
+            "database"
+        } else {
+            "store"
+        };
+        format!("{place}:{}", escape(&*cursor.after))
+    });
+    if let Some(next) = &next {
+        let quoted = next.replace('\'', r"'\''");
+        notes.push(format!(
+            "More follow: raise --limit, or continue with --from '{quoted}'."
+        ));
+    }
+    print_list(remote, actor_type, &listed, next.as_deref())?;
+    notes.iter().for_each(|note| remote.output.note(note));
+    Ok(())
+}
+
+fn print_list(
+    remote: &Remote<'_>,
+    actor_type: &str,
+    actors: &[(Label, Option<Child>)],
+    next: Option<&str>,
+) -> Result<(), Failure> {
+    let object = |(name, child): &(Label, Option<Child>)| {
+        let child = child.as_ref();
+        json!({
+            "type": actor_type,
+            "name": name,
+            "active": child.is_some(),
+            "node": child.and_then(|child| child.node),
+            "restarts": child.map_or(0, |child| child.restarts),
+            "given_up": child.and_then(|child| child.given_up.as_ref()),
+        })
+    };
+    let row = |(name, child): &(Label, Option<Child>)| {
+        let child = child.as_ref();
+        [
+            escape(format!("{actor_type}/{name}")),
+            cell(child.and_then(|child| child.node)),
+            child.map_or_else(|| "inactive".to_owned(), children::state),
+        ]
+    };
+    remote.output.print(
+        || json!({ "actors": Vec::from_iter(actors.iter().map(object)), "next": next }),
+        || table(["ACTOR", "NODE", "STATE"], actors.iter().map(row)),
+    )
+}
+
+/// Prints JSON in the order of its fields, on one line only with `--format json`.
+fn print(remote: &Remote<'_>, value: &impl Serialize) -> Result<(), Failure> {
+    let json = if remote.output.is_json() {
+        serde_json::to_string(value)
+    } else {
+        serde_json::to_string_pretty(value)
+    };
+    let json = json.map_err(|error| FailureKind::Failed.of(&error))?;
+    remote.output.raw((sanitize_json(&json) + "\n").as_bytes())
+}
+
+fn show(remote: &Remote<'_>, actor: &ChildName) -> Result<(), Failure> {
+    let (actor_type, name) = actor.split()?;
+    let Response::ActorState(state) = remote.client.call(Command::ActorState(actor_type, name))?
+    else {
+        return Err(unexpected());
+    };
+    let document = match Document::named(&state) {
+        Ok(document) => document,
+        Err(problem) => {
+            print(remote, &Document::stored(&state))?;
+            let message = format!("only the state's bytes can be shown: {problem}");
+            return Err(FailureKind::Failed.because(message));
+        }
+    };
+    if let Some(problem) = &state.problem {
+        let note = format!("This node cannot load the state: {problem}");
+        remote.output.note(&note);
+    } else if state::is_legacy(&state) {
+        let note =
+            "The state has no field names, so these are right only if its type is unchanged.";
+        remote.output.note(note);
+    }
+    print(remote, &document)
+}
+
+#[derive(Serialize)]
+struct Repaired {
+    message: String,
+    previous: Option<Document>,
+}
+
+/// Replaces or deletes a state. The previous one is printed even if the command then fails.
+fn repair(remote: &Remote<'_>, change: Change) -> Result<(), Failure> {
+    // A plan is not logged, and the reason for a rejection may contain values.
+    let change = remote.plan(change)?;
+    let mut responses = remote.client.send(Command::Apply(change))?;
+    let mut response = responses.next()?;
+    let mut previous = None;
+    if let Response::ActorState(state) = &response {
+        let document = previous.insert(Document::for_undo(state));
+        if !remote.output.is_json() {
+            print(remote, document)?;
+        }
+        response = responses.next().unwrap_or_else(Response::Failed);
+    }
+    let (message, result) = if let Response::Done(outcome) = response {
+        (outcome.message, Ok(()))
+    } else if let Response::Failed(failure) = response {
+        (failure.message.clone(), Err(failure))
+    } else {
+        return Err(unexpected());
+    };
+    if remote.output.is_json() {
+        print(remote, &Repaired { message, previous })?;
+    } else if result.is_ok() {
+        remote.output.note(&message);
+    }
+    result
 }
 
 fn check(remote: &Remote<'_>, actor_type: Option<Label>) -> Result<(), Failure> {

@@ -77,7 +77,7 @@ pub(super) fn run(remote: &Remote<'_>, command: KeyCommand) -> Result<(), Failur
     }
 }
 
-fn read_value(path: &Path) -> Result<Vec<u8>, Failure> {
+pub(super) fn read_value(path: &Path) -> Result<Vec<u8>, Failure> {
     let unreadable = |error| super::offline::file_error("read", path, &error);
     let source: Box<dyn Read> = if path == "-" {
         Box::new(io::stdin())

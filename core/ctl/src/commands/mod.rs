@@ -15,7 +15,7 @@ use clap::CommandFactory as _;
 use serde_json::json;
 use steadfast::control::{self, Change, Failure, Response};
 
-use crate::arguments::{Arguments, ChildCommand, Command, MemberCommand, Options};
+use crate::arguments::{ActorCommand, Arguments, ChildCommand, Command, MemberCommand, Options};
 use crate::client::{Client, unexpected};
 use crate::output::{self, Output};
 
@@ -61,11 +61,14 @@ pub(crate) fn run(
         Command::Key(command) => keys::run(&remote()?, command),
         Command::Lock(command) => queues::run(&remote()?, command, false),
         Command::Election(command) => queues::run(&remote()?, command, true),
-        Command::Child(command @ (ChildCommand::Restart(_) | ChildCommand::Move { .. })) => {
-            children::run(&within(HANDOVER_TIMEOUT)?, command)
+        Command::Child(command @ (ChildCommand::List { .. } | ChildCommand::Find(_))) => {
+            children::run(&remote()?, command)
         }
-        Command::Child(command) => children::run(&remote()?, command),
-        Command::Actor(command) => actors::run(&within(BULK_TIMEOUT)?, command),
+        Command::Child(command) => children::run(&within(HANDOVER_TIMEOUT)?, command),
+        Command::Actor(command @ (ActorCommand::Check(_) | ActorCommand::Convert(_))) => {
+            actors::run(&within(BULK_TIMEOUT)?, command)
+        }
+        Command::Actor(command) => actors::run(&within(HANDOVER_TIMEOUT)?, command),
         Command::Drain(target) => within(BULK_TIMEOUT)?.apply(Change::Drain(target.node)),
         Command::Undrain(target) => remote()?.apply(Change::Undrain(target.node)),
         Command::Tree => status::tree(&remote()?),
@@ -95,14 +98,19 @@ impl Remote<'_> {
         if self.is_confirmed {
             return self.apply(change);
         }
+        self.apply(self.plan(change)?)
+    }
+
+    /// Returns a change that the node has checked and the user has confirmed.
+    fn plan(&self, change: Change) -> Result<Change, Failure> {
         let plan = self.client.call(control::Command::Plan(change))?;
         let Response::Plan { effects, change } = plan else {
             return Err(unexpected());
         };
-        if !effects.is_empty() {
+        if !effects.is_empty() && !self.is_confirmed {
             self.output.confirm(&effects)?;
         }
-        self.apply(change)
+        Ok(change)
     }
 
     fn apply(&self, change: Change) -> Result<(), Failure> {

@@ -72,6 +72,14 @@ fn create_error(error: &SystemError) -> Failure {
     FailureKind::Failed.of(error)
 }
 
+/// Returns a file in a directory that neither a node nor the file system has created.
+fn find_other_file(directory: &Path) -> Option<String> {
+    let entries = fs::read_dir(directory).ok()?.flatten();
+    let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let own = ["~", "store+", "identity", "lost+found"];
+    names.find(|name| !own.iter().any(|prefix| name.starts_with(prefix)))
+}
+
 /// Bootstraps a cluster, from a backup if there is one.
 pub(super) fn create(
     output: &Output,
@@ -84,7 +92,10 @@ pub(super) fn create(
         cluster,
     } = arguments;
     let mut config = SystemConfig::default();
-    config.cluster = cluster.as_str().into();
+    let is_named = cluster.is_some();
+    config.cluster = cluster.map_or(config.cluster, Into::into);
+    let cluster = config.cluster.clone();
+    let other_file = find_other_file(&data);
     let builder = System::from_config(config).id(node.0).data(&data);
     let (verb, created) = match backup {
         Some(backup) => {
@@ -96,6 +107,18 @@ pub(super) fn create(
     };
     let id = created.map_err(|error| create_error(&error))?.to_string();
     let data = data.display();
+    if !is_named {
+        output.note(&format!(
+            "Without --cluster, the cluster is named {cluster:?}. If `cluster` in the node's \
+             configuration differs, remove {data}/identity before you start it."
+        ));
+    }
+    if let Some(file) = other_file {
+        output.note(&format!(
+            "warning: {data} was not empty, and still contains {file:?}: check that it is the \
+             intended directory"
+        ));
+    }
     output.print(
         || json!({ "cluster": cluster, "cluster_id": id, "node": node }),
         || {

@@ -142,6 +142,7 @@ pub(super) fn compare(
     stored: &[u8],
     encoded: &[u8],
     decodes_alike: &dyn Fn(&[u8]) -> bool,
+    describe: fn(&str) -> String,
 ) -> Result<Layout, Label> {
     if stored == encoded || Reader::read(stored, false)?.0 == Reader::read(encoded, false)?.0 {
         return Ok(Layout::Current);
@@ -179,12 +180,7 @@ pub(super) fn compare(
             .concat()
         };
         if (*count <= PROBES_MAX || has_new_tag) && decodes_alike(&poisoned()) {
-            let name = truncated(field.name);
-            return Err(format!(
-                "the stored field {name:?} would be dropped: keep it, or raise `STATE_VERSION` and \
-                 remove it in `migrate_state`"
-            )
-            .into());
+            return Err(describe(&truncated(field.name)).into());
         }
     }
     Ok(Layout::Other)

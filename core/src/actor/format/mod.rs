@@ -11,6 +11,8 @@
 //! every state of version 1 can be stored: DEFLATE, which is smaller but slower, and postcard
 //! with the digest of the state's [`Shape`], which a changed type does not match.
 
+#[cfg(all(unix, feature = "control"))]
+pub(super) mod edit;
 mod fields;
 #[cfg(test)]
 mod tests;
@@ -38,6 +40,7 @@ const INFLATED_LEN_MAX: usize = 32 << 20;
 /// The length up to which a body is not compressed.
 const PLAIN_LEN_MAX: usize = 200;
 const DEFLATE_LEVEL: u8 = 3;
+const UNKNOWN_FORMAT: &str = "it has an unknown format; upgrade this node";
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Header {
@@ -109,15 +112,22 @@ impl<'a> StoredState<'a> {
         Some(Self { header, body })
     }
 
-    fn read<T: Serialize + DeserializeOwned>(&self) -> Result<(T, Layout), Label> {
-        let named = match self.header.body {
-            Body::Named => Cow::Borrowed(self.body),
+    /// Returns the body without its compression.
+    fn inflate(&self) -> Result<Cow<'a, [u8]>, Label> {
+        Ok(match self.header.body {
+            Body::Named | Body::Positional(_) => Cow::Borrowed(self.body),
             Body::Deflate => Cow::Owned(catch_errors(|| {
                 miniz_oxide::inflate::decompress_to_vec_with_limit(self.body, INFLATED_LEN_MAX)
             })?),
             Body::Lz4(len) => Cow::Owned(catch_errors(|| {
                 lz4_flex::block::decompress(self.body, len.min(INFLATED_LEN_MAX))
             })?),
+        })
+    }
+
+    fn read<T: Serialize + DeserializeOwned>(&self) -> Result<(T, Layout), Label> {
+        let named = match self.header.body {
+            Body::Named | Body::Deflate | Body::Lz4(_) => self.inflate()?,
             Body::Positional(None) => return Ok((cluster::decode(self.body)?, Layout::Legacy)),
             Body::Positional(Some(digest)) => {
                 let is_same =
@@ -129,7 +139,7 @@ impl<'a> StoredState<'a> {
             }
         };
         let state = from_named(&named)?;
-        let layout = check_fields(&named, &state)?;
+        let layout = check_fields(&named, &state, dropped_field)?;
         Ok((state, layout))
     }
 }
@@ -167,20 +177,28 @@ fn from_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
         .or_else(|_| catch_errors(|| serde_path_to_error::deserialize(&mut deserializer)))
 }
 
-/// Fails if decoding `stored` as `state` has dropped a field.
+fn dropped_field(name: &str) -> String {
+    format!(
+        "the stored field {name:?} would be dropped: keep it, or raise `STATE_VERSION` and remove \
+         it in `migrate_state`"
+    )
+}
+
+/// Fails if decoding `stored` as `state` has dropped a field. `describe` returns the error for it.
 fn check_fields<T: Serialize + DeserializeOwned>(
     stored: &[u8],
     state: &T,
+    describe: fn(&str) -> String,
 ) -> Result<Layout, Label> {
     let digest = |state: &T| Shape::of(state).map(|shape| shape.digest);
     let decodes_alike =
         |bytes: &[u8]| from_named_quickly(bytes).is_ok_and(|other| digest(&other) == digest(state));
-    fields::compare(stored, &to_named(state)?, &decodes_alike)
+    fields::compare(stored, &to_named(state)?, &decodes_alike, describe)
 }
 
 /// Decodes or migrates a stored value.
 pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label> {
-    let stored = StoredState::parse(value).ok_or("it has an unknown format; upgrade this node")?;
+    let stored = StoredState::parse(value).ok_or(UNKNOWN_FORMAT)?;
     let version = stored.version();
     if version == A::STATE_VERSION {
         let wrong_type = |problem| format!("it is not a {}: {problem}", type_name::<A>()).into();
@@ -273,7 +291,7 @@ impl Draft {
                 "an `Option` that contains a null, as `Some(None)` does, would be `None`".into(),
             );
         }
-        check_fields(&named, &copy)?;
+        check_fields(&named, &copy, dropped_field)?;
         let len = named.len();
         compress(named)
             .ok_or_else(|| format!("it has {len} bytes with the names of its fields").into())

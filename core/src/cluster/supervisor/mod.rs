@@ -13,6 +13,7 @@
 //! | `states.rs` | the encoding of a child's state, and the support for children that store their own |
 //! | `view.rs`, `directory.rs` | a node's view of the store, and the process that updates it |
 //! | `requests.rs` | starting, stopping and moving a child, and draining a node |
+//! | `repair.rs` | the records of actors that an operator repairs or retires |
 //! | `activation.rs` | the creation of children that a message starts |
 //! | `handover.rs`, `closing.rs` | the timeline of one handover, and the handovers of a stopping node |
 //! | `suspension.rs` | the handover of all children before the store loses its quorum |
@@ -36,6 +37,8 @@ mod moves;
 mod placement;
 mod plan;
 mod record;
+#[cfg(all(unix, feature = "control"))]
+mod repair;
 mod requests;
 mod states;
 mod suspension;
@@ -47,6 +50,8 @@ pub(crate) use child::{Activity, Body, Ending, StartArgs};
 pub use child::{Child, ChildType};
 pub(crate) use directory::{Directory, run_directory};
 pub(crate) use handover::STOP_GRACE;
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use repair::{Hold, RetireError};
 pub(super) use requests::{Requests, initial_state};
 pub use states::StateReport;
 pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey, encode_loadable, encode_state};

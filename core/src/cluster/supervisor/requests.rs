@@ -73,7 +73,7 @@ impl<'a> Requests<'a> {
         self.catch_up(Revision::NONE).await;
     }
 
-    async fn read(&self, key: &Key) -> Result<Option<StoredRecord>, ChildError> {
+    pub(super) async fn read(&self, key: &Key) -> Result<Option<StoredRecord>, ChildError> {
         if key.scope.contains('/') {
             return Err(ChildError::UnknownType(key.scope.clone()));
         }
@@ -90,7 +90,7 @@ impl<'a> Requests<'a> {
     }
 
     /// Replaces or deletes a record unless it has changed, and returns the new revision.
-    async fn replace(
+    pub(super) async fn replace(
         &self,
         key: &Key,
         stored: &StoredRecord,
@@ -302,7 +302,7 @@ impl<'a> Requests<'a> {
 }
 
 /// Returns the record with its state, but without its history of failures.
-fn revived(stored: &StoredRecord) -> Record {
+pub(super) fn revived(stored: &StoredRecord) -> Record {
     let mut record = stored.record.clone();
     record.phase = Phase::Active;
     record.end_probation();

@@ -128,11 +128,18 @@ pub struct StateReport {
 }
 
 /// Visits the states of a type, and converts them if the flag is set.
-pub(crate) type Survey = Arc<
-    dyn Fn(Cluster, Arc<Directory>, bool) -> BoxFuture<'static, Result<StateReport, ChildError>>
-        + Send
-        + Sync,
->;
+type Visit = dyn Fn(Cluster, Arc<Directory>, bool) -> BoxFuture<'static, Result<StateReport, ChildError>>
+    + Send
+    + Sync;
+
+/// The access to the stored states of a type of actors.
+#[derive(Clone)]
+pub(crate) struct Survey {
+    pub(crate) visit: Arc<Visit>,
+    /// The part of a repair that depends on the type. The layer above defines it.
+    #[cfg(all(unix, feature = "control"))]
+    pub(crate) codec: Arc<dyn std::any::Any + Send + Sync>,
+}
 
 /// The facts that decide how and where the states of a type of actors are stored.
 pub(crate) struct Deployment {

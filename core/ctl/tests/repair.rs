@@ -1,0 +1,510 @@
+//! Listing, showing, repairing and retiring actors.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use steadfast::actor::{
+    Actor, ActorContext, ActorResult, ActorType, Checkpoint, CheckpointStore, ClusterActor,
+};
+use steadfast::coordination::FencingToken;
+use steadfast::{System, SystemBuilder};
+use tempfile::TempDir;
+
+use crate::harness::{Run, command, finish, until};
+
+/// The amount that only a repair adds to a balance.
+const MILLION: u64 = 1_000_000;
+
+/// The instances of the key `hot` in one test.
+#[derive(Default)]
+struct Census {
+    alive: AtomicUsize,
+    has_overlapped: AtomicBool,
+    is_stuck: AtomicBool,
+    is_blocking: AtomicBool,
+}
+
+struct Presence(Arc<Census>);
+
+impl Drop for Presence {
+    fn drop(&mut self) {
+        self.0.alive.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Wallet {
+    balance: u64,
+    #[serde(skip)]
+    census: Arc<Census>,
+    #[serde(skip)]
+    presence: Option<Presence>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Order {
+    Add(u64),
+    Hang,
+    /// Blocks the thread until the test ends that, and then requests a checkpoint.
+    BlockAndAdd(u64),
+}
+
+impl Actor for Wallet {
+    type Message = Order;
+    type Reply = u64;
+
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if context.key() == "hot" {
+            let others = self.census.alive.fetch_add(1, Ordering::SeqCst);
+            let has_overlapped = &self.census.has_overlapped;
+            has_overlapped.fetch_or(others > 0, Ordering::SeqCst);
+            self.presence = Some(Presence(self.census.clone()));
+        }
+        Ok(())
+    }
+
+    async fn handle(&mut self, order: Order, context: &mut ActorContext<Self>) -> ActorResult<u64> {
+        match order {
+            Order::Add(amount) => self.balance += amount,
+            Order::Hang => {
+                self.census.is_stuck.store(true, Ordering::SeqCst);
+                std::future::pending::<()>().await;
+            }
+            Order::BlockAndAdd(amount) => {
+                let is_blocking = &self.census.is_blocking;
+                is_blocking.store(true, Ordering::SeqCst);
+                let wait = || until("it may continue", || !is_blocking.load(Ordering::SeqCst));
+                tokio::task::block_in_place(wait);
+                self.balance += amount;
+            }
+        }
+        context.checkpoint();
+        Ok(self.balance)
+    }
+}
+
+impl ClusterActor for Wallet {
+    const NAME: &str = "wallet";
+}
+
+/// A database whose collation is not the order of bytes.
+#[derive(Clone, Default)]
+struct Table(Arc<Mutex<BTreeMap<(String, String), Checkpoint>>>);
+
+fn collated(key: &str) -> (String, String) {
+    (key.to_lowercase(), key.to_owned())
+}
+
+impl CheckpointStore for Table {
+    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        let mut rows = self.0.lock().unwrap();
+        let row = rows.entry(collated(key));
+        let row = row.or_insert_with(|| Checkpoint::new(key, token, 0, None));
+        if token < row.token {
+            return Err("stale token".into());
+        } else if token > row.token {
+            row.token = token;
+            row.sequence = 0;
+        }
+        Ok(row.state.clone())
+    }
+
+    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
+        let mut rows = self.0.lock().unwrap();
+        for new in checkpoints {
+            let row = rows.get_mut(&collated(&new.key)).ok_or("no row")?;
+            if (new.token, new.sequence) < (row.token, row.sequence) {
+                return Err("stale token".into());
+            }
+            *row = new.clone();
+        }
+        Ok(())
+    }
+
+    async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
+        let rows = self.0.lock().unwrap();
+        let rest = rows.iter().filter(|(key, _)| **key > collated(after));
+        Ok(rest.map(|(_, row)| row.clone()).take(limit).collect())
+    }
+}
+
+struct Site {
+    directory: TempDir,
+    census: Arc<Census>,
+}
+
+impl Site {
+    fn new() -> Self {
+        Self {
+            directory: tempfile::tempdir().unwrap(),
+            census: Arc::default(),
+        }
+    }
+
+    fn builder(&self) -> SystemBuilder {
+        let path = self.directory.path();
+        let builder = System::builder().data(path.join("data"));
+        builder.control(path.join("control"))
+    }
+
+    async fn start(&self, table: Option<Table>) -> System {
+        let census = self.census.clone();
+        let prepare = move |wallet: &mut Wallet| wallet.census = census.clone();
+        let wallets = ActorType::<Wallet>::new().prepare(prepare);
+        let wallets = table.into_iter().fold(wallets, ActorType::checkpoints);
+        self.builder().actors_with(wallets).start().await.unwrap()
+    }
+
+    fn run(&self, line: &str) -> Run {
+        finish(command(self.directory.path(), line).env("STEADFAST_SOCKET", "control"))
+    }
+
+    fn replace(&self, arguments: &str, document: impl AsRef<[u8]>) -> Run {
+        fs::write(self.directory.path().join("state"), document).unwrap();
+        self.run(&format!("actor replace {arguments} --file state -y"))
+    }
+
+    fn names(&self, arguments: &str) -> (Vec<String>, Value) {
+        let list = self.run(&format!("actor list {arguments} --format json"));
+        let list = list.json();
+        let actors = list["actors"].as_array().unwrap().iter();
+        let names = actors.map(|actor| actor["name"].as_str().unwrap().to_owned());
+        (names.collect(), list["next"].clone())
+    }
+}
+
+fn wallet(balance: u64) -> String {
+    json!({ "version": 1, "state": { "balance": balance } }).to_string()
+}
+
+async fn add(system: &System, key: &str, amount: u64) -> ActorResult<u64> {
+    let wallet = system.actor::<Wallet>(key)?;
+    Ok(wallet.call(Order::Add(amount)).await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_actor_continues_from_each_replacement_and_no_checkpoint_is_missed() -> ActorResult {
+    for table in [None, Some(Table::default())] {
+        let site = Arc::new(Site::new());
+        let system = site.start(table).await;
+        add(&system, "hot", 1).await?;
+        let acknowledged = Mutex::new(Vec::new());
+        let is_done = AtomicBool::new(false);
+        let client = async || {
+            while !is_done.load(Ordering::SeqCst) {
+                let balance = add(&system, "hot", 1).await;
+                acknowledged.lock().unwrap().extend(balance.ok());
+            }
+        };
+        let runtime = tokio::runtime::Handle::current();
+        let operator = async {
+            let mut previous = Vec::new();
+            for round in 1..=5 {
+                let site = site.clone();
+                let replace = move || site.replace("wallet:hot", wallet(round * MILLION));
+                let run = runtime.spawn_blocking(replace).await.unwrap();
+                run.expect(0, "replaced the state of wallet/hot");
+                previous.push(run.json()["state"]["balance"].as_u64().unwrap());
+                assert_eq!(add(&system, "hot", 0).await.unwrap() / MILLION, round);
+            }
+            is_done.store(true, Ordering::SeqCst);
+            previous
+        };
+        let (previous, (), (), ()) = tokio::join!(operator, client(), client(), client());
+        for balance in acknowledged.into_inner()? {
+            let printed = previous.get((balance / MILLION) as usize);
+            assert!(printed.is_none_or(|printed| balance <= *printed));
+        }
+        assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
+        system.stop().await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stuck_actor_is_reset_and_the_printed_state_undoes_that() -> ActorResult {
+    for table in [None, Some(Table::default())] {
+        let site = Site::new();
+        let system = site.start(table).await;
+        add(&system, "hot", 7).await?;
+        system.actor::<Wallet>("hot")?.send(Order::Hang).await?;
+        until("it hangs", || site.census.is_stuck.load(Ordering::SeqCst));
+        site.run("actor delete wallet hot").expect(4, "is killed");
+        site.run("actor show wallet/hot")
+            .expect(0, "\"balance\": 7");
+        let deleted = site.run("actor delete wallet/hot -y --timeout 20s");
+        deleted.expect(0, "deleted the state");
+        site.run("actor show wallet/hot").expect(3, "no stored");
+        assert_eq!(add(&system, "hot", 1).await?, 1);
+        let undone = site.replace("wallet/hot --format json", deleted.stdout);
+        assert_eq!(undone.json()["previous"]["state"]["balance"], 1);
+        assert_eq!(add(&system, "hot", 0).await?, 7);
+        assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
+        site.run("actor delete wallet/typo -y")
+            .expect(3, "no stored");
+        assert_eq!(site.names("wallet").0, ["hot"]);
+        system.stop().await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn instance_that_outlives_a_replacement_acknowledges_no_checkpoint() -> ActorResult {
+    for (table, amount) in [
+        (None, 0),
+        (None, 1),
+        (Some(Table::default()), 0),
+        (Some(Table::default()), 1),
+    ] {
+        let site = Arc::new(Site::new());
+        let system = site.start(table).await;
+        add(&system, "hot", 7).await?;
+        let operator = site.clone();
+        let operator = tokio::runtime::Handle::current().spawn_blocking(move || {
+            let is_blocking = &operator.census.is_blocking;
+            until("it blocks", || is_blocking.load(Ordering::SeqCst));
+            let run = operator.replace("wallet/hot --timeout 2s", wallet(MILLION));
+            is_blocking.store(false, Ordering::SeqCst);
+            run
+        });
+        let hot = system.actor::<Wallet>("hot")?;
+        assert!(hot.call(Order::BlockAndAdd(amount)).await.is_err());
+        let run = operator.await?;
+        run.expect(6, "replaced the state of wallet/hot, but its instance");
+        assert_eq!(run.json()["state"]["balance"], 7);
+        assert_eq!(add(&system, "hot", 0).await?, MILLION);
+        assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
+        system.stop().await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_continues_across_pages_and_names_are_accepted_as_printed() -> ActorResult {
+    for table in [None, Some(Table::default())] {
+        let site = Site::new();
+        let system = site.start(table).await;
+        let keys = (0..70).map(|number| format!("{}{number}", ["a", "B"][number % 2]));
+        let keys = BTreeSet::from_iter(keys.chain(["x/y:\n".to_owned()]));
+        for (index, key) in keys.iter().enumerate() {
+            add(&system, key, 5).await?;
+            if index % 10 != 0 {
+                let limit = Duration::from_secs(30);
+                system
+                    .cluster()?
+                    .stop_child("wallet", &**key, limit)
+                    .await?;
+            }
+        }
+        let (all, next) = site.names("wallet --limit 71");
+        assert_eq!((all.len(), next), (71, Value::Null));
+        let (mut names, mut next) = site.names("wallet --limit 30");
+        while let Some(from) = next.as_str() {
+            let page = site.names(&format!("wallet --limit 30 --from {from}"));
+            names.extend(page.0);
+            next = page.1;
+        }
+        assert_eq!(names, all);
+        assert_eq!(BTreeSet::from_iter(names), keys);
+        site.run("actor list wallet").expect(0, r"wallet/x/y:\n");
+        for name in [r"wallet/x/y:\n --escaped", "wallet:B3", "wallet a68"] {
+            site.run(&format!("actor show {name}")).expect(0, ": 5");
+        }
+        site.run("actor show wallet/b3").expect(3, "no stored");
+        site.run("actor show wallet").expect(2, "lacks a name");
+        site.run("actor list wallets").expect(0, "[\"wallet\"]");
+        site.run("child list wallet").expect(0, "--type one of");
+        site.run("child list wallet/B1").expect(0, "running");
+        site.run("child move wallet/B1 n1 -y").expect(0, "moved");
+        site.run("child move wallet B1").expect(2, "TYPE NAME NODE");
+        site.run("child stop wallet:B1")
+            .expect(4, "keeps its state");
+        site.run("child stop wallet:B1 -y").expect(0, "stopped");
+        site.run("child restart wallet/B1 -y").expect(3, "inactive");
+        site.replace("wallet/B1", wallet(9)).expect(0, "replaced");
+        site.run("child find wallet/B1").expect(3, "inactive");
+        assert_eq!(add(&system, "B1", 0).await?, 9);
+        system.stop().await;
+    }
+    Ok(())
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Odd {
+    wide: (u64, i64, u128, i128),
+    floats: (f32, f64, f64),
+    by_pair: BTreeMap<(u8, bool), Option<String>>,
+    tag_like: BTreeMap<String, String>,
+    bytes: std::ffi::CString,
+    set: BTreeSet<u8>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    note: String,
+}
+
+/// A state that is stored by position if it contains `Some(None)`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Nested(Option<Option<u8>>);
+
+/// Implements an actor that returns its state, and stores the one in a message.
+macro_rules! cell {
+    ($type:ty, $name:literal) => {
+        impl Actor for $type {
+            type Message = Option<Self>;
+            type Reply = Self;
+
+            async fn handle(
+                &mut self,
+                state: Option<Self>,
+                context: &mut ActorContext<Self>,
+            ) -> ActorResult<Self> {
+                *self = state.unwrap_or_else(|| self.clone());
+                context.checkpoint();
+                Ok(self.clone())
+            }
+        }
+
+        impl ClusterActor for $type {
+            const NAME: &str = $name;
+        }
+    };
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Broken {
+    balance: String,
+}
+
+cell!(Odd, "shop::odd");
+cell!(Nested, "nested");
+cell!(Broken, "wallet");
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shown_state_is_replaced_without_loss_and_an_altered_one_is_refused() -> ActorResult {
+    let site = Site::new();
+    let builder = site.builder().actors::<Odd>().actors::<Nested>();
+    let system = builder.start().await?;
+    let odd = Odd {
+        wide: (u64::MAX, i64::MIN, u128::MAX - 1, i128::MIN),
+        floats: (0.1, f64::NEG_INFINITY, 5e-324),
+        by_pair: [((1, true), None), ((2, false), Some("\u{202e}".into()))].into(),
+        tag_like: [("$bytes".into(), "00".into())].into(),
+        bytes: c"\xff\x01".into(),
+        set: [1, 2].into(),
+        note: "x".repeat(300),
+    };
+    let actor = system.actor::<Odd>("a")?;
+    actor.call(Some(odd.clone())).await?;
+    let shown = site.run("actor show shop::odd/a");
+    assert!(!shown.text.contains('\u{202e}'));
+    actor.call(Some(Odd::default())).await?;
+    site.replace("shop::odd:a", &shown.stdout).expect(0, "");
+    assert_eq!(actor.call(None).await?, odd);
+
+    let edited = |field: &str, value: &str| {
+        let mut document = shown.json();
+        document["state"][field] = "?".into();
+        site.replace("shop::odd/a", document.to_string().replace("\"?\"", value))
+    };
+    for (field, value, problem) in [
+        ("nte", r#""x""#, "no field \"nte\""),
+        ("set", "[1,1]", "state[\"set\"]"),
+        ("set", "[256]", "set[0]"),
+        ("wide", "[18446744073709551616,0,0,0]", "wide[0]"),
+        ("wide", "[0,0,-1,0]", "[\"wide\"][2]"),
+        ("floats", "[1e39,0,0]", "[\"floats\"][0]"),
+        ("floats", "[0,9007199254740993,0]", "[\"floats\"][1]"),
+        ("tag_like", r#"{"a":"1","a":"2"}"#, "[\"a\"]"),
+        ("bytes", r#"{"$bytes":"f"}"#, "invalid \"$bytes\""),
+    ] {
+        edited(field, value).expect(2, problem);
+    }
+    site.replace("shop::odd/a", "{}")
+        .expect(2, "as `actor show`");
+    site.replace("shop::odd/a", r#"{"version":2,"state":null}"#)
+        .expect(2, "from state version 2");
+    assert_eq!(actor.call(None).await?, odd);
+    for (field, value) in [
+        ("set", "[2,1]"),
+        ("wide", "[1,2,3,4]"),
+        ("floats", r#"[0.1,1,{"$float":"NaN"}]"#),
+        ("note", r#""""#),
+    ] {
+        edited(field, value).expect(0, "replaced");
+    }
+
+    let nested = system.actor::<Nested>("n")?;
+    nested.call(Some(Nested(Some(None)))).await?;
+    site.run("actor show nested/n").expect(1, "by position");
+    let previous = site.replace("nested/n", r#"{"version":1,"state":null}"#);
+    assert_eq!(nested.call(None).await?, Nested(None));
+    site.replace("nested/n", previous.stdout).expect(0, "");
+    assert_eq!(nested.call(None).await?, Nested(Some(None)));
+    system.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undecodable_actor_runs_after_a_repair_and_a_retired_type_is_removed() -> ActorResult {
+    let site = Site::new();
+    let system = site.builder().actors::<Broken>().start().await?;
+    for key in ["ann", "bob", "eve"] {
+        let balance = "ten".to_owned();
+        let actor = system.actor::<Broken>(key)?;
+        actor.call(Some(Broken { balance })).await?;
+    }
+    system.stop().await;
+
+    let system = site.start(None).await;
+    until("all are refused", || {
+        let incidents = site.run("incidents").text;
+        let is_pending = !site.run("actor list wallet").text.contains("running");
+        incidents.contains("wallet:ann") && is_pending
+    });
+    let shown = site.run("actor show wallet/ann");
+    shown.expect(0, "cannot load the state");
+    assert_eq!(shown.json()["state"]["balance"], "ten");
+    site.replace("wallet/ann", &shown.stdout)
+        .expect(2, "balance");
+    site.replace("wallet/ann", wallet(10)).expect(0, "\"ten\"");
+    assert_eq!(add(&system, "ann", 1).await?, 11);
+    site.run("actor retire wallet -y").expect(4, "n1 still has");
+    site.run("key delete steadfast-actors/wallet/bob -y")
+        .expect(4, "actor delete");
+    system.stop().await;
+
+    let system = site.builder().actors::<Nested>().start().await?;
+    site.run("actor show wallet/ann").expect(0, ": 11");
+    site.run("actor delete wallet/ann -y").expect(4, "not run");
+    site.run("child stop wallet bob -y").expect(0, "stopped");
+    site.run("actor retire wallets -y").expect(3, "neither");
+    site.run("actor retire wallet/ann -y")
+        .expect(2, "not a type");
+    site.run("actor retire wallet").expect(4, "keeps 3 states");
+    site.run("actor retire wallet -y")
+        .expect(0, "2 actors and 0");
+    until("no actor is pending", || {
+        site.run("child list").text.contains("Found no child")
+    });
+    assert_eq!(site.names("wallet").0, ["ann", "bob", "eve"]);
+    site.run("actor retire wallet --states -y")
+        .expect(0, "3 states");
+    assert!(site.names("wallet").0.is_empty());
+    system.stop().await;
+    Ok(())
+}
+
+#[test]
+fn offline_commands_warn_of_a_default_name_and_of_other_files() {
+    let site = Site::new();
+    site.run("certificates --nodes n6,7").expect(0, "n6");
+    let run = site.run("bootstrap --node n1 --data certificates");
+    run.expect(0, "Without --cluster");
+    run.expect(0, "was not empty");
+    let run = site.run("bootstrap --node 1 --data data --cluster shop");
+    assert_eq!(run.text.as_bytes(), run.stdout);
+}

@@ -1,0 +1,142 @@
+//! A state as an operator sees it, and the check of one that an operator supplies.
+
+use rmpv::Value as Tree;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::{
+    Body, Draft, Header, StoredState, UNKNOWN_FORMAT, check_fields, decode, from_named, to_named,
+};
+use crate::actor::definition::ClusterActor;
+use crate::cluster::{catch_errors, truncated};
+use crate::collections::{SortedMap, SortedSet};
+use crate::label::Label;
+use crate::store::Value;
+
+/// The maximum depth of a replacement, in which each container counts twice.
+const DEPTH_MAX: usize = 272;
+
+/// A state version, and MessagePack with names.
+pub(crate) type Named = (u32, Vec<u8>);
+
+/// A state that an operator supplies.
+pub(crate) struct Replacement {
+    /// The state version if `bytes` is MessagePack, or `None` if it is a stored value.
+    pub(crate) version: Option<u32>,
+    pub(crate) bytes: Value,
+}
+
+/// Returns the names and values of a stored state without its type, or `None` if it is positional.
+pub(in crate::actor) fn stored_names(value: &[u8]) -> Result<Option<Named>, Label> {
+    let stored = StoredState::parse(value).ok_or(UNKNOWN_FORMAT)?;
+    if let Body::Positional(_) = stored.header.body {
+        return Ok(None);
+    }
+    Ok(Some((stored.version(), stored.inflate()?.into_owned())))
+}
+
+/// Returns the names that a type gives to a stored state, unless that would lose a part of it.
+pub(in crate::actor) fn typed_names<A: ClusterActor>(value: &[u8]) -> Result<Named, Label> {
+    let (actor, _) = decode::<A>(value)?;
+    Draft::of(&actor).named_body::<A>()?;
+    Ok((A::STATE_VERSION, to_named(&actor)?))
+}
+
+/// Returns the value to store for a replacement, unless the type would reject or alter it.
+pub(in crate::actor) fn accept<A: ClusterActor>(
+    replacement: &Replacement,
+    prefers_legacy: bool,
+) -> Result<Value, Label> {
+    let bytes = &replacement.bytes;
+    let Some(state_version) = replacement.version else {
+        let (actor, _) = decode::<A>(bytes)?;
+        return super::encode(&actor).map(|_| bytes.clone());
+    };
+    let given = tree(bytes)?;
+    let actor: A = if state_version == A::STATE_VERSION {
+        let actor = from_named(bytes)?;
+        check_fields(bytes, &actor, |name| format!("it has no field {name:?}"))?;
+        if let Some(path) = altered(&given, &tree(&to_named(&actor)?)?) {
+            return Err(format!(
+                "it would alter or drop a value at state{}",
+                truncated(&path)
+            )
+            .into());
+        }
+        actor
+    } else {
+        let header = Header {
+            state_version,
+            body: Body::Named,
+        };
+        let mut value = catch_errors(|| postcard::to_extend(&header, vec![2]))?;
+        value.extend_from_slice(bytes);
+        decode(&value)?.0
+    };
+    Draft::of(&actor).encode(&actor, prefers_legacy)
+}
+
+fn tree(mut bytes: &[u8]) -> Result<Tree, Label> {
+    catch_errors(|| rmpv::decode::read_value_with_max_depth(&mut bytes, DEPTH_MAX))
+}
+
+/// Returns the path of a given value that differs after the type has decoded and encoded it.
+fn altered(given: &Tree, kept: &Tree) -> Option<String> {
+    let is_same = match (given, kept) {
+        (Tree::Map(given), Tree::Map(kept)) => {
+            let kept = SortedMap::from_iter(kept.iter().map(|(key, value)| (digest(key), value)));
+            let mut seen = SortedSet::new();
+            return given.iter().find_map(|(key, value)| {
+                let rest = match kept.get(&digest(key)) {
+                    _ if !seen.insert(digest(key)) => String::new(),
+                    Some(kept) => altered(value, kept)?,
+                    // The type has read this field, so it is an alias or is skipped.
+                    None if key.is_str() => return None,
+                    None => String::new(),
+                };
+                Some(format!("[{key}]{rest}"))
+            });
+        }
+        // A set has its own order.
+        _ if digest(given) == digest(kept) => true,
+        (Tree::Array(given), Tree::Array(kept)) if given.len() == kept.len() => {
+            let mut pairs = given.iter().zip(kept).enumerate();
+            return pairs.find_map(|(index, (given, kept))| {
+                Some(format!("[{index}]{}", altered(given, kept)?))
+            });
+        }
+        (Tree::F64(given), Tree::F32(kept)) if given.is_finite() => {
+            kept.is_finite() && *given as f32 == *kept
+        }
+        (Tree::F64(given), Tree::F32(kept)) => given.is_nan() == kept.is_nan(),
+        (Tree::Integer(given), _) => {
+            let signed = given.as_i64().map(i128::from);
+            let given = signed.or(given.as_u64().map(i128::from));
+            // A negative number wraps if the type is a `u128`, which the bytes do not show.
+            let wide = given.filter(|given| *given >= 0).map(i128::to_be_bytes);
+            let float = kept.as_f64().filter(|_| kept.is_number());
+            matches!((kept, wide), (Tree::Binary(bytes), Some(wide)) if *bytes == wide)
+                || !matches!(kept, Tree::Integer(_)) && float.map(|float| float as i128) == given
+        }
+        _ => false,
+    };
+    (!is_same).then(String::new)
+}
+
+/// Returns a hash that ignores the order of elements and the width of floats.
+fn digest(tree: &Tree) -> u64 {
+    let (kind, sum) = if let Tree::Array(items) = tree {
+        (0, items.iter().map(digest).fold(0, u64::wrapping_add))
+    } else if let Tree::Map(entries) = tree {
+        let entry = |(key, value): &(Tree, Tree)| {
+            xxh3_64_with_seed(&digest(value).to_le_bytes(), digest(key))
+        };
+        (1, entries.iter().map(entry).fold(0, u64::wrapping_add))
+    } else if let Tree::F32(float) = tree {
+        return digest(&Tree::F64((*float).into()));
+    } else {
+        let mut bytes = Vec::new();
+        rmpv::encode::write_value(&mut bytes, tree).expect("writing to a Vec cannot fail");
+        (2, xxh3_64(&bytes))
+    };
+    xxh3_64_with_seed(&sum.to_le_bytes(), kind)
+}
