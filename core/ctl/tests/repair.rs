@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -153,11 +154,15 @@ impl Site {
     }
 
     async fn start(&self, table: Option<Table>) -> System {
+        self.start_with(self.builder(), table).await
+    }
+
+    async fn start_with(&self, builder: SystemBuilder, table: Option<Table>) -> System {
         let census = self.census.clone();
         let prepare = move |wallet: &mut Wallet| wallet.census = census.clone();
         let wallets = ActorType::<Wallet>::new().prepare(prepare);
         let wallets = table.into_iter().fold(wallets, ActorType::checkpoints);
-        self.builder().actors_with(wallets).start().await.unwrap()
+        builder.actors_with(wallets).start().await.unwrap()
     }
 
     fn run(&self, line: &str) -> Run {
@@ -281,6 +286,42 @@ async fn instance_that_outlives_a_replacement_acknowledges_no_checkpoint() -> Ac
         assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
         system.stop().await;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_instance_on_another_node_is_fenced_and_delays_its_successor() -> ActorResult {
+    let site = Arc::new(Site::new());
+    let listeners = [1, 2].map(|id| (id, TcpListener::bind("127.0.0.1:0").unwrap()));
+    let peers = listeners.map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));
+    let other = System::builder().data(site.directory.path().join("other"));
+    let (first, second) = tokio::join!(
+        Box::pin(site.start_with(site.builder().id(1).peers(peers.clone()), None)),
+        Box::pin(site.start_with(other.id(2).peers(peers), None)),
+    );
+    add(&first, "hot", 7).await?;
+    until("it runs on n2", || {
+        site.run("child move wallet/hot n2 -y").code == 0
+    });
+    let operator = site.clone();
+    let operator = tokio::runtime::Handle::current().spawn_blocking(move || {
+        let is_blocking = &operator.census.is_blocking;
+        until("it blocks", || is_blocking.load(Ordering::SeqCst));
+        // This exceeds the time after which n1 claims an actor that n2 does not start.
+        let run = operator.replace("wallet/hot --timeout 6s", wallet(MILLION));
+        is_blocking.store(false, Ordering::SeqCst);
+        run
+    });
+    let hot = first.actor::<Wallet>("hot")?;
+    assert!(hot.call(Order::BlockAndAdd(1)).await.is_err());
+    let run = operator.await?;
+    assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
+    run.expect(6, "has not exited");
+    assert_eq!(add(&first, "hot", 0).await?, MILLION);
+    site.replace("wallet/hot", run.stdout).expect(0, "replaced");
+    assert_eq!(add(&second, "hot", 0).await?, 7);
+    assert!(!site.census.has_overlapped.load(Ordering::SeqCst));
+    tokio::join!(first.stop(), second.stop());
     Ok(())
 }
 
