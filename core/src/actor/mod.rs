@@ -45,7 +45,7 @@
 //! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
 //! | `format/` | the encoding of a state |
 //! | `storage.rs`, `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
-//! | `survey.rs` | the check and conversion of all states of a type |
+//! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
 //! | `evidence.rs` | the facts that the simulator checks and reports |
 
 mod address;
@@ -58,6 +58,8 @@ mod format;
 mod instance;
 mod local;
 mod overload;
+#[cfg(all(unix, feature = "control"))]
+mod repair;
 mod runner;
 mod saver;
 mod slot;
@@ -80,3 +82,8 @@ pub(crate) use local::supervisor_spec;
 pub(crate) use spawned::Spawned;
 pub(crate) use watch::Watch;
 pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use {
+    format::edit::Replacement,
+    repair::{Actors, Repair, RepairError},
+};
