@@ -149,6 +149,8 @@ pub(crate) enum ActorCommand {
         #[arg(long, value_name = "POSITION")]
         from: Option<String>,
     },
+    /// List the stuck and the busiest actors of this node.
+    Top,
     /// Print an actor's last stored state as JSON.
     Show(ChildName),
     /// Replace an actor's state, and print the previous one. This kills a running instance.

@@ -239,6 +239,9 @@ async fn stuck_actor_is_reset_and_the_printed_state_undoes_that() -> ActorResult
         add(&system, "hot", 7).await?;
         system.actor::<Wallet>("hot")?.send(Order::Hang).await?;
         until("it hangs", || site.census.is_stuck.load(Ordering::SeqCst));
+        until("it is listed", || {
+            site.run("actor top").text.contains("wallet/hot")
+        });
         site.run("actor delete wallet hot").expect(4, "is killed");
         site.run("actor show wallet/hot")
             .expect(0, "\"balance\": 7");

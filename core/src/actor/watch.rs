@@ -84,7 +84,7 @@ enum Warning {
     Stuck(Label),
     #[error("the mailbox of the actor {0} has been full for {FULL_AFTER:?}, so its senders wait")]
     Full(Label),
-    #[error("{0} more actors are stuck or have full mailboxes: see `steadfastctl status`")]
+    #[error("{0} more actors are stuck or have full mailboxes: see `steadfastctl actor top`")]
     More(usize),
 }
 

@@ -303,5 +303,6 @@ pub(super) fn describe(child: ClusterChild) -> Child {
         node,
         restarts: child.restarts,
         given_up,
+        problem: child.problem,
     }
 }

@@ -316,6 +316,9 @@ pub struct Child {
     pub restarts: u32,
     /// Its last failure, if it exceeded its restart limit.
     pub given_up: Option<Label>,
+    /// The reason why it cannot start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Label>,
 }
 
 /// A position in the list of a type's actors. The default is its start.

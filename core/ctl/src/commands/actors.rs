@@ -8,7 +8,7 @@ use steadfast::Label;
 use steadfast::cluster::StateReport;
 use steadfast::control::{Change, Child, Command, Cursor, Failure, FailureKind, Response};
 
-use super::{Remote, children, keys};
+use super::{Remote, children, keys, status};
 use crate::arguments::{ActorCommand, ChildName};
 use crate::client::unexpected;
 use crate::output::{cell, table};
@@ -25,6 +25,7 @@ pub(super) fn run(remote: &Remote<'_>, command: ActorCommand) -> Result<(), Fail
             let from = from.as_deref().map(parse_cursor).transpose()?;
             list(remote, &actor_type.into(), from.unwrap_or_default(), limit)
         }
+        ActorCommand::Top => status::actors(remote),
         ActorCommand::Show(actor) => show(remote, &actor),
         ActorCommand::Replace { actor, file } => {
             let (actor_type, name) = actor.split()?;

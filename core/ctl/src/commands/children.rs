@@ -119,10 +119,11 @@ fn explain_empty_list(remote: &Remote<'_>) -> String {
 }
 
 pub(super) fn state(child: &Child) -> String {
-    match (&child.given_up, child.node) {
-        (Some(failure), _) => format!("given up: {}", sanitize(failure)),
-        (None, Some(_)) => "running".to_owned(),
-        (None, None) => "pending".to_owned(),
+    match (&child.given_up, &child.problem, child.node) {
+        (Some(failure), ..) => format!("given up: {}", sanitize(failure)),
+        (None, Some(problem), _) => format!("cannot start: {}", sanitize(problem)),
+        (None, None, Some(_)) => "running".to_owned(),
+        (None, None, None) => "pending".to_owned(),
     }
 }
 

@@ -7,6 +7,7 @@ use indicatif::BinaryBytes;
 use serde::Serialize;
 use serde_json::json;
 use steadfast::Label;
+use steadfast::actor::ActorStatus;
 use steadfast::control::{Command, Failure, NodeReport, Response};
 use steadfast::runtime::NodeId;
 use steadfast::status::{ChildTypeStatus, MemberState, MemberStatus, Status, TreeStatus};
@@ -151,6 +152,14 @@ fn summary(report: &NodeReport) -> Vec<String> {
             sum(|kind| kind.given_up)
         ));
     }
+    let types = &status.actors.types;
+    if !types.is_empty() {
+        lines.push(format!(
+            "Actors:    {} on this node, {} stuck",
+            types.iter().map(|actors| actors.running).sum::<usize>(),
+            types.iter().map(|actors| actors.stuck).sum::<usize>()
+        ));
+    }
     lines
 }
 
@@ -169,6 +178,28 @@ fn note_gaps(remote: &Remote<'_>, status: &Status) {
         let note = format!("Only the leader, {leader}, knows the lag.");
         remote.output.note(&note);
     }
+}
+
+pub(super) fn actors(remote: &Remote<'_>) -> Result<(), Failure> {
+    let actors = fetch(remote)?.status.actors;
+    let row = |(actor, state): (&ActorStatus, &str)| {
+        [
+            escape(&*actor.name),
+            state.to_owned(),
+            actor.queued.to_string(),
+            actor.per_second.to_string(),
+            humantime::format_duration(actor.busy).to_string(),
+        ]
+    };
+    let stuck = actors.stuck.iter().map(|actor| (actor, "stuck"));
+    let busiest = actors.busiest.iter().map(|actor| (actor, "busy"));
+    let headings = ["ACTOR", "STATE", "QUEUED", "PER SECOND", "IN HANDLER"];
+    let text = || table(headings, stuck.chain(busiest).map(row));
+    remote.output.print(|| json!(actors), text)?;
+    if actors.stuck.is_empty() && actors.busiest.is_empty() {
+        remote.output.note("No actor on this node is busy.");
+    }
+    Ok(())
 }
 
 pub(super) fn status(remote: &Remote<'_>) -> Result<ExitCode, Failure> {

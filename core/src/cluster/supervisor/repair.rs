@@ -66,6 +66,7 @@ impl Hold {
             record.extension.is_recalled = record.owner.is_some();
             record.extension.was_interrupted |= record.owner.is_some();
             record.extension.refused = directory.view.lock().hosts.leases().collect();
+            record.extension.problem = Some("its state is being repaired".into());
             let Some(revision) = requests.replace(key, &stored, Some(&record)).await? else {
                 continue;
             };
@@ -105,6 +106,7 @@ impl Hold {
         {
             let mut record = stored.record.clone();
             record.extension.refused.clear();
+            record.extension.problem = None;
             let record = self.was_active.then_some(&record);
             let written = requests.replace(&self.key, &stored, record).await?;
             if written.is_some() {
