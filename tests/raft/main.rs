@@ -11,6 +11,7 @@ mod fixture;
 mod incidents;
 mod joining;
 mod lagging;
+mod learners;
 mod limits;
 mod members;
 mod new_cluster;

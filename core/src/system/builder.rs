@@ -169,6 +169,18 @@ impl SystemBuilder {
         self.store()
     }
 
+    /// Keeps this node out of the quorum of a Raft store, so that it can stop at any time without
+    /// reducing the cluster's fault tolerance. Adds a [`store`](Self::store) unless one is
+    /// configured. Other engines ignore the setting.
+    ///
+    /// The node [joins](Self::join) the cluster and replicates the store, but is never promoted.
+    /// The other nodes need no setting. If it is a voter already, it gives up its vote as soon as
+    /// the other voters have a quorum without it.
+    pub fn learner(mut self) -> Self {
+        self.config.learner = true;
+        self.store()
+    }
+
     /// Adds a cluster-wide registry scope in which each name has at most one holder.
     pub fn names(mut self, scope: impl Into<Label>) -> Self {
         self.config.scopes.insert(scope.into(), Keys::Unique);

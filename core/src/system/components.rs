@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::config::{StartMode, StoreSettings, SystemConfig};
+use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
 #[cfg(feature = "raft")]
 use super::identity;
@@ -102,7 +102,7 @@ impl Components {
             components.sources.set_coordinator(&coordinator);
             components.coordinator = Some(coordinator);
         }
-        let seeds = components.seeds(cluster, config.start);
+        let seeds = components.seeds(cluster, config.joins());
         components.start_registry(node, config, &seeds).await?;
         Ok(components)
     }
@@ -117,10 +117,10 @@ impl Components {
             reason = "only the Raft store has members"
         )
     )]
-    fn seeds(&self, cluster: &BTreeSet<NodeId>, start: StartMode) -> BTreeSet<NodeId> {
+    fn seeds(&self, cluster: &BTreeSet<NodeId>, joins: bool) -> BTreeSet<NodeId> {
         let mut seeds = cluster.clone();
         #[cfg(feature = "raft")]
-        if start == StartMode::Join
+        if joins
             && let Some(status) = self.raft.as_ref().and_then(RaftStore::status)
         {
             let members = status.voters.into_iter().chain(status.learners);
@@ -261,16 +261,15 @@ impl Components {
                     node.failure(repaired)
                         .report(crate::failure::Severity::Warning);
                 }
-                let mut options = match config.start {
-                    StartMode::Found if voters.is_empty() => {
-                        RaftOptions::new(cluster.iter().copied())
-                    }
-                    StartMode::Found => RaftOptions::new(voters.iter().copied()),
-                    StartMode::Join => RaftOptions::join(cluster.iter().copied()),
+                let mut options = if config.joins() {
+                    RaftOptions::join(cluster.iter().copied())
+                } else {
+                    RaftOptions::new(cluster.iter().copied())
                 };
-                if config.start == StartMode::Join {
+                if !voters.is_empty() {
                     options.voters.clone_from(voters);
                 }
+                options.learner = config.learner;
                 options.election = *election;
                 options.heartbeat = *election / 4;
                 options.start_limit = config.start_limit;
@@ -314,7 +313,7 @@ impl Components {
             return Ok(());
         }
         // Nodes that are not yet known may join later.
-        let shared = cluster.len() > 1 || config.start == StartMode::Join;
+        let shared = cluster.len() > 1 || config.joins();
         let registry = registry_config(config, cluster, shared);
         let started = if let BackendConfig::Consistent { session, .. } = &registry.backend
             && shared

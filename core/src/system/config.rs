@@ -38,6 +38,10 @@ pub struct SystemConfig {
     /// Whether a node without data bootstraps a cluster or joins one. Applies only to a
     /// replicated `store`. Defaults to `found`.
     pub start: StartMode,
+    /// Whether this node stays out of the quorum of a Raft store; see
+    /// [`SystemBuilder::learner`](super::SystemBuilder::learner). Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub learner: bool,
     /// The `host:port` address of every node in the cluster, including this one. Empty by
     /// default, for a standalone node. If `start` is `join`, this node and one running
     /// member suffice.
@@ -103,6 +107,7 @@ impl Default for SystemConfig {
             id: NodeId(1),
             cluster: "steadfast".into(),
             start: StartMode::Found,
+            learner: false,
             peers: BTreeMap::new(),
             listen: None,
             tls: None,
@@ -208,6 +213,11 @@ impl SystemConfig {
         matches!(self.store, Some(StoreSettings::Raft { .. }))
     }
 
+    /// Returns `true` if the node never bootstraps a cluster.
+    pub(super) fn joins(&self) -> bool {
+        self.start == StartMode::Join || (self.learner && self.is_replicated())
+    }
+
     /// Returns the first problem with the addresses or the data directory.
     fn machine_problem(&self) -> Option<(&'static str, String)> {
         let is_alone = self.peers.is_empty();
@@ -260,7 +270,7 @@ impl SystemConfig {
             return None;
         };
         let millis = election.as_millis();
-        let is_static = self.start == StartMode::Found && !self.peers.is_empty();
+        let is_static = !self.joins() && !self.peers.is_empty();
         let unknown = voters
             .iter()
             .find(|voter| is_static && !self.peers.contains_key(voter));

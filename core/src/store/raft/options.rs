@@ -56,6 +56,8 @@ pub struct RaftOptions {
     /// The pause before each pass that verifies the files in the background, and writes damaged
     /// ones again from memory. A pass reads 1 MiB per second. The minimum is `election`.
     pub scrub_interval: Duration,
+    /// Whether this node, which must have `seeds`, stays out of the quorum.
+    pub(crate) learner: bool,
     /// Another file of the node that each pass verifies, with its contents.
     pub(crate) scrubbed_file: Option<(FileName, Vec<u8>)>,
 }
@@ -92,6 +94,7 @@ impl RaftOptions {
             in_flight_max: 512,
             watches_max: 10_000,
             scrub_interval: Duration::from_secs(60),
+            learner: false,
             scrubbed_file: None,
         }
     }

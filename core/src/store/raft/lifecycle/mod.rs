@@ -10,4 +10,5 @@
 mod maintenance;
 mod open;
 pub(super) mod process;
+mod resignation;
 mod scrub;

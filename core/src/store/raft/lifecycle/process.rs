@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::open::{Opened, open};
-use super::{maintenance, scrub};
+use super::{maintenance, resignation, scrub};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, ProcessSpec, Signal};
 use crate::runtime::{
@@ -252,6 +252,10 @@ fn spawn_children(
     if replica.log.is_suspect() {
         let recovery = maintenance::clear_suspicion(run(), engine.clone());
         spawn("recovery", Box::pin(recovery))?;
+    }
+    if options.learner {
+        let resignation = resignation::run(run(), engine.clone());
+        spawn("resignation", Box::pin(resignation))?;
     }
     if replica.initial_voters.contains(&replica.id()) {
         enter("founding", Box::pin(bootstrap::run(run())))?;

@@ -13,7 +13,7 @@ use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
 use crate::store::raft::quorum::changing_to;
-use crate::store::raft::replica::{JoinProblem, Problem, Replica, health};
+use crate::store::raft::replica::{JoinProblem, Joining, Problem, Replica, health};
 use crate::store::raft::transport::{JoinRequest, JoinStatus, Request, Response, RpcError};
 
 /// The number of election timeouts without a cluster after which a warning is reported.
@@ -90,10 +90,11 @@ fn set_removed(replica: &Replica, removed: bool) {
     }
 }
 
-/// Returns `true` if this node is configured to join, and lacks data or a vote.
+/// Returns `true` if this node is configured to join, and lacks data or a vote, or is resigning.
 fn wants_admission(replica: &Replica) -> bool {
     replica.joining.as_ref().is_some_and(|joining| {
-        !replica.has_data() || (joining.may_vote && !replica.is_voter(replica.id()))
+        let lacks_vote = joining.may_vote && !replica.is_voter(replica.id());
+        !replica.has_data() || lacks_vote || (joining.is_resigning() && !replica.is_leader())
     })
 }
 
@@ -120,7 +121,8 @@ async fn request_join(
     let joining = replica.joining.as_ref();
     let request = Request::Join(JoinRequest {
         node: replica.id(),
-        has_data: replica.has_data(),
+        // The leader adds a node that is not a member only if it reports no data.
+        has_data: replica.has_data() && !joining.is_some_and(Joining::is_resigning),
         may_vote: joining.is_some_and(|joining| joining.may_vote),
     });
     let limit = replica.timeouts.election * 2;

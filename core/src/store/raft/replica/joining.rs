@@ -2,6 +2,7 @@
 //! `membership/join.rs` and `membership/admission.rs`.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::run::Replica;
 use crate::collections::SortedMap;
@@ -17,6 +18,8 @@ pub(crate) struct Joining {
     /// The nodes to contact.
     pub(crate) seeds: BTreeSet<u32>,
     pub(crate) may_vote: bool,
+    /// Whether this node has requested its own removal, in order to return as a learner.
+    is_resigning: AtomicBool,
     /// The affiliations that the seeds reported.
     pub(crate) affiliations: Mutex<SortedMap<u32, Affiliation>>,
 }
@@ -25,11 +28,21 @@ impl Joining {
     /// Returns `None` if the node is not configured to join.
     pub(crate) fn of(options: &RaftOptions, node: NodeId) -> Option<Self> {
         let seeds = options.seeds.iter().map(|seed| seed.0);
+        let is_eligible = options.voters.is_empty() || options.voters.contains(&node);
         (!options.seeds.is_empty()).then(|| Self {
             seeds: seeds.filter(|seed| *seed != node.0).collect(),
-            may_vote: options.voters.is_empty() || options.voters.contains(&node),
+            may_vote: is_eligible && !options.learner,
+            is_resigning: AtomicBool::new(false),
             affiliations: Mutex::default(),
         })
+    }
+
+    pub(crate) fn is_resigning(&self) -> bool {
+        self.is_resigning.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_resigning(&self, is_resigning: bool) {
+        self.is_resigning.store(is_resigning, Ordering::Relaxed);
     }
 }
 
