@@ -68,6 +68,7 @@ pub(super) async fn summary(sources: &Sources, filter: &str) -> Status {
         elections: queues.elections,
         sessions: queues.sessions,
         network: (sources.settings.network)(node),
+        certificate: (sources.settings.certificate)(node),
         messaging: cluster.map(|cluster| super::cluster::status(cluster, filter)),
         incidents: incidents(sources, now, time),
         missing,

@@ -10,9 +10,11 @@
 //! | `sources.rs` | the components that the status is read from |
 //! | `collect.rs`, `store.rs`, `tree.rs`, `queues.rs` | collecting the status |
 //! | `cluster.rs` | cluster children and messaging |
+//! | `certificate.rs` | the TLS certificate |
 //! | `probes.rs` | readiness and liveness probes |
 //! | `http/` | the server, the metrics and the page |
 
+mod certificate;
 mod cluster;
 mod collect;
 #[cfg(feature = "http")]
@@ -26,6 +28,8 @@ mod store;
 mod tests;
 mod tree;
 
+pub use certificate::CertificateStatus;
+pub(crate) use certificate::certificate_monitor;
 pub use cluster::{ChildTypeStatus, ClusterChildStatus, LinkStatus, MessagingStatus};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use queues::Queues;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::certificate;
 use super::report::ProbeResult;
 use super::sources::Sources;
 use super::store::StoreHealth;
@@ -49,6 +50,10 @@ pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult 
     );
     let mut result = ProbeResult::of(reasons);
     result.reasons.extend(store.warning.clone());
+    // Open connections outlive a certificate, so the node stays ready.
+    for problem in certificate::problems(&sources.node, sources.settings.certificate) {
+        result.reasons.push(problem.to_string().into());
+    }
     result.reasons.extend(children(sources));
     result
 }

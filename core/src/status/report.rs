@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::certificate::CertificateStatus;
 use super::cluster::MessagingStatus;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -54,6 +55,9 @@ pub struct Status {
     pub sessions: Vec<SessionStatus>,
     /// Message counters, if the network provides them.
     pub network: Option<NetworkStatus>,
+    /// This node's certificate, if it uses TLS.
+    #[serde(default)]
+    pub certificate: Option<CertificateStatus>,
     /// Cluster children and messages between nodes, if messaging is enabled.
     #[serde(default)]
     pub messaging: Option<MessagingStatus>,

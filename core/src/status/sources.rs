@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use super::certificate::ReadCertificate;
 use super::probes::LivenessProbe;
 use super::report::{NetworkStatus, ProbeResult, Status};
 use super::{collect, probes};
@@ -28,6 +29,7 @@ pub(crate) struct NodeSettings {
     pub(crate) registry: bool,
     /// Returns the message counters, if the network provides them.
     pub(crate) network: fn(&Node) -> Option<NetworkStatus>,
+    pub(crate) certificate: ReadCertificate,
     /// Returns the network's links to other nodes.
     pub(crate) links: fn(&Node) -> BTreeMap<NodeId, Link>,
 }

@@ -16,7 +16,7 @@ use crate::registry::consistent::Consistent;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, Registry, RegistryConfig};
 use crate::runtime::Clock as _;
-use crate::status::Sources;
+use crate::status::{Sources, certificate_monitor};
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
 use crate::store::{LocalOptions, LocalStore, Store};
@@ -76,6 +76,9 @@ impl Components {
         // Start the servers for operators first, so that they report what startup is waiting for.
         components.start_http(node, config).await?;
         components.start_control(node, config).await?;
+        if let Some(monitor) = certificate_monitor(node, components.sources.settings.certificate) {
+            components.start_child("certificate monitor", monitor).await?;
+        }
         let store = match (store, &config.store) {
             (Some(store), _) => Some(store),
             (None, Some(settings)) => {

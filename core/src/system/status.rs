@@ -12,7 +12,7 @@ use crate::process::Node;
 use crate::runtime::NodeId;
 #[cfg(feature = "tokio")]
 use crate::runtime::tokio::{PeerState, TokioRuntime};
-use crate::status::{Link, NetworkStatus, NodeSettings, ProbeResult, Sources, Status};
+use crate::status::{CertificateStatus, Link, NetworkStatus, NodeSettings, ProbeResult, Sources, Status};
 use crate::supervision::SupervisorRef;
 use crate::telemetry;
 
@@ -80,6 +80,7 @@ pub(super) fn sources(
         store,
         registry: config.registry.is_some() || !config.scopes.is_empty(),
         network,
+        certificate,
         links,
     };
     #[cfg(feature = "tokio")]
@@ -113,6 +114,17 @@ fn network(node: &Node) -> Option<NetworkStatus> {
 }
 
 #[cfg(feature = "tokio")]
+fn certificate(node: &Node) -> Option<CertificateStatus> {
+    let runtime = node.runtime().downcast_ref::<TokioRuntime>()?;
+    let state = runtime.certificate()?;
+    Some(CertificateStatus {
+        renew_at: state.renew_at,
+        expires_at: state.expires_at,
+        reload_error: state.reload_error.map(Into::into),
+    })
+}
+
+#[cfg(feature = "tokio")]
 fn links(node: &Node) -> BTreeMap<NodeId, Link> {
     let runtime = node.runtime().downcast_ref::<TokioRuntime>();
     let peers = runtime.and_then(TokioRuntime::peers);
@@ -127,6 +139,11 @@ fn links(node: &Node) -> BTreeMap<NodeId, Link> {
 
 #[cfg(not(feature = "tokio"))]
 const fn network(_node: &Node) -> Option<NetworkStatus> {
+    None
+}
+
+#[cfg(not(feature = "tokio"))]
+const fn certificate(_node: &Node) -> Option<CertificateStatus> {
     None
 }
 

@@ -14,7 +14,7 @@ use super::clock::TokioClock;
 use super::local::LocalNetwork;
 use super::ports::{NetworkCounts, Ports};
 use super::storage::Directory;
-use super::tcp::{Peers, TcpLink};
+use super::tcp::{CertificateState, Peers, TcpLink};
 use super::thread::DedicatedThread;
 use crate::event::Event;
 use crate::label::Label;
@@ -100,6 +100,14 @@ impl TokioRuntime {
         match &self.0.transport {
             Transport::Local(_) => None,
             Transport::Tcp(transport) => Some(transport.peers().clone()),
+        }
+    }
+
+    /// Returns the state of this node's certificate, if it uses TLS.
+    pub(crate) fn certificate(&self) -> Option<CertificateState> {
+        match &self.0.transport {
+            Transport::Local(_) => None,
+            Transport::Tcp(transport) => transport.certificate(),
         }
     }
 

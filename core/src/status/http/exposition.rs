@@ -10,6 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
+use crate::status::certificate::CertificateStatus;
 use crate::status::cluster::{ChildTypeStatus, MessagingStatus};
 use crate::status::report::{MemberState, NetworkStatus, Status, StoreStatus};
 use crate::telemetry::Metrics;
@@ -121,6 +122,9 @@ fn registry(status: &Status) -> Registry {
     if let Some(network) = &status.network {
         self::network(r, network);
     }
+    if let Some(certificate) = &status.certificate {
+        self::certificate(r, certificate);
+    }
     if let Some(messaging) = &status.messaging {
         self::messaging(r, messaging);
         cluster_children(r, status, &messaging.child_types);
@@ -195,6 +199,15 @@ fn network(r: &mut Registry, network: &NetworkStatus) {
     }
     let help = "Messages dropped between nodes, by reason";
     r.register("network_messages_dropped", help, dropped);
+}
+
+fn certificate(r: &mut Registry, certificate: &CertificateStatus) {
+    let expires_at = certificate.expires_at.as_secs_f64();
+    let help = "Unix time at which the certificate of this node expires";
+    gauge(r, "certificate_expiry_timestamp_seconds", help, expires_at);
+    let is_unusable = f64::from(u8::from(certificate.reload_error.is_some()));
+    let help = "Whether the latest reload of the certificate files failed";
+    gauge(r, "certificate_reload_failed", help, is_unusable);
 }
 
 fn messaging(r: &mut Registry, messaging: &MessagingStatus) {

@@ -245,6 +245,17 @@ fn promtool_accepts_the_metrics() {
 }
 
 #[test]
+fn metrics_have_the_expiry_and_the_failed_reload_of_the_certificate() {
+    let text = exposition::write(&full(), None, Format::Prometheus).unwrap();
+    for expected in [
+        "steadfast_certificate_expiry_timestamp_seconds 4102444800.0",
+        "steadfast_certificate_reload_failed 1.0",
+    ] {
+        assert!(text.lines().any(|line| line == expected), "{text}");
+    }
+}
+
+#[test]
 fn label_values_are_escaped() {
     let mut status = full();
     status.names[0].scope = "a\"} 7\n\\".into();
@@ -296,6 +307,9 @@ fn page_filters_by_keyboard_and_reports_an_unresponsive_node() {
         return;
     };
     for text in ["repairing <b>files", "46 MiB of 1 GiB", "cannot survive"] {
+        assert!(observed.details.contains(text), "{}", observed.details);
+    }
+    for text in ["expires in", "n1.pem: the file is truncated"] {
         assert!(observed.details.contains(text), "{}", observed.details);
     }
     assert!(observed.before.contains("archive") && observed.before.contains("journal"));

@@ -49,6 +49,17 @@ pub(in crate::runtime::tokio) enum LinkError {
     Certificate { file: PathBuf, problem: String },
 }
 
+/// The state of a node's certificate. Times are since the Unix epoch.
+pub(crate) struct CertificateState {
+    /// The time from which a renewal is overdue.
+    pub(crate) renew_at: Duration,
+    pub(crate) expires_at: Duration,
+    pub(crate) reload_error: Option<String>,
+}
+
+/// The error of the latest reload of the certificate files.
+type ReloadError = Arc<Mutex<Option<String>>>;
+
 /// The running TCP network of one node. Owns all its tasks, so that none outlives it.
 pub(in crate::runtime::tokio) struct TcpLink {
     own: Arc<NodeIdentity>,
@@ -57,6 +68,7 @@ pub(in crate::runtime::tokio) struct TcpLink {
     handle: Handle,
     peers: Peers,
     tls: Option<Arc<Tls>>,
+    reload_error: ReloadError,
     /// One task for each peer that has been sent a message.
     dialers: Mutex<Vec<TaskHandle>>,
     /// The accept task and the certificate reload task.
@@ -110,6 +122,7 @@ impl TcpLink {
             clock,
             handle,
             tls,
+            reload_error: ReloadError::default(),
             dialers: Mutex::default(),
             tasks: Mutex::default(),
             connections: Connections::default(),
@@ -138,7 +151,8 @@ impl TcpLink {
         if let Some(tls) = &self.tls {
             let peers = self.peers.clone();
             let clock = self.clock.clone();
-            let reloading = reload(tls.clone(), peers, clock, self.handle.clone());
+            let error = self.reload_error.clone();
+            let reloading = reload(tls.clone(), error, peers, clock, self.handle.clone());
             tasks.push(spawn(&self.handle, reloading));
         }
     }
@@ -146,6 +160,16 @@ impl TcpLink {
     /// Returns the peer address table.
     pub(in crate::runtime::tokio) const fn peers(&self) -> &Peers {
         &self.peers
+    }
+
+    /// Returns the state of this node's certificate, if it uses TLS.
+    pub(in crate::runtime::tokio) fn certificate(&self) -> Option<CertificateState> {
+        let (renew_at, expires_at) = self.tls.as_ref()?.expiry();
+        Some(CertificateState {
+            renew_at,
+            expires_at,
+            reload_error: self.reload_error.lock().clone(),
+        })
     }
 
     pub(in crate::runtime::tokio) fn send(
@@ -214,8 +238,7 @@ impl TcpLink {
 
 /// Periodically reloads the certificates, and re-establishes all connections if they
 /// changed. Warns before the current certificate expires.
-async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) {
-    let mut logged = None;
+async fn reload(tls: Arc<Tls>, last_error: ReloadError, peers: Peers, clock: TokioClock, handle: Handle) {
     loop {
         tls.warn_of_expiry();
         clock.sleep(RELOAD_INTERVAL).await;
@@ -231,10 +254,10 @@ async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) 
             Ok(Err(error)) => Some(error.to_string()),
             Err(error) => Some(error.to_string()),
         };
+        let logged = std::mem::replace(&mut *last_error.lock(), problem.clone());
         if let Some(reason) = problem.as_ref().filter(|_| problem != logged) {
             tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", reason = %crate::runtime::OneLine(reason), "cannot reload the certificates: the current ones stay in use");
         }
-        logged = problem;
     }
 }
 

@@ -42,7 +42,7 @@ mod tests;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use address::AddressError;
-pub(super) use link::{LinkError, TcpLink};
+pub(super) use link::{CertificateState, LinkError, TcpLink};
 pub use network::TcpNetwork;
 pub use peers::{PeerState, Peers};
 #[cfg(all(test, feature = "tls"))]

@@ -1,6 +1,7 @@
 //! Uninhabited stand-ins for the TLS types when the feature is disabled.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::net::TcpStream;
 
@@ -23,6 +24,10 @@ impl Tls {
     }
 
     pub(super) const fn warn_of_expiry(&self) {
+        match *self {}
+    }
+
+    pub(super) const fn expiry(&self) -> (Duration, Duration) {
         match *self {}
     }
 

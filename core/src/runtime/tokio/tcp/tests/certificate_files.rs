@@ -10,6 +10,8 @@ use super::rejections::{Exchange, shop};
 use super::*;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::tcp::tls::Tls;
+use crate::status::Status;
+use crate::system::System;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
@@ -151,5 +153,57 @@ fn short_lived_certificates_and_expiring_intermediates_are_warned_of() {
         let [certificate, key] = issue(&issuer, &named("n1.shop"));
         let chain = [certificate + &middle, key];
         assert_eq!(warnings(&chain, "expires in 3 days"), 1);
+    });
+}
+
+/// Waits until a node has this many incidents and warnings of its readiness probe.
+async fn status_with(system: &System, incidents: usize, warnings: usize) -> Status {
+    let has_counts = async {
+        loop {
+            let status = system.status().await;
+            if status.incidents.len() == incidents && status.ready.reasons.len() == warnings {
+                return status;
+            }
+            system.sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let limit = Duration::from_secs(20);
+    let status = crate::runtime::timeout(system.node().runtime(), limit, has_counts).await;
+    status.expect("the status changes")
+}
+
+#[test]
+fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewed() {
+    on_tokio(async {
+        let directory = tempfile::tempdir().unwrap();
+        let root = Authority::new("ours");
+        let now = build(TWO, shop(ANY).await).unix_time();
+        let end = Duration::from_secs(now.as_secs()) + 48 * HOUR;
+        let issued = root.issue_until("n1.shop", end);
+        let files = install(directory.path(), ONE, &root, &issued);
+        let builder = System::builder().peers([(1, "127.0.0.1:0")]);
+        let builder = builder.configure(|config| config.cluster = "shop".into());
+        let system = builder.tls(files.clone()).start().await.unwrap();
+        let status = status_with(&system, 1, 1).await;
+        assert_eq!(status.certificate.unwrap().expires_at, end);
+        assert!(status.incidents[0].what.contains("expires soon"));
+        assert!(status.ready.ok);
+
+        let [foreign, _] = Authority::new("theirs").issue("n1.shop", 4000);
+        let replacement = directory.path().join("replacement");
+        std::fs::write(&replacement, foreign).unwrap();
+        std::fs::rename(replacement, &files.certificate).unwrap();
+        let status = status_with(&system, 2, 2).await;
+        let error = status.certificate.unwrap().reload_error.unwrap();
+        assert!(error.contains("unknown certificate authority"), "{error}");
+        assert!(status.incidents[1].what.contains(&*error));
+
+        // The same key is used again, so that only one file changes.
+        let key = KeyPair::from_pem(&issued[1]).unwrap();
+        let renewed = named("n1.shop").signed_by(&key, &root.issuer).unwrap();
+        install(directory.path(), ONE, &root, &[renewed.pem(), issued[1].clone()]);
+        let status = status_with(&system, 2, 0).await;
+        assert!(status.certificate.unwrap().expires_at > end);
+        assert!(system.stop().await);
     });
 }

@@ -17,7 +17,9 @@ const YEAR_10000: u64 = 253_402_300_800;
 /// The warning schedule of one certificate chain. Times are seconds since the Unix epoch.
 pub(super) struct Expiry {
     /// The last second in which the whole chain is valid.
-    not_after: u64,
+    pub(super) not_after: u64,
+    /// The time from which a renewal is overdue.
+    pub(super) first_warning: u64,
     interval: u64,
     next_warning: AtomicU64,
 }
@@ -56,6 +58,7 @@ impl Expiry {
         };
         Self {
             not_after,
+            first_warning: not_after - notice,
             interval: (notice / 4).clamp(60, DAY),
             next_warning: AtomicU64::new(not_after - notice),
         }

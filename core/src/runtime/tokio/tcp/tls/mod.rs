@@ -9,6 +9,7 @@ mod verifier;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 use arc_swap::ArcSwap;
@@ -97,6 +98,13 @@ impl Tls {
     /// Logs a warning if this node's certificate expires soon and a warning is due.
     pub(super) fn warn_of_expiry(&self) {
         self.loaded.load().expiry.warn(UnixTime::now());
+    }
+
+    /// Returns the Unix times at which this node's certificate is due for renewal, and expires.
+    pub(super) fn expiry(&self) -> (Duration, Duration) {
+        let expiry = &self.loaded.load().expiry;
+        let renew_at = Duration::from_secs(expiry.first_warning);
+        (renew_at, Duration::from_secs(expiry.not_after))
     }
 
     /// Returns `true` if connections to and from nodes without TLS are allowed.
