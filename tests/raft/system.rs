@@ -196,6 +196,8 @@ async fn exceed_quota(world: World) -> Result<(), TestError> {
     let is_full =
         matches!(result, Err(TransactError::Full { bytes_max, .. }) if bytes_max == QUOTA);
     ensure!(is_full, "a write above the quota: {result:?}");
+    let names_setting = result.is_err_and(|error| error.to_string().contains("`quota_bytes`"));
+    ensure!(names_setting, "the error does not name the setting");
     Ok(())
 }
 

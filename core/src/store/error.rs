@@ -277,8 +277,8 @@ pub enum TransactError {
     },
     /// The store is full. No effect. Deletes still succeed; retry after deleting keys.
     #[error(
-        "the store is full: it would hold {bytes} bytes, but the limit `bytes_max` is {bytes_max}; \
-         delete keys first"
+        "the store is full: it would hold {bytes} bytes, but its quota is {bytes_max}; delete \
+         keys, or raise `quota_bytes`"
     )]
     Full {
         /// The size after the transaction, in bytes.

@@ -8,7 +8,7 @@ use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
 #[cfg(feature = "raft")]
 use super::identity;
-use super::{etcd, status};
+use super::{etcd, status, store_checks};
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::membership::MembershipConfig;
 use crate::process::Node;
@@ -63,6 +63,7 @@ impl Components {
         guard.supervisor = Some(supervisor.clone());
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
+        store_checks::report_unexpanded_paths(node, config);
         let mut components = Self {
             supervisor,
             coordinator: None,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::error::SystemError;
 use super::tls::TlsSettings;
@@ -82,6 +82,7 @@ pub struct SystemConfig {
     pub snapshot_bytes: Option<u64>,
     /// The address of the HTTP status server: `host:port`, or a port on the loopback
     /// interface. Disabled by default. Requires the `http` feature.
+    #[serde(deserialize_with = "address_or_port")]
     pub http: Option<String>,
     /// The path of the Unix socket through which `steadfastctl` operates this node. Disabled by
     /// default.
@@ -323,6 +324,21 @@ pub(super) fn merge_registry(earlier: RegistryConfig, later: RegistryConfig) -> 
         deadline_ms: select(earlier.deadline_ms, later.deadline_ms, &default.deadline_ms),
         monitor: select(earlier.monitor, later.monitor, &default.monitor),
     }
+}
+
+/// Deserializes an address, or a port that is written as a number.
+fn address_or_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected \"host:port\", or a port up to 65535")]
+    enum Address {
+        Text(String),
+        Port(u16),
+    }
+    let address = Option::deserialize(deserializer)?;
+    Ok(address.map(|address| match address {
+        Address::Text(text) => text,
+        Address::Port(port) => port.to_string(),
+    }))
 }
 
 /// Serializes node IDs as string keys, because some formats allow no other keys.

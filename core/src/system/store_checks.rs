@@ -1,7 +1,10 @@
 //! Checks at startup that the store suits the node's other settings.
 
+use std::path::PathBuf;
+
 use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
+use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::Storage as _;
 use crate::store::Store;
@@ -52,5 +55,25 @@ pub(super) fn warn(
         && (is_in_memory || store.kind() == "etcd")
     {
         telemetry::system::data_unused(runtime, data, store.kind());
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the setting `{field}` is {path:?}, but `~` is not expanded, so it names a directory in the \
+     working directory: stop the node, move any files, and use an absolute path"
+)]
+struct UnexpandedPath {
+    field: &'static str,
+    path: PathBuf,
+}
+
+/// Reports the paths that start with `~`. They stay valid, because a node may have data there.
+pub(super) fn report_unexpanded_paths(node: &Node, config: &SystemConfig) {
+    for (field, path) in [("data", &config.data), ("control", &config.control)] {
+        if let Some(path) = path.clone().filter(|path| path.starts_with("~")) {
+            let warning = UnexpandedPath { field, path };
+            node.failure(warning).report(Severity::Warning);
+        }
     }
 }

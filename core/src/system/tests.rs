@@ -259,6 +259,7 @@ fn configuration_round_trips_through_toml() {
         scopes = { workers = "unique" }
         store = { engine = "raft" }
         stop_limit_ms = 3000
+        learner = true
         [peers]
         1 = "node-1:7100"
         2 = "node-2:7100"
@@ -268,9 +269,38 @@ fn configuration_round_trips_through_toml() {
     assert_eq!(config.scopes["workers"], Keys::Unique);
     assert_eq!(config.store, Some(StoreSettings::raft()));
     assert_eq!(config.stop_limit, Duration::from_secs(3));
+    assert!(config.learner);
     config.validate().unwrap();
     let written = toml::to_string(&config).unwrap();
     assert_eq!(toml::from_str::<SystemConfig>(&written).unwrap(), config);
+}
+
+#[test]
+fn http_port_is_read_with_and_without_quotes() {
+    for text in ["http = 7180", "http = \"7180\""] {
+        let config: SystemConfig = toml::from_str(text).unwrap();
+        assert_eq!(config.http.as_deref(), Some("7180"));
+    }
+}
+
+#[test]
+fn data_directory_that_starts_with_a_tilde_is_reported() {
+    for (data, expected) in [("~/shop", 1), ("shop/~", 0)] {
+        run(0, async |node| {
+            let builder = System::builder().data(data);
+            let system = builder.start_on(&node).await.unwrap();
+            let incidents = system.status().await.incidents;
+            assert_eq!(incidents.len(), expected, "{incidents:?}");
+            assert!(system.stop().await);
+        });
+    }
+}
+
+#[tokio::test]
+async fn node_with_actors_starts_with_a_stop_limit_of_zero() {
+    let config = toml::from_str("stop_limit_ms = 0").unwrap();
+    let builder = System::from_config(config).actors::<Idle>();
+    builder.start().await.unwrap().stop().await;
 }
 
 #[test]
@@ -316,6 +346,7 @@ fn invalid_settings_are_rejected_with_the_field_name() {
             "`store` has no etcd endpoints",
         ),
         ("quota_bytes = 0", "`quota_bytes` must not be zero"),
+        ("http = 71800", "or a port up to 65535"),
         ("identity = 3", "unknown field `identity`"),
     ];
     for (text, expected) in cases {
