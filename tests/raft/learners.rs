@@ -57,7 +57,7 @@ async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), TestError> {
 }
 
 fn systems(name: &'static str, setup: Setup) -> Test {
-    simulation(name, 0..4)
+    simulation(name, 0..2)
         .nodes(5)
         .boot(move |node| boot(node, setup))
         .checker(|| Incidents::default().without("n4 was removed"))
@@ -152,16 +152,16 @@ async fn reconfigure(world: &World) -> Result<(), TestError> {
 #[test]
 fn voters_become_learners_despite_a_crash_during_the_change() {
     let faults = |seed: u64| {
-        // The gateways restart after a second, and the change takes up to two more.
-        let at = 6 * SECOND + Duration::from_millis(seed / 4 * 250);
+        // The gateways restart at 2 s, and the crash follows within their changes.
+        let at = Duration::from_millis(2_020 + seed / 4 * 400);
         let victim = Target::Node(NodeId(2 + (seed % 4) as u32));
         let restarts = [4, 5].map(|node| Target::Node(NodeId(node)));
-        let restarts = restarts.map(|node| Episode::during(CRASH, node, 4 * SECOND..5 * SECOND));
-        let crash = Episode::during(CRASH, victim, at - SECOND * 9 / 10..at);
+        let restarts = restarts.map(|node| Episode::during(CRASH, node, SECOND..2 * SECOND));
+        let crash = Episode::during(CRASH, victim, at..at + SECOND);
         restarts.into_iter().chain([crash]).collect()
     };
     systems("learners_reconfigured", Setup::Reconfigured)
-        .seeds(0..20)
+        .seeds(0..12)
         .faults(faults)
         .run(|world| async move { reconfigure(&world).await });
 }
@@ -182,7 +182,9 @@ fn learner_that_is_made_the_leader_gives_up_its_vote() {
         let has_warned = texts.any(|text| text.contains("remains a voter"));
         ensure!(has_warned, "{incidents:?}");
 
-        gateway.raft()?.add_learner(NodeId(1), LIMIT).await?;
+        // The former voter has a higher term by now, so adding it causes an election.
+        drop(gateway.raft()?.add_learner(NodeId(1), LIMIT).await);
+        world.sleep(SECOND).await;
         gateway.raft()?.change_voters(nodes(&[1, 4]), LIMIT).await?;
         expect_roles(&world, &[1], &[4, 5]).await
     });

@@ -72,7 +72,10 @@ async fn monitor(context: Context, read: ReadCertificate) {
     let mut reported = Vec::new();
     loop {
         let current = problems(node, read);
-        for problem in current.iter().filter(|problem| !reported.contains(*problem)) {
+        for problem in current
+            .iter()
+            .filter(|problem| !reported.contains(*problem))
+        {
             let severity = match problem {
                 Problem::Expiring => Severity::Warning,
                 Problem::Expired | Problem::Unusable(_) => Severity::Error,

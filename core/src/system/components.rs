@@ -16,9 +16,9 @@ use crate::registry::consistent::Consistent;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, Registry, RegistryConfig};
 use crate::runtime::Clock as _;
-use crate::status::{Sources, certificate_monitor};
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
+use crate::status::{Sources, certificate_monitor};
 use crate::store::{LocalOptions, LocalStore, Store};
 #[cfg(feature = "raft")]
 use crate::store::{RaftOptions, RaftStore};
@@ -78,7 +78,9 @@ impl Components {
         components.start_http(node, config).await?;
         components.start_control(node, config).await?;
         if let Some(monitor) = certificate_monitor(node, components.sources.settings.certificate) {
-            components.start_child("certificate monitor", monitor).await?;
+            components
+                .start_child("certificate monitor", monitor)
+                .await?;
         }
         let store = match (store, &config.store) {
             (Some(store), _) => Some(store),
@@ -124,9 +126,7 @@ impl Components {
     fn seeds(&self, cluster: &BTreeSet<NodeId>, joins: bool) -> BTreeSet<NodeId> {
         let mut seeds = cluster.clone();
         #[cfg(feature = "raft")]
-        if joins
-            && let Some(status) = self.raft.as_ref().and_then(RaftStore::status)
-        {
+        if joins && let Some(status) = self.raft.as_ref().and_then(RaftStore::status) {
             let members = status.voters.into_iter().chain(status.learners);
             let free = MembershipConfig::SEEDS_MAX.saturating_sub(seeds.len());
             seeds.extend(members.take(free));

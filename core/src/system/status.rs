@@ -12,7 +12,9 @@ use crate::process::Node;
 use crate::runtime::NodeId;
 #[cfg(feature = "tokio")]
 use crate::runtime::tokio::{PeerState, TokioRuntime};
-use crate::status::{CertificateStatus, Link, NetworkStatus, NodeSettings, ProbeResult, Sources, Status};
+use crate::status::{
+    CertificateStatus, Link, NetworkStatus, NodeSettings, ProbeResult, Sources, Status,
+};
 use crate::supervision::SupervisorRef;
 use crate::telemetry;
 

@@ -238,7 +238,13 @@ impl TcpLink {
 
 /// Periodically reloads the certificates, and re-establishes all connections if they
 /// changed. Warns before the current certificate expires.
-async fn reload(tls: Arc<Tls>, last_error: ReloadError, peers: Peers, clock: TokioClock, handle: Handle) {
+async fn reload(
+    tls: Arc<Tls>,
+    last_error: ReloadError,
+    peers: Peers,
+    clock: TokioClock,
+    handle: Handle,
+) {
     loop {
         tls.warn_of_expiry();
         clock.sleep(RELOAD_INTERVAL).await;

@@ -201,7 +201,12 @@ fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewe
         // The same key is used again, so that only one file changes.
         let key = KeyPair::from_pem(&issued[1]).unwrap();
         let renewed = named("n1.shop").signed_by(&key, &root.issuer).unwrap();
-        install(directory.path(), ONE, &root, &[renewed.pem(), issued[1].clone()]);
+        install(
+            directory.path(),
+            ONE,
+            &root,
+            &[renewed.pem(), issued[1].clone()],
+        );
         let status = status_with(&system, 2, 0).await;
         assert!(status.certificate.unwrap().expires_at > end);
         assert!(system.stop().await);
