@@ -51,6 +51,61 @@ impl Checkpoint {
 /// deleted. The two numbers keep out the writes of stale instances, and writes that arrive late.
 /// Each method has 10 seconds. Calls may be concurrent. After a failed save, each of its
 /// checkpoints is retried on its own. A failed load fails the actor.
+///
+/// # Examples
+///
+/// This one keeps its rows in memory. The manual page `docs/actor-states.md` has one for PostgreSQL.
+///
+/// ```
+/// use std::collections::BTreeMap;
+/// use std::sync::Mutex;
+///
+/// use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
+/// use steadfast::coordination::FencingToken;
+/// use steadfast::store::Revision;
+///
+/// #[derive(Default)]
+/// struct Table(Mutex<BTreeMap<String, Checkpoint>>);
+///
+/// impl CheckpointStore for Table {
+///     async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+///         let mut rows = self.0.lock().unwrap();
+///         let row = rows.entry(key.into()).or_insert(Checkpoint::new(key, token, 0, None));
+///         if token < row.token {
+///             return Err("the instance is stale".into());
+///         } else if token > row.token {
+///             row.token = token;
+///             row.sequence = 0;
+///         }
+///         Ok(row.state.clone())
+///     }
+///
+///     async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
+///         let mut rows = self.0.lock().unwrap();
+///         for new in checkpoints {
+///             let row = rows.get_mut(&*new.key).ok_or("the key was never loaded")?;
+///             if (new.token, new.sequence) < (row.token, row.sequence) {
+///                 return Err("the checkpoint is stale".into());
+///             }
+///             *row = new.clone();
+///         }
+///         Ok(())
+///     }
+/// }
+///
+/// #[tokio::main]
+/// async fn main() -> ActorResult {
+///     let table = Table::default();
+///     let first = FencingToken(Revision(1));
+///     table.load("alice", first).await?;
+///     table.save(&[Checkpoint::new("alice", first, 1, Some(vec![7]))]).await?;
+///
+///     // Once the next instance has loaded the state, the first can no longer change it.
+///     assert_eq!(table.load("alice", FencingToken(Revision(2))).await?, Some(vec![7]));
+///     assert!(table.save(&[Checkpoint::new("alice", first, 2, None)]).await.is_err());
+///     Ok(())
+/// }
+/// ```
 pub trait CheckpointStore: Send + Sync + 'static {
     /// Returns the key's state, if it has one. In the same transaction, if `token` exceeds the row's,
     /// sets the row's token to it and its sequence number to 0, and creates the row if necessary.

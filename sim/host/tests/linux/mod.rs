@@ -11,6 +11,8 @@
 )]
 
 mod calls;
+mod checkpoints;
+mod checkpoints_manual;
 mod commands;
 mod crates;
 mod determinism;
