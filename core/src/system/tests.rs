@@ -276,6 +276,25 @@ fn configuration_round_trips_through_toml() {
 }
 
 #[test]
+fn configurations_of_the_deployment_manual_are_valid() {
+    let package = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    // The published package does not contain the manual.
+    if package.join("Cargo.toml.orig").exists() {
+        return;
+    }
+    let manual = std::fs::read_to_string(package.join("../docs/deploying.md")).unwrap();
+    let blocks = manual.split("```");
+    let texts: Vec<_> = blocks
+        .filter_map(|text| text.strip_prefix("toml"))
+        .collect();
+    assert_eq!(texts.len(), 2);
+    for text in texts {
+        let config: SystemConfig = toml::from_str(text).unwrap();
+        config.validate().unwrap();
+    }
+}
+
+#[test]
 fn http_port_is_read_with_and_without_quotes() {
     for text in ["http = 7180", "http = \"7180\""] {
         let config: SystemConfig = toml::from_str(text).unwrap();
