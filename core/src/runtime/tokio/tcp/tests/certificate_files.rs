@@ -168,7 +168,7 @@ async fn status_with(system: &System, incidents: usize, warnings: usize) -> Stat
         }
     };
     let limit = Duration::from_secs(20);
-    let status = crate::runtime::timeout(system.node().runtime(), limit, has_counts).await;
+    let status = timeout(system.node().runtime(), limit, has_counts).await;
     status.expect("the status changes")
 }
 
