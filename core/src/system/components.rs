@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::config::{StartMode, StoreSettings, SystemConfig};
+use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
 #[cfg(feature = "raft")]
 use super::identity;
-use super::{etcd, status};
+use super::{etcd, status, store_checks};
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::membership::MembershipConfig;
 use crate::process::Node;
@@ -16,9 +16,9 @@ use crate::registry::consistent::Consistent;
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::{BackendConfig, Registry, RegistryConfig};
 use crate::runtime::Clock as _;
-use crate::status::Sources;
 #[cfg(feature = "http")]
 use crate::status::http::{self, HttpAddress};
+use crate::status::{Sources, certificate_monitor};
 use crate::store::{LocalOptions, LocalStore, Store};
 #[cfg(feature = "raft")]
 use crate::store::{RaftOptions, RaftStore};
@@ -63,6 +63,7 @@ impl Components {
         guard.supervisor = Some(supervisor.clone());
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
+        store_checks::report_unexpanded_paths(node, config);
         let mut components = Self {
             supervisor,
             coordinator: None,
@@ -76,6 +77,11 @@ impl Components {
         // Start the servers for operators first, so that they report what startup is waiting for.
         components.start_http(node, config).await?;
         components.start_control(node, config).await?;
+        if let Some(monitor) = certificate_monitor(node, components.sources.settings.certificate) {
+            components
+                .start_child("certificate monitor", monitor)
+                .await?;
+        }
         let store = match (store, &config.store) {
             (Some(store), _) => Some(store),
             (None, Some(settings)) => {
@@ -102,7 +108,7 @@ impl Components {
             components.sources.set_coordinator(&coordinator);
             components.coordinator = Some(coordinator);
         }
-        let seeds = components.seeds(cluster, config.start);
+        let seeds = components.seeds(cluster, config.joins());
         components.start_registry(node, config, &seeds).await?;
         Ok(components)
     }
@@ -117,12 +123,10 @@ impl Components {
             reason = "only the Raft store has members"
         )
     )]
-    fn seeds(&self, cluster: &BTreeSet<NodeId>, start: StartMode) -> BTreeSet<NodeId> {
+    fn seeds(&self, cluster: &BTreeSet<NodeId>, joins: bool) -> BTreeSet<NodeId> {
         let mut seeds = cluster.clone();
         #[cfg(feature = "raft")]
-        if start == StartMode::Join
-            && let Some(status) = self.raft.as_ref().and_then(RaftStore::status)
-        {
+        if joins && let Some(status) = self.raft.as_ref().and_then(RaftStore::status) {
             let members = status.voters.into_iter().chain(status.learners);
             let free = MembershipConfig::SEEDS_MAX.saturating_sub(seeds.len());
             seeds.extend(members.take(free));
@@ -261,16 +265,15 @@ impl Components {
                     node.failure(repaired)
                         .report(crate::failure::Severity::Warning);
                 }
-                let mut options = match config.start {
-                    StartMode::Found if voters.is_empty() => {
-                        RaftOptions::new(cluster.iter().copied())
-                    }
-                    StartMode::Found => RaftOptions::new(voters.iter().copied()),
-                    StartMode::Join => RaftOptions::join(cluster.iter().copied()),
+                let mut options = if config.joins() {
+                    RaftOptions::join(cluster.iter().copied())
+                } else {
+                    RaftOptions::new(cluster.iter().copied())
                 };
-                if config.start == StartMode::Join {
+                if !voters.is_empty() {
                     options.voters.clone_from(voters);
                 }
+                options.learner = config.learner;
                 options.election = *election;
                 options.heartbeat = *election / 4;
                 options.start_limit = config.start_limit;
@@ -314,7 +317,7 @@ impl Components {
             return Ok(());
         }
         // Nodes that are not yet known may join later.
-        let shared = cluster.len() > 1 || config.start == StartMode::Join;
+        let shared = cluster.len() > 1 || config.joins();
         let registry = registry_config(config, cluster, shared);
         let started = if let BackendConfig::Consistent { session, .. } = &registry.backend
             && shared

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::error::SystemError;
 use super::tls::TlsSettings;
@@ -38,6 +38,10 @@ pub struct SystemConfig {
     /// Whether a node without data bootstraps a cluster or joins one. Applies only to a
     /// replicated `store`. Defaults to `found`.
     pub start: StartMode,
+    /// Whether this node stays out of the quorum of a Raft store; see
+    /// [`SystemBuilder::learner`](super::SystemBuilder::learner). Defaults to `false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub learner: bool,
     /// The `host:port` address of every node in the cluster, including this one. Empty by
     /// default, for a standalone node. If `start` is `join`, this node and one running
     /// member suffice.
@@ -78,6 +82,7 @@ pub struct SystemConfig {
     pub snapshot_bytes: Option<u64>,
     /// The address of the HTTP status server: `host:port`, or a port on the loopback
     /// interface. Disabled by default. Requires the `http` feature.
+    #[serde(deserialize_with = "address_or_port")]
     pub http: Option<String>,
     /// The path of the Unix socket through which `steadfastctl` operates this node. Disabled by
     /// default.
@@ -103,6 +108,7 @@ impl Default for SystemConfig {
             id: NodeId(1),
             cluster: "steadfast".into(),
             start: StartMode::Found,
+            learner: false,
             peers: BTreeMap::new(),
             listen: None,
             tls: None,
@@ -208,6 +214,11 @@ impl SystemConfig {
         matches!(self.store, Some(StoreSettings::Raft { .. }))
     }
 
+    /// Returns `true` if the node never bootstraps a cluster.
+    pub(super) fn joins(&self) -> bool {
+        self.start == StartMode::Join || (self.learner && self.is_replicated())
+    }
+
     /// Returns the first problem with the addresses or the data directory.
     fn machine_problem(&self) -> Option<(&'static str, String)> {
         let is_alone = self.peers.is_empty();
@@ -260,7 +271,7 @@ impl SystemConfig {
             return None;
         };
         let millis = election.as_millis();
-        let is_static = self.start == StartMode::Found && !self.peers.is_empty();
+        let is_static = !self.joins() && !self.peers.is_empty();
         let unknown = voters
             .iter()
             .find(|voter| is_static && !self.peers.contains_key(voter));
@@ -313,6 +324,21 @@ pub(super) fn merge_registry(earlier: RegistryConfig, later: RegistryConfig) -> 
         deadline_ms: select(earlier.deadline_ms, later.deadline_ms, &default.deadline_ms),
         monitor: select(earlier.monitor, later.monitor, &default.monitor),
     }
+}
+
+/// Deserializes an address, or a port that is written as a number.
+fn address_or_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected \"host:port\", or a port up to 65535")]
+    enum Address {
+        Text(String),
+        Port(u16),
+    }
+    let address = Option::deserialize(deserializer)?;
+    Ok(address.map(|address| match address {
+        Address::Text(text) => text,
+        Address::Port(port) => port.to_string(),
+    }))
 }
 
 /// Serializes node IDs as string keys, because some formats allow no other keys.
