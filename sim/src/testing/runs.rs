@@ -91,12 +91,13 @@ impl Runs {
             let failure = self.failure(planned, Some(seed), watchdog);
             return Ok(TestResult::Failed(describe(&failure)));
         }
-        for (name, counts) in self.tally.iter().flat_map(|tally| tally.totals()) {
-            if counts.ok == 0 && !self.policy.allows(&Site::named(name.clone())) {
-                summary.never_succeeded.push((name, counts.clone()));
-            }
-            summary.counts.add(counts);
+        if let Some(tally) = &self.tally {
+            summary.operations = tally.totals();
         }
+        let names = summary.operations.keys().cloned();
+        summary.may_fail = names
+            .filter(|name| self.policy.allows(&Site::named(name.clone())))
+            .collect();
         summary.never_held = reachability
             .iter()
             .flat_map(Reachability::never_held)

@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use serde::{Deserialize, Serialize};
 use steadfast::collections::{SortedMap, SortedSet};
 
-use super::clients::OperationCounts;
+use super::clients::{CountsByName, OperationCounts};
 use crate::isolation::{Separation, has_case_generator, is_echo};
 use crate::record::RunReport;
 
@@ -28,9 +28,9 @@ pub(super) struct Summary {
     pub(super) scheduled: SortedSet<String>,
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     is_whole_test: bool,
-    pub(super) counts: OperationCounts,
-    /// The operations that failed every time.
-    pub(super) never_succeeded: Vec<(String, OperationCounts)>,
+    pub(super) operations: CountsByName,
+    /// The operations whose errors the test allows.
+    pub(super) may_fail: Vec<String>,
     /// Warnings about kept failures that may no longer test their bugs.
     pub(super) warnings: Vec<String>,
     /// The reachability assertions that held in no run.
@@ -116,6 +116,14 @@ impl Summary {
         warnings
     }
 
+    fn total_counts(&self) -> OperationCounts {
+        let mut total = OperationCounts::default();
+        for counts in self.operations.values() {
+            total.add(counts.clone());
+        }
+        total
+    }
+
     /// Returns warnings about the clients' operations that never succeeded.
     fn operation_warnings(&self) -> Vec<String> {
         let name = &self.name;
@@ -123,17 +131,19 @@ impl Summary {
         if !self.is_whole_test {
             return warnings;
         }
-        if self.counts.invoked > 0 && self.counts.ok == 0 {
-            let error = self.counts.error.as_deref().unwrap_or("none");
+        let total = self.total_counts();
+        if total.invoked > 0 && total.ok == 0 {
+            let error = total.error.as_deref().unwrap_or("none");
             warnings.push(format!(
                 "{name} passed, but none of the {} operations of its clients ever succeeded; the \
                  last error: {error}",
-                self.counts.invoked
+                total.invoked
             ));
             return warnings;
         }
-        for (operation, counts) in &self.never_succeeded {
-            if counts.invoked >= INVOCATIONS_MIN {
+        for (operation, counts) in &self.operations {
+            let has_always_failed = counts.ok == 0 && counts.invoked >= INVOCATIONS_MIN;
+            if has_always_failed && !self.may_fail.contains(operation) {
                 warnings.push(format!(
                     "{name} passed, but all {} calls of its operation `{operation}` failed; the last \
                      error: {}",
@@ -189,8 +199,8 @@ impl fmt::Display for Summary {
                 f.write_str(")")?;
             }
         }
-        if self.counts.invoked > 0 {
-            let OperationCounts { invoked, ok, .. } = self.counts;
+        let OperationCounts { invoked, ok, .. } = self.total_counts();
+        if invoked > 0 {
             write!(f, ", {ok} of {invoked} client operations ok")?;
         }
         Ok(())

@@ -53,8 +53,6 @@ pub(super) async fn run<S: Send + Sync + 'static>(
             number: client + 1,
             connected: None,
             seen: BTreeMap::new(),
-            succeeded: 0,
-            last_error: None,
         };
         state.run()
     });
@@ -76,8 +74,6 @@ struct ClientState<S> {
     connected: Option<(NodeId, Option<Incarnation>, Arc<S>)>,
     /// The last value observed for each key.
     seen: BTreeMap<Label, Value>,
-    succeeded: u64,
-    last_error: Option<String>,
 }
 
 impl<S: Send + Sync + 'static> ClientState<S> {
@@ -97,30 +93,26 @@ impl<S: Send + Sync + 'static> ClientState<S> {
                 break;
             }
             let started_at = self.world.time();
-            let succeeded = self.succeeded;
-            self.invoke(operation).await;
-            let is_ok = self.succeeded > succeeded;
-            if !is_ok {
-                self.report_if_unexplained(operation, started_at);
+            let error = self.invoke(operation).await.err();
+            let is_starting = started_at < STARTUP && by_name.values().all(|counts| counts.ok == 0);
+            if let Some(error) = error.as_ref().filter(|_| !is_starting) {
+                self.report_if_unexplained(operation, started_at, error);
             }
             let name = parse_action(operation).0.to_owned();
             by_name.entry(name).or_default().add(OperationCounts {
                 invoked: 1,
-                ok: u64::from(is_ok),
-                error: if is_ok { None } else { self.last_error.clone() },
+                ok: u64::from(error.is_none()),
+                error,
             });
         }
         by_name
     }
 
-    /// Reports the last error, unless a fault or the start of the service can explain it.
-    fn report_if_unexplained(&self, operation: &Operation, started_at: Duration) {
+    /// Reports an error, unless a fault can explain it.
+    fn report_if_unexplained(&self, operation: &Operation, started_at: Duration, error: &str) {
         let shared = self.world.shared();
         let mut state = shared.lock();
-        let is_starting = self.succeeded == 0 && started_at < STARTUP;
-        if let Some(error) = &self.last_error
-            && !is_starting
-            && state.find(operation.node).is_some()
+        if state.find(operation.node).is_some()
             && !state.injector.explains_error(nanoseconds(started_at))
         {
             let site = Site::named(parse_action(operation).0.to_owned());
@@ -129,7 +121,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         }
     }
 
-    async fn invoke(&mut self, operation: &Operation) {
+    async fn invoke(&mut self, operation: &Operation) -> Result<(), String> {
         let driver = self.driver.clone();
         let (op, key) = parse_action(operation);
         let key = key.map(Label::from);
@@ -149,7 +141,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             .invoke(self.name.clone(), op, key.as_deref(), value.clone());
         let connection = match self.connection(operation.node).await {
             Ok(connection) => connection,
-            Err(error) => return self.failed(recorded, &error.to_string()),
+            Err(error) => return Err(failed(recorded, error.to_string())),
         };
         let limit = self.limit();
         let response = self
@@ -159,18 +151,16 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         match response {
             Some(Ok(response)) if self.is_connected(operation.node) => {
                 let response = number_of(&response).map_or(response, Value::Int);
-                self.succeeded += 1;
                 if let Some(seen) = inferred_value(&value, &response) {
                     self.seen.insert(object, seen);
                 }
                 recorded.ok(response);
+                Ok(())
             }
-            Some(Err(error)) if error.is::<NotDone>() => {
-                self.failed(recorded, &error.to_string());
-            }
-            Some(Err(error)) => self.unknown(recorded, &error.to_string()),
-            Some(Ok(_)) => self.unknown(recorded, &format!("{} has crashed", operation.node)),
-            None => self.unknown(recorded, &format!("no response within {limit:?}")),
+            Some(Err(error)) if error.is::<NotDone>() => Err(failed(recorded, error.to_string())),
+            Some(Err(error)) => Err(self.unknown(recorded, error.to_string())),
+            Some(Ok(_)) => Err(self.unknown(recorded, format!("{} has crashed", operation.node))),
+            None => Err(self.unknown(recorded, format!("no response within {limit:?}"))),
         }
     }
 
@@ -214,19 +204,21 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             .min(end.saturating_sub(self.world.time()))
     }
 
-    fn failed(&mut self, call: RecordedCall, error: &str) {
-        self.last_error = Some(error.to_owned());
-        call.failed_with(error);
-    }
-
-    fn unknown(&mut self, call: RecordedCall, error: &str) {
-        self.last_error = Some(error.to_owned());
-        call.unknown_with(error);
+    /// Records an indeterminate result, and returns its error.
+    fn unknown(&mut self, call: RecordedCall, error: String) -> String {
+        call.unknown_with(&error);
         let model = self.world.shared().lock().model;
         if !self.driver.reuses_connections && model >= SimulationModel::V2 {
             self.connected = None;
         }
+        error
     }
+}
+
+/// Records a definite failure, and returns its error.
+fn failed(call: RecordedCall, error: String) -> String {
+    call.failed_with(&error);
+    error
 }
 
 /// Splits an operation's action into its name and key.

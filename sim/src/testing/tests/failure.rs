@@ -208,11 +208,12 @@ fn test_without_effective_faults_or_successful_operations_warns() {
     };
     let mut summary = Summary::new("calm", Separation::Process);
     summary.add(&run(false));
-    summary.counts = OperationCounts {
+    let counts = |ok| OperationCounts {
         invoked: 5,
-        ok: 0,
+        ok,
         error: Some("no route".to_owned()),
     };
+    summary.operations.insert("read".to_owned(), counts(0));
     summary.never_held = vec!["a retry".to_owned(), "steadfast.case".to_owned()];
     let mut coverage_warnings = summary.coverage_warnings();
     assert_eq!(coverage_warnings.len(), 3);
@@ -231,7 +232,7 @@ fn test_without_effective_faults_or_successful_operations_warns() {
         "{coverage_warnings:?}"
     );
     summary.add(&run(true));
-    summary.counts.ok = 1;
+    summary.operations.insert("read".to_owned(), counts(1));
     assert_eq!(summary.coverage_warnings(), Vec::<String>::new());
     summary.scheduled.insert("disk_full".to_owned());
     assert!(summary.coverage_warnings()[0].contains("its scheduled disk_full had no effect"));
