@@ -6,16 +6,22 @@ use std::path::{Path, PathBuf};
 
 use steadfast_sim::shrink::test_source;
 use steadfast_sim::sweep::PlannedRun;
-use steadfast_sim::{Build, CapsuleWriteError};
+use steadfast_sim::{Build, CapsuleFolder, CapsuleWriteError};
 
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
-use crate::test_file::is_test_file;
+use crate::test_file::{is_test_file, stem};
 
 /// Returns the build identity of this executable.
 pub(crate) fn current_build() -> Result<Build, CommandError> {
     Build::current()
         .map_err(|error| CommandError::internal("cannot read the current executable", &error))
+}
+
+/// Opens the directory for capsules.
+pub(crate) fn open_folder(path: impl Into<PathBuf>) -> Result<CapsuleFolder, CommandError> {
+    let folder = CapsuleFolder::open(path).map_err(|error| capsule_error(&error))?;
+    Ok(folder.__with_stem(stem))
 }
 
 pub(crate) fn capsule_error(error: &CapsuleWriteError) -> CommandError {

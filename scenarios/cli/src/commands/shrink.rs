@@ -7,9 +7,9 @@ use clap::Args;
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run};
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare};
-use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
+use steadfast_sim::{Capsule, CapsuleOrigin, Outcome, Scenario};
 
-use crate::capsules::{capsule_error, current_build, write_test};
+use crate::capsules::{capsule_error, current_build, open_folder, write_test};
 use crate::catalogue::{Builtins, Catalogue};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
@@ -46,7 +46,7 @@ pub(super) fn shrink(
     // Accept capsules from any build: only a failure in this build matters.
     let target = Target::resolve(catalogue, &arguments.target, arguments.seed, true)?;
     let (scenario, source) = target.runnable(&arguments.target)?;
-    let folder = CapsuleFolder::open(&arguments.out).map_err(|error| capsule_error(&error))?;
+    let folder = open_folder(&arguments.out)?;
     let watchdog = arguments.watchdog.build().with_model(target.model());
     let failed = failed_run(scenario, source, watchdog)?;
     let outcome = &failed.run.report.outcome;

@@ -17,6 +17,7 @@ const CREATE_TRIES_MAX: usize = 10;
 pub struct CapsuleFolder {
     path: PathBuf,
     was_created: bool,
+    stem: fn(&str) -> &str,
 }
 
 impl CapsuleFolder {
@@ -37,7 +38,20 @@ impl CapsuleFolder {
         create_file(&probe)
             .and_then(|_| fs::remove_file(&probe))
             .map_err(failed)?;
-        Ok(Self { path, was_created })
+        Ok(Self {
+            path,
+            was_created,
+            stem: |scenario| scenario,
+        })
+    }
+
+    /// Sets the function that turns a scenario's name into the start of a file name. For
+    /// `steadfast-cli`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __with_stem(mut self, stem: fn(&str) -> &str) -> Self {
+        self.stem = stem;
+        self
     }
 
     /// Writes a capsule and returns its path. If an identical capsule exists, returns that
@@ -81,10 +95,7 @@ impl CapsuleFolder {
         end: &str,
     ) -> Result<PathBuf, CapsuleWriteError> {
         let text = capsule.to_text_with(origin);
-        // The scenario of a test file is named by its path.
-        let scenario = &*capsule.plan.scenario;
-        let file = scenario.rsplit('/').next().unwrap_or(scenario);
-        let name = file.strip_suffix(".toml").unwrap_or(file);
+        let name = (self.stem)(&capsule.plan.scenario);
         let stem = format!("{name}-{}{end}", capsule.plan.seed);
         let first = self.path.join(format!("{stem}.json"));
         for number in 1..=Capsule::SAME_NAME_MAX {

@@ -10,7 +10,7 @@ use steadfast_sim::{
 };
 
 use super::arguments::RunArguments;
-use crate::capsules::{capsule_error, current_build, write_test};
+use crate::capsules::{capsule_error, current_build, open_folder, write_test};
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
@@ -42,7 +42,7 @@ impl<'a> FailureHandler<'a> {
         arguments: &'a RunArguments,
         builtins: &'a Builtins,
     ) -> Result<Self, CommandError> {
-        let folder = CapsuleFolder::open(arguments.out()).map_err(|error| capsule_error(&error))?;
+        let folder = open_folder(arguments.out())?;
         Ok(Self {
             arguments,
             builtins,
