@@ -25,8 +25,8 @@ use crate::trace::annotation::ProgramEvent;
 pub use crate::isolation::replace_getaddrinfo;
 
 pub use super::phases::{
-    fail, has_effective_fault, heal_faults, host_outage, node, running_incarnation, sometimes,
-    start_faults, world,
+    disable_stop_timeout, fail, has_effective_fault, heal_faults, host_outage, node,
+    restarts_on_failure, running_incarnation, sometimes, start_faults, world,
 };
 pub use super::runtime::{asked_to_end, violate};
 pub use crate::isolation::{call_site, warn_once};

@@ -48,6 +48,21 @@ pub fn running_incarnation(runtime: &SimRuntime, node: NodeId) -> Option<u32> {
     (node.instance.is_some() && !node.program.is_stopping).then_some(node.incarnation)
 }
 
+/// Makes a stop wait for the node's program without a limit. The caller must enforce one.
+pub fn disable_stop_timeout(runtime: &SimRuntime) {
+    let mut state = runtime.0.shared.lock();
+    state.node_mut(runtime.0.node).program.has_own_stop_timeout = true;
+}
+
+/// Returns whether the test restarts the node's program after an error.
+#[must_use]
+pub fn restarts_on_failure(runtime: &SimRuntime) -> bool {
+    let state = runtime.0.shared.lock();
+    let service = state.node(runtime.0.node).program.service.as_ref();
+    let policy = service.and_then(|service| service.restart);
+    policy.is_some_and(|policy| !policy.is_default && policy.limit > 0)
+}
+
 /// Describes the first host that has exited with an error and has no restarts left.
 #[must_use]
 pub fn host_outage(runtime: &SimRuntime) -> Option<String> {

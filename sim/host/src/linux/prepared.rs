@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -55,6 +55,12 @@ pub(crate) fn prepared_directory(process: Process, output: &Path) -> Result<Path
     {
         return Ok(directory);
     }
+    let output_name = output.display();
+    // Ignore write errors: the note is optional.
+    drop(writeln!(
+        io::stderr(),
+        "note: running {name} to prepare {output_name}; the result is cached"
+    ));
     let unfinished = entry.join(format!("unfinished-{}", std::process::id()));
     let directory = create(process, output, &entry, &unfinished);
     drop(fs::remove_dir_all(&unfinished));

@@ -1,6 +1,6 @@
 //! Assertions in the JSON lines that the SDKs of Antithesis write.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The field that holds an assertion.
 pub(super) const FIELD: &str = "antithesis_assert";
@@ -38,6 +38,12 @@ impl<'a> Assertion<'a> {
             is_reached: must_hit.then_some(is_reached),
         })
     }
+}
+
+/// Returns whether an object without [`FIELD`] is evidently meant as an assertion.
+pub(super) fn is_misplaced(fields: &Map<String, Value>) -> bool {
+    const MARK: &str = "assert_type";
+    fields.contains_key(MARK) || fields.values().any(|value| value.get(MARK).is_some())
 }
 
 /// Describes the location and the details of an assertion.

@@ -10,8 +10,8 @@ use steadfast_sim::{Test, TestError};
 use super::history::{Judgement, Role};
 use super::output::{ASSERTIONS, HISTORY, Reader};
 use super::phases::{
-    ACKNOWLEDGED, CHECK, OBSERVED, OVERLAPPED, SCHEDULE, SETUP, Schedule, WRITTEN, run_host,
-    run_step,
+    ACKNOWLEDGED, CHECK, OBSERVED, OVERLAPPED, SCHEDULE, SETUP, Schedule, UNIQUE, WRITTEN,
+    run_host, run_step,
 };
 use super::readiness::{PROBE, Ready, Startup};
 use crate::{Process, platform};
@@ -27,6 +27,8 @@ const SDK_VARIABLES: [(&str, &str); 2] = [
     ("ANTITHESIS_OUTPUT_DIR", "/dev"),
     ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS),
 ];
+
+const SEE_ERRORS: &str = "see the clients' errors with `trace FILE.toml --seed N --domain run`";
 
 /// An error in the description of a [`Workload`]. No seed has run.
 #[derive(Debug, thiserror::Error)]
@@ -85,7 +87,7 @@ impl Host {
         self
     }
 
-    /// Makes the host ready once it has printed a line that contains `text`.
+    /// Makes the host ready once it has printed `text`.
     pub fn ready_on_log(mut self, text: impl Into<String>) -> Self {
         self.ready = Ready::Log(text.into());
         self
@@ -149,15 +151,25 @@ impl Default for Workload {
 
 impl Workload {
     /// The reachability assertions that must hold in some run for a history to mean anything, each with
-    /// the description of the opposite.
+    /// the description of the opposite, and a remedy.
     #[doc(hidden)]
-    pub const __REQUIRED: [(&str, &str); 3] = [
+    pub const __REQUIRED: [(&str, &str, &str); 4] = [
         (
             ACKNOWLEDGED,
             "no operation of a client succeeded in any run",
+            SEE_ERRORS,
         ),
-        (WRITTEN, "no write succeeded in any run"),
-        (OBSERVED, "no read succeeded in any run"),
+        (WRITTEN, "no write succeeded in any run", SEE_ERRORS),
+        (
+            OBSERVED,
+            "no read succeeded after a write in any run",
+            "read in a client or in `check`",
+        ),
+        (
+            UNIQUE,
+            "every run acknowledged a value twice, which would hide its loss",
+            "derive distinct values from `{number}`, and print one operation for all retries",
+        ),
     ];
 
     /// The reachability assertion that holds if faults affect the clients.
@@ -208,7 +220,7 @@ impl Workload {
     /// Checks the history that the programs print with [`FinalRead`]. The [check](Self::check)
     /// must print the final read.
     pub fn set_model(mut self) -> Self {
-        let add = |test: Test| test.checker(|| FinalRead::new(HISTORY));
+        let add = |test: Test| test.checker(|| FinalRead::new(HISTORY, CHECK));
         self.model = Some((Judgement::Set, Box::new(add)));
         self
     }
@@ -231,7 +243,7 @@ impl Workload {
     }
 
     /// Sets the simulated time that each other wait may take: for readiness, the setup, the end of
-    /// the clients, and the check. Defaults to 60 seconds.
+    /// the clients, the check, and the stop of a host. Defaults to 60 seconds.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -276,19 +288,24 @@ impl Workload {
             judgement: schedule.judgement,
             ready_text,
         };
+        let timeout = self.timeout;
         for host in self.hosts {
             let name = host.name;
             let (ready, text) = match host.ready {
                 Ready::Command(probe) => {
-                    let probe =
-                        complete(name, Arc::unwrap_or_clone(probe), reader(Role::Host, None))?;
+                    // A probe may be a client's script, whose events are not part of the history.
+                    let reader = Reader {
+                        judgement: None,
+                        ..reader(Role::Host, None)
+                    };
+                    let probe = complete(name, Arc::unwrap_or_clone(probe), reader)?;
                     (Ready::Command(probe), None)
                 }
                 Ready::Log(text) => (Ready::Log(text.clone()), Some(text)),
                 ready @ (Ready::Started | Ready::Port(_)) => (ready, None),
             };
             let process = complete(name, host.process, reader(Role::Host, text))?;
-            test = test.host(name, move || run_host(name, process.clone()));
+            test = test.host(name, move || run_host(name, process.clone(), timeout));
             let after = host.after;
             schedule.hosts.push(Startup { name, ready, after });
         }

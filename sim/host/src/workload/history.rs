@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+/// The number of characters of a program's output that a report quotes.
+pub(super) const QUOTED_MAX: usize = 200;
+
 /// The part that a program has in a workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
@@ -23,10 +26,9 @@ pub(super) enum Judgement {
 
 /// An operation without a completion.
 struct Pending {
-    is_read: bool,
-    /// Whether its result depends on the state, like that of a read.
-    is_conditional: bool,
+    operation: String,
     key: String,
+    argument: Value,
     invoked: Duration,
 }
 
@@ -39,12 +41,24 @@ pub(super) struct Tally {
     pub(super) unchecked_keys: BTreeSet<String>,
     /// The programs that have invoked an operation.
     pub(super) invokers: BTreeSet<&'static str>,
-    /// The roles with a successful read.
+    /// The roles with a successful read, or with a conditional write that was refused.
     pub(super) readers: BTreeSet<Role>,
     /// The roles with any other successful operation.
     pub(super) writers: BTreeSet<Role>,
-    /// Whether the result of a successful operation has revealed the state.
+    has_client_tried_to_write: bool,
+    /// Whether a result has revealed the state after a write and after the setup.
     pub(super) has_observed: bool,
+    /// The keys and values of a set's acknowledged additions.
+    added: BTreeSet<(String, String)>,
+    pub(super) has_repeated_value: bool,
+    /// For each key that the check has used: a success if it had one, or else its last error.
+    checked: BTreeMap<String, Result<(), String>>,
+}
+
+impl Pending {
+    fn is_read(&self) -> bool {
+        matches!(&*self.operation, "read" | "get")
+    }
 }
 
 /// Returns whether an object is evidently an event of a history.
@@ -74,10 +88,37 @@ pub(super) struct Event<'a> {
     pub(super) time: Duration,
 }
 
+impl Event<'_> {
+    fn value(&self) -> &Value {
+        self.fields.get("value").unwrap_or(&Value::Null)
+    }
+}
+
 impl Tally {
     /// Returns a process whose last operation has no completion.
     pub(super) fn first_pending(&self) -> Option<&String> {
         self.pending.keys().next()
+    }
+
+    /// Returns whether a write of the clients has succeeded, or of the setup if they only read.
+    pub(super) fn has_written(&self) -> bool {
+        self.writers.contains(&Role::Client)
+            || !self.has_client_tried_to_write && self.writers.contains(&Role::Setup)
+    }
+
+    /// Describes the first key on which every operation of the check has failed.
+    pub(super) fn describe_unavailability(&self) -> Option<String> {
+        let mut results = self.checked.iter();
+        let (key, error) = results.find_map(|(key, result)| Some((key, result.as_ref().err()?)))?;
+        let subject = if key.is_empty() {
+            "the system".to_owned()
+        } else {
+            format!("the key {key:?}")
+        };
+        Some(format!(
+            "{subject} is unavailable after the faults: no operation of check completed with `ok`\n\
+             the last result: {error}\nif recovery is only slow, retry in `check`"
+        ))
     }
 
     /// Counts an event. The checker of the model rejects those that are invalid in themselves.
@@ -94,13 +135,13 @@ impl Tally {
                 Some(Value::String(key)) => key.clone(),
                 Some(number) => number.to_string(),
             };
-            let operation = text("op").or(text("f"));
             let pending = Pending {
-                is_read: matches!(operation, Some("read" | "get")),
-                is_conditional: matches!(operation, Some("cas" | "acquire")),
+                operation: text("op").or(text("f")).unwrap_or_default().to_owned(),
                 key,
+                argument: event.value().clone(),
                 invoked: event.time,
             };
+            self.has_client_tried_to_write |= event.role == Role::Client && !pending.is_read();
             self.invokers.insert(event.program);
             if self.pending.insert(event.process, pending).is_some() {
                 return Err(
@@ -108,26 +149,52 @@ impl Tally {
                             timeout, and give each thread a `process` of its own",
                 );
             }
-        } else if let Some(pending) = self.pending.remove(&event.process)
-            && kind == "ok"
-        {
+        } else if let Some(pending) = self.pending.remove(&event.process) {
+            if event.role == Role::Check && self.checked.get(&pending.key) != Some(&Ok(())) {
+                let error = text("error").unwrap_or(&kind).chars().take(QUOTED_MAX);
+                let result = if kind == "ok" {
+                    Ok(())
+                } else {
+                    Err(error.collect())
+                };
+                self.checked.insert(pending.key.clone(), result);
+            }
+            if kind != "ok" {
+                return Ok(());
+            }
             if pending.invoked == event.time && judgement == Judgement::Linearizability {
                 return Err(
                     "it was written together with its invocation, so the order of events \
                             is lost: flush standard output after each line",
                 );
             }
-            self.has_observed |= pending.is_read || pending.is_conditional;
-            if pending.is_read {
-                self.readers.insert(event.role);
-                if event.role == Role::Check {
-                    self.unchecked_keys.remove(&pending.key);
-                }
-            } else {
-                self.writers.insert(event.role);
-                self.unchecked_keys.insert(pending.key);
-            }
+            self.add_success(pending, &event, judgement);
         }
         Ok(())
+    }
+
+    fn add_success(&mut self, pending: Pending, event: &Event<'_>, judgement: Judgement) {
+        let result = event.value();
+        let is_set = judgement == Judgement::Set;
+        let is_conditional = matches!(&*pending.operation, "cas" | "acquire");
+        let has_sum = !is_set
+            && pending.operation == "add"
+            && !result.is_null()
+            && *result != pending.argument;
+        let reveals_state = pending.is_read() || is_conditional || has_sum;
+        self.has_observed |= reveals_state && event.role != Role::Setup && !self.writers.is_empty();
+        if pending.is_read() || is_conditional && *result == false {
+            self.readers.insert(event.role);
+            if event.role == Role::Check {
+                self.unchecked_keys.remove(&pending.key);
+            }
+            return;
+        }
+        if is_set {
+            let addition = (pending.key.clone(), pending.argument.to_string());
+            self.has_repeated_value |= !self.added.insert(addition);
+        }
+        self.writers.insert(event.role);
+        self.unchecked_keys.insert(pending.key);
     }
 }

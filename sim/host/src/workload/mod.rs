@@ -18,3 +18,4 @@ mod readiness;
 
 pub use builder::{Host, Workload, WorkloadError};
 pub(crate) use output::{ASSERTIONS, JSON_LINE_MAX, Reader, Stream};
+pub(crate) use phases::report_abort;

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use steadfast_sim::{__host, SimRuntime};
 
 use super::assertion::{self, Assertion};
-use super::history::{Event, Judgement, Role, is_event, qualify_process};
+use super::history::{Event, Judgement, QUOTED_MAX, Role, is_event, qualify_process};
 use super::progress::{Progress, Violation, incarnation};
 
 /// The device that receives assertions. The fallback protocol of Antithesis prescribes its name.
@@ -21,9 +21,6 @@ const OUTPUT_MAX: usize = 64 << 20;
 
 /// The maximum number of distinct reachability assertions.
 const ASSERTIONS_MAX: usize = 1_000;
-
-/// The number of characters of an invalid line that a report quotes.
-const QUOTED_MAX: usize = 200;
 
 /// A destination of a program's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +40,36 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
+    /// Looks for the text that marks the host `name` as ready, in `bytes` and the `tail` of the
+    /// earlier output.
+    pub(crate) fn watch(
+        &self,
+        runtime: &SimRuntime,
+        name: &'static str,
+        tail: &mut Vec<u8>,
+        bytes: &[u8],
+    ) {
+        let Some(text) = &self.ready_text else {
+            return;
+        };
+        tail.extend(bytes);
+        if String::from_utf8_lossy(tail).contains(text)
+            && __host::is_alive(runtime)
+            && let Some(incarnation) = incarnation(runtime, name)
+        {
+            Progress::with(runtime, |progress| {
+                progress.announced.insert(name, incarnation)
+            });
+        }
+        tail.drain(..tail.len().saturating_sub(text.len()));
+    }
+
+    /// Returns whether the unfinished last line of a program is JSON that a signal has cut short.
+    pub(crate) fn is_truncated(&self, line: &[u8]) -> bool {
+        self.role == Role::Host
+            && serde_json::from_slice::<Value>(line).is_err_and(|error| error.is_eof())
+    }
+
     /// Processes a line of the program `name`. Returns `false` if it is ordinary output.
     pub(crate) fn consume(
         &self,
@@ -54,16 +81,6 @@ impl Reader {
         // A crash can leave half a line.
         if !__host::is_alive(runtime) {
             return false;
-        }
-        if self
-            .ready_text
-            .as_ref()
-            .is_some_and(|text| line.contains(text))
-            && let Some(incarnation) = incarnation(runtime, name)
-        {
-            Progress::with(runtime, |progress| {
-                progress.announced.insert(name, incarnation)
-            });
         }
         let result = self.interpret(runtime, name, stream, line);
         result.unwrap_or_else(|reason| {
@@ -114,12 +131,22 @@ impl Reader {
             return evaluate(runtime, name, assertion).map(|()| true);
         }
         if stream == Stream::Assertions || fields.keys().any(|key| key.starts_with("antithesis_")) {
+            if assertion::is_misplaced(&fields) {
+                return Err(format!(
+                    "an assertion must be the value of `{}`",
+                    assertion::FIELD
+                ));
+            }
             return Ok(true);
         }
         match judgement {
             Some(_) if fields.len() == 1 && fields.contains_key("history_version") => Ok(true),
             Some(judgement) => self.record(runtime, name, fields, judgement).map(|()| true),
-            None if self.role == Role::Host || !is_event(&fields) => Ok(false),
+            None if !is_event(&fields) => Ok(false),
+            None if self.role == Role::Host => match self.judgement {
+                Some(_) => Err("only `setup`, clients and `check` can print events".to_owned()),
+                None => Ok(false),
+            },
             None if may_be_event => Err("it is an event, but no `model` is set".to_owned()),
             None => Err("events belong on standard output".to_owned()),
         }

@@ -23,9 +23,12 @@ pub(super) const CHECK: &str = "check";
 
 /// The reachability assertions of every workload that they apply to.
 pub(super) const ACKNOWLEDGED: &str = "an operation of a client succeeds";
-pub(super) const OBSERVED: &str = "a read succeeds";
+pub(super) const OBSERVED: &str = "a read succeeds after a write";
 pub(super) const WRITTEN: &str = "a write succeeds";
+pub(super) const UNIQUE: &str = "every acknowledged value is unique";
 pub(super) const OVERLAPPED: &str = "a fault takes effect while a client is running";
+
+const GRACEFUL: &str = "every host stops gracefully";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -41,18 +44,61 @@ async fn until(runtime: &SimRuntime, condition: impl Fn(&mut Progress) -> bool) 
 }
 
 /// Runs one incarnation of a host.
-pub(super) async fn run_host(name: &'static str, process: Arc<Process>) -> Result<(), String> {
+pub(super) async fn run_host(
+    name: &'static str,
+    process: Arc<Process>,
+    timeout: Duration,
+) -> Result<(), String> {
     let runtime = current()?;
     let node = __host::node(&runtime);
     Progress::with(&runtime, |progress| progress.nodes.insert(name, node));
     until(&runtime, |progress| progress.released.contains(name)).await;
-    let result = platform::run(name, process).await;
-    // Any exit code is correct in a requested stop. That of a JVM is 143.
-    if incarnation(&runtime, name).is_none() {
-        return Ok(());
+    __host::disable_stop_timeout(&runtime);
+    let is_stopping = || incarnation(&runtime, name).is_none();
+    let mut program = pin!(platform::run(name, process));
+    let mut deadline = pin!(expire_stop(&runtime, name, timeout));
+    let result = poll_fn(|context| match program.as_mut().poll(context) {
+        Poll::Pending if is_stopping() => deadline.as_mut().poll(context).map(Ok),
+        polled => polled,
+    });
+    match (result.await, is_stopping()) {
+        (Ok(()), true) => Ok(()),
+        // Any exit code is correct in a requested stop. That of a JVM is 143.
+        (Err(error), true) => {
+            runtime.note(format!("{name} has stopped: {error}"));
+            Ok(())
+        }
+        (Ok(()), false) => {
+            Err("exit code 0, but a host must keep running in the foreground".to_owned())
+        }
+        (Err(error), false) => Err(error),
     }
-    result?;
-    Err("exit code 0, but a host must keep running in the foreground".to_owned())
+}
+
+/// Fails the run once a stop has lasted for `timeout` without faults, which could delay it.
+async fn expire_stop(runtime: &SimRuntime, name: &str, timeout: Duration) {
+    until(runtime, |progress| progress.have_faults_ended).await;
+    __host::world(runtime).sleep(timeout).await;
+    let violation = Violation {
+        invariant: GRACEFUL,
+        detail: format!(
+            "{name} had not exited {timeout:?} after the signal to stop\nif it is only slow, raise \
+             `timeout`"
+        ),
+    };
+    violation.report(runtime);
+}
+
+/// Fails the run for a host that has aborted in a stop, unless the test expects faults to end it.
+pub(crate) fn report_abort(runtime: &SimRuntime, name: &str, exit: &str) {
+    let have_faults_ended = Progress::with(runtime, |progress| progress.have_faults_ended);
+    if have_faults_ended || !__host::restarts_on_failure(runtime) {
+        let violation = Violation {
+            invariant: GRACEFUL,
+            detail: format!("{name} aborted after the signal to stop: {exit}"),
+        };
+        violation.report(runtime);
+    }
 }
 
 /// Runs the setup, a client or the check.
@@ -145,16 +191,23 @@ impl Schedule {
 
         runtime.note("all faults end");
         __host::heal_faults(runtime);
+        Progress::with(runtime, |progress| progress.have_faults_ended = true);
         world.sleep(POLL_INTERVAL).await;
         await_hosts(runtime, &self.hosts, self.timeout, "the faults ended").await?;
         self.await_steps(runtime, Role::Client, unused + self.timeout)
             .await?;
         self.release(runtime, Role::Check);
         self.await_steps(runtime, Role::Check, self.timeout).await?;
-        self.judge_history(runtime).map_err(|detail| Violation {
-            invariant: "the history can be judged",
-            detail,
-        })
+        let tally = Progress::with(runtime, |progress| std::mem::take(&mut progress.history));
+        if let Some(detail) = tally.describe_unavailability() {
+            let invariant = success_of(Role::Check);
+            return Err(Violation { invariant, detail });
+        }
+        self.judge_history(runtime, &tally)
+            .map_err(|detail| Violation {
+                invariant: "the history can be judged",
+                detail,
+            })
     }
 
     fn names(&self, role: Role) -> impl Iterator<Item = &'static str> {
@@ -198,12 +251,10 @@ impl Schedule {
     }
 
     /// Rejects a history that would pass without having tested anything.
-    fn judge_history(&self, runtime: &SimRuntime) -> Result<(), String> {
+    fn judge_history(&self, runtime: &SimRuntime, tally: &Tally) -> Result<(), String> {
         let Some(judgement) = self.judgement else {
             return Ok(());
         };
-        let tally: Tally =
-            Progress::with(runtime, |progress| std::mem::take(&mut progress.history));
         if let Some(name) = self
             .names(Role::Client)
             .find(|name| !tally.invokers.contains(name))
@@ -233,7 +284,10 @@ impl Schedule {
         let has_succeeded = has_read || tally.writers.contains(&role);
         __host::sometimes(runtime, ACKNOWLEDGED, has_succeeded);
         __host::sometimes(runtime, OBSERVED, tally.has_observed);
-        __host::sometimes(runtime, WRITTEN, !tally.writers.is_empty());
+        __host::sometimes(runtime, WRITTEN, tally.has_written());
+        if is_set && has_succeeded {
+            __host::sometimes(runtime, UNIQUE, !tally.has_repeated_value);
+        }
         if !has_succeeded && !__host::has_effective_fault(runtime) {
             let operation = if is_set { "`add`" } else { "operation" };
             return Err(format!(

@@ -17,6 +17,7 @@ pub(super) struct Progress {
     pub(super) nodes: BTreeMap<&'static str, NodeId>,
     /// The last incarnation in which each host has printed the text that marks it as ready.
     pub(super) announced: BTreeMap<&'static str, u32>,
+    pub(super) have_faults_ended: bool,
     pub(super) history: Tally,
     /// The messages of the reachability assertions.
     pub(super) assertions: BTreeSet<&'static str>,

@@ -30,7 +30,8 @@ impl<V: Vocabulary> Recorded<V> {
             && let Err(reason) = self.add_note(vocabulary, record, text)
         {
             self.is_unreadable = true;
-            findings.violated("readable", format!("{text}: {reason}"));
+            let event = text.strip_prefix("history ").unwrap_or(text);
+            findings.violated("readable", format!("{event}: {reason}"));
         }
     }
 

@@ -1,4 +1,4 @@
-//! A checker that compares the additions to a set with its final read.
+//! A checker that compares the additions to a set with its final reads.
 
 use std::fmt;
 
@@ -16,26 +16,35 @@ const OPERATIONS_MAX: usize = 3;
 
 /// Checks the history of a set, which a run [records](crate::history::HistoryRecorder) under one
 /// name. Its operations are `add` (value → null) and `read` (null → list), and each key is a set of
-/// its own. Only the last successful read of each set is checked:
+/// its own. The successful reads of one process, the *reader*, are final. Other reads may be stale.
 ///
-/// - It was invoked after the last acknowledged addition.
-/// - It contains every acknowledged value.
-/// - It contains no value more often than that value may have been added.
+/// - A final read of each set was invoked after its last acknowledged addition.
+/// - Every final read contains all values that were acknowledged before it, and no value more often
+///   than that value may have been added.
+/// - No other read contains a value that cannot have been added.
 ///
-/// Like [`Linearizable`](super::Linearizable), it rejects an invalid or empty history.
-pub struct FinalRead(Recorded<Set>);
+/// Values should be unique, because a second addition hides the loss of the first. Like
+/// [`Linearizable`](super::Linearizable), the checker rejects an invalid or empty history.
+pub struct FinalRead {
+    recorded: Recorded<Set>,
+    reader: &'static str,
+}
 
 impl FinalRead {
     /// Creates a checker for the history with the given name, which is also the checker's name.
+    /// The process `reader` can have threads, which are named `reader/THREAD`.
     #[must_use]
-    pub const fn new(name: &'static str) -> Self {
-        Self(Recorded::new(name))
+    pub const fn new(name: &'static str, reader: &'static str) -> Self {
+        Self {
+            recorded: Recorded::new(name),
+            reader,
+        }
     }
 }
 
 impl Checker for FinalRead {
     fn name(&self) -> &'static str {
-        self.0.name
+        self.recorded.name
     }
 
     fn reads_traffic(&self) -> bool {
@@ -43,18 +52,21 @@ impl Checker for FinalRead {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        self.0.observe(&Set, record, findings);
+        self.recorded.observe(&Set, record, findings);
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        let Some(history) = self.0.finish(findings) else {
+        let Some(history) = self.recorded.finish(findings) else {
             return;
         };
         let mut sets = SortedMap::<&Label, Vec<&SetOperation>>::new();
         for operation in history.operations() {
             sets.entry(&operation.key).or_default().push(operation);
         }
-        for violation in sets.values().filter_map(|set| judge(set).err()) {
+        for violation in sets
+            .values()
+            .filter_map(|set| judge(set, self.reader).err())
+        {
             findings.violated(violation.invariant, violation.detail);
         }
     }
@@ -114,78 +126,84 @@ struct Violation {
 }
 
 /// Checks the operations of one set, which are in the order of their invocations.
-fn judge(operations: &[&SetOperation]) -> Result<(), Violation> {
+fn judge(operations: &[&SetOperation], reader: &str) -> Result<(), Violation> {
+    let is_final = |read: &SetOperation| read.process.split('/').next() == Some(reader);
     let mut additions = Vec::new();
-    let mut last_read = None;
+    let mut reads = Vec::new();
+    // The number of additions of each value that may have taken effect.
+    let mut possible = SortedMap::<&Value, usize>::new();
     for operation in operations.iter().copied() {
         match (&operation.call, &operation.outcome) {
-            (Call::Add(value), _) => additions.push((value, operation)),
-            (Call::Read, Outcome::Ok(Value::List(values))) => last_read = Some((operation, values)),
+            (Call::Add(value), outcome) => {
+                additions.push((value, operation));
+                *possible.entry(value).or_default() += usize::from(*outcome != Outcome::Failed);
+            }
+            (Call::Read, Outcome::Ok(Value::List(values))) => reads.push((operation, values)),
             (Call::Read, _) => {}
         }
     }
     let mut acknowledged = additions.clone();
     acknowledged.retain(|(_, addition)| matches!(addition.outcome, Outcome::Ok(_)));
+    let last_read = reads.iter().rfind(|(read, _)| is_final(read));
     let unread = acknowledged.iter().find(|(_, addition)| {
         last_read.is_none_or(|(read, _)| addition.completed > Some(read.invoked))
     });
     if let Some((_, addition)) = unread {
-        let text = "no successful read starts after this addition, so its loss would go unnoticed";
+        let text = "no final read starts after this addition, so its loss would go unnoticed";
         return Err(Violation {
             invariant: "a read follows the last acknowledged addition",
             detail: describe(text, [*addition].into_iter(), None),
         });
     }
-    let Some((read, values)) = last_read else {
-        return Ok(());
-    };
-    let mut counts = SortedMap::<&Value, usize>::new();
-    for value in values {
-        *counts.entry(value).or_default() += 1;
-    }
-    let mut lost = acknowledged.clone();
-    lost.retain(|(value, _)| !counts.contains_key(value));
-    if !lost.is_empty() {
-        let text = format!(
-            "the final read lacks {} of {} acknowledged values: {}",
-            lost.len(),
-            acknowledged.len(),
-            list(lost.iter().map(|(value, _)| *value))
-        );
-        let first = lost.iter().map(|(_, addition)| *addition).take(1);
-        return Err(Violation {
-            invariant: "every acknowledged value is in the final read",
-            detail: describe(&text, first, Some(read)),
-        });
-    }
-    check_surplus(counts, &additions, read)
-}
-
-/// Checks that an addition accounts for each of the values that `read` has returned.
-fn check_surplus<'a>(
-    mut counts: SortedMap<&'a Value, usize>,
-    additions: &[(&'a Value, &SetOperation)],
-    read: &SetOperation,
-) -> Result<(), Violation> {
-    for (value, addition) in additions {
-        if let Some(count) = counts.get_mut(value)
-            && addition.outcome != Outcome::Failed
-        {
-            *count = count.saturating_sub(1);
+    for (read, values) in reads {
+        let mut counts = SortedMap::<&Value, usize>::new();
+        for value in values.iter() {
+            let count = counts.entry(value).or_default();
+            // A scan during additions may return a value twice.
+            *count = if is_final(read) { *count + 1 } else { 1 };
+        }
+        if is_final(read) {
+            check_losses(&counts, &acknowledged, read)?;
+        }
+        counts.retain(|value, count| *count > possible.get(value).copied().unwrap_or(0));
+        if let Some((first, _)) = counts.first_key_value() {
+            let text = format!(
+                "{} read has values that are repeated, failed or were never added: {}",
+                if is_final(read) { "the final" } else { "a" },
+                list(counts.keys().copied())
+            );
+            let of_first = additions.iter().filter(|(value, _)| value == first);
+            return Err(Violation {
+                invariant: "no value is read more often than it was added",
+                detail: describe(&text, of_first.map(|(_, addition)| *addition), Some(read)),
+            });
         }
     }
-    counts.retain(|_, count| *count > 0);
-    let Some((first, _)) = counts.first_key_value() else {
+    Ok(())
+}
+
+/// Checks that `read`, which has returned `counts`, contains the values acknowledged before it.
+fn check_losses(
+    counts: &SortedMap<&Value, usize>,
+    acknowledged: &[(&Value, &SetOperation)],
+    read: &SetOperation,
+) -> Result<(), Violation> {
+    let mut expected = acknowledged.to_vec();
+    expected.retain(|(_, addition)| addition.completed < Some(read.invoked));
+    let mut lost = expected.clone();
+    lost.retain(|(value, _)| !counts.contains_key(value));
+    let Some((_, first)) = lost.first() else {
         return Ok(());
     };
     let text = format!(
-        "the final read has values that are repeated, failed or were never added: {}",
-        list(counts.keys().copied())
+        "the final read lacks {} of {} acknowledged values: {}",
+        lost.len(),
+        expected.len(),
+        list(lost.iter().map(|(value, _)| *value))
     );
-    let of_first = additions.iter().filter(|(value, _)| value == first);
     Err(Violation {
-        invariant: "no value is read more often than it was added",
-        detail: describe(&text, of_first.map(|(_, addition)| *addition), Some(read)),
+        invariant: "every acknowledged value is in the final read",
+        detail: describe(&text, [*first].into_iter(), Some(read)),
     })
 }
 

@@ -16,6 +16,12 @@ const RECORDS_MAX: usize = 64;
 /// Maximum number of domains that the summary of omitted records lists.
 const DOMAINS_MAX: usize = 4;
 
+/// The start of an event that a program has printed, as the workloads of `steadfast-host` record it.
+const PRINTED_EVENT: &str = "history history ";
+
+/// Maximum number of characters of the error in such an event.
+const ERROR_MAX: usize = 100;
+
 /// The records that are relevant to a failure, and counts of all other records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
@@ -143,8 +149,14 @@ pub(crate) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
         }
         Kind::Ok if entry.value.is_null() => "receives: ok".to_owned(),
         Kind::Ok => format!("receives: {}", entry.value),
-        Kind::Fail => "receives: failure".to_owned(),
-        Kind::Info => "receives: no response".to_owned(),
+        Kind::Fail => format!(
+            "receives: failure{}",
+            printed_error(text).unwrap_or_default()
+        ),
+        Kind::Info => format!(
+            "receives: no response{}",
+            printed_error(text).unwrap_or_default()
+        ),
     };
     let plain = Record {
         event: TraceEvent::Run(RunEvent::Note {
@@ -153,6 +165,13 @@ pub(crate) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
         ..record.clone()
     };
     renderer.line(&plain)
+}
+
+/// Returns the error in an event that a program has printed, in parentheses.
+fn printed_error(note: &str) -> Option<String> {
+    let event: serde_json::Value = serde_json::from_str(note.strip_prefix(PRINTED_EVENT)?).ok()?;
+    let error: String = event["error"].as_str()?.chars().take(ERROR_MAX).collect();
+    Some(format!(" ({})", error.replace(char::is_control, " ")))
 }
 
 /// Summarizes the omitted records: their total and their most common domains.

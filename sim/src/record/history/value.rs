@@ -26,7 +26,7 @@ pub enum Value {
 impl Value {
     /// The supported types, for error messages.
     pub(super) const EXPECTED: &str =
-        "null, true, false, a 64-bit integer, a string or a list of these";
+        "null, true, false, a signed 64-bit integer, a string or a list of these";
 
     /// Converts an integer written with a decimal point, as spreadsheets do. Returns `None`
     /// for any other float.

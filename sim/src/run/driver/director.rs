@@ -325,8 +325,12 @@ impl<'a> Director<'a> {
             stopping += 1;
             self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));
         }
-        // The limit applies to each root process separately; a node usually has one.
-        let bound = self.after(limit.saturating_mul(2).saturating_add(BOOT_MAX));
+        let bound = self.after(if self.scenario.controls_faults() {
+            CONTROLLED_MAX
+        } else {
+            // The limit applies to each root process separately; a node usually has one.
+            limit.saturating_mul(2).saturating_add(BOOT_MAX)
+        });
         if self.wait(bound, |state| state.stopped == stopping).await? {
             return Ok(());
         }

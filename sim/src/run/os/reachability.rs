@@ -40,9 +40,14 @@ impl Reachability {
     /// Returns the sorted names of the assertions that were evaluated but never held.
     #[must_use]
     pub fn never_held(&self) -> Vec<String> {
-        let results = self.0.as_deref().map(read).unwrap_or_default();
-        let unmet = results.into_iter().filter(|(_, has_held)| !has_held);
+        let unmet = self.__results().filter(|(_, has_held)| !has_held);
         unmet.map(|(name, _)| name).collect()
+    }
+
+    /// Returns each assertion that was evaluated, and whether it has held. For `steadfast-cli`.
+    #[doc(hidden)]
+    pub fn __results(&self) -> impl Iterator<Item = (String, bool)> + use<> {
+        self.0.as_deref().map(read).unwrap_or_default().into_iter()
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use steadfast_sim::__host::record_output;
 
 use super::Kernel;
-use crate::workload::{ASSERTIONS, JSON_LINE_MAX, Stream};
+use crate::workload::{ASSERTIONS, JSON_LINE_MAX, Reader, Stream};
 
 /// The length at which a line of output is split, in bytes.
 const LINE_MAX: usize = 1_000;
@@ -76,6 +76,8 @@ impl Device {
 pub(super) struct Console {
     /// The unfinished line of each stream.
     lines: [RefCell<Vec<u8>>; 3],
+    /// The end of each stream, in which the text that marks a host as ready may have begun.
+    tails: [RefCell<Vec<u8>>; 3],
     last_errors: RefCell<VecDeque<String>>,
 }
 
@@ -90,7 +92,10 @@ impl Console {
     /// Records the unfinished lines.
     pub(super) fn flush(&self, kernel: &Kernel) {
         for stream in [Stream::Output, Stream::Errors, Stream::Assertions] {
-            self.write(kernel, stream, b"\n");
+            let line = self.lines[stream as usize].take();
+            let reader = kernel.program.process.reader.as_ref();
+            let reader = reader.filter(|reader| !reader.is_truncated(&line));
+            self.record(kernel, reader, stream, &line);
         }
     }
 
@@ -103,30 +108,40 @@ impl Console {
     }
 
     fn write(&self, kernel: &Kernel, stream: Stream, bytes: &[u8]) {
-        let name = kernel.program.name;
         let reader = kernel.program.process.reader.as_ref();
+        if let Some(reader) = reader {
+            let mut tail = self.tails[stream as usize].borrow_mut();
+            reader.watch(&kernel.runtime, kernel.program.name, &mut tail, bytes);
+        }
         let may_be_json = reader.is_some() && stream != Stream::Errors;
+        let is_json = |line: &[u8]| may_be_json && line.trim_ascii_start().starts_with(b"{");
         let mut line = self.lines[stream as usize].borrow_mut();
         for byte in bytes {
             line.extend((*byte != b'\n').then_some(byte));
-            let is_json = may_be_json && line.starts_with(b"{");
-            let len_max = if is_json { JSON_LINE_MAX } else { LINE_MAX };
-            if (*byte != b'\n' && line.len() < len_max) || line.is_empty() {
-                continue;
+            let is_full =
+                line.len() >= LINE_MAX && (line.len() >= JSON_LINE_MAX || !is_json(&line));
+            if *byte == b'\n' || is_full {
+                self.record(kernel, reader, stream, &line);
+                line.clear();
             }
-            let raw = String::from_utf8_lossy(&line).into_owned();
-            line.clear();
-            if reader.is_some_and(|reader| reader.consume(&kernel.runtime, name, stream, &raw)) {
-                continue;
-            }
-            let text = printable(&raw);
-            record_output(&kernel.runtime, name, &text);
-            if stream == Stream::Errors {
-                let mut lines = self.last_errors.borrow_mut();
-                lines.push_back(text);
-                if lines.len() > ERROR_LINES {
-                    lines.pop_front();
-                }
+        }
+    }
+
+    /// Passes a line to `reader`, and records it if it is ordinary output.
+    fn record(&self, kernel: &Kernel, reader: Option<&Reader>, stream: Stream, line: &[u8]) {
+        let name = kernel.program.name;
+        let raw = String::from_utf8_lossy(line);
+        let consumes = |reader: &Reader| reader.consume(&kernel.runtime, name, stream, &raw);
+        if line.is_empty() || reader.is_some_and(consumes) {
+            return;
+        }
+        let text = printable(&raw);
+        record_output(&kernel.runtime, name, &text);
+        if stream == Stream::Errors {
+            let mut lines = self.last_errors.borrow_mut();
+            lines.push_back(text);
+            if lines.len() > ERROR_LINES {
+                lines.pop_front();
             }
         }
     }

@@ -81,6 +81,15 @@ enum Exit {
 
 impl Exit {
     const KILLED: Self = Self::Signal(libc::SIGKILL);
+
+    /// Returns whether a signal that does not request an exit has ended the process. A shell reports
+    /// the abort of its command as an exit code.
+    fn is_abort(self) -> bool {
+        match self {
+            Self::Code(code) => i32::from(code) == 128 + libc::SIGABRT,
+            Self::Signal(signal) => ![libc::SIGINT, libc::SIGKILL, libc::SIGTERM].contains(&signal),
+        }
+    }
 }
 
 impl fmt::Display for Exit {

@@ -31,6 +31,7 @@ use crate::Process;
 use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
 use crate::platform::tracer::{self, Pages, Registers, Startup, Tracee, mappings};
 use crate::process::Source;
+use crate::workload::report_abort;
 
 /// Hides `rdrand` and `rdseed` from OpenSSL, BoringSSL and aws-lc. A process cannot trap them.
 const NO_HARDWARE_RANDOMNESS: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
@@ -314,7 +315,11 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
     // Go programs raise the signal again after their shutdown.
     match kernel.exit.get() {
         Some(exit) if exit != Exit::Code(0) && Some(exit) != sent => {
-            Err(console.with_last_errors(exit.to_string()))
+            let error = console.with_last_errors(exit.to_string());
+            if sent.is_some() && exit.is_abort() && kernel.program.process.reader.is_some() {
+                report_abort(&runtime, name, &error);
+            }
+            Err(error)
         }
         Some(_) | None => Ok(()),
     }

@@ -29,6 +29,8 @@ pub(crate) struct Program {
     is_signalled: bool,
     /// Whether the trace shows that it is being stopped.
     pub(crate) is_stopping: bool,
+    /// Whether it fails the run by itself if its stop takes too long.
+    pub(crate) has_own_stop_timeout: bool,
     /// The tasks waiting for the termination signal.
     signal_waiters: Vec<Waker>,
     /// Whether it was paused, stopped by a fault, or blocked on a stalled disk.
@@ -160,11 +162,12 @@ pub(crate) fn begin_stop(state: &mut State, now: u64, node: NodeId) -> bool {
 /// Returns `true` if it exited or was not listening for the signal.
 pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) -> bool {
     let shared = &instance.shared;
-    let signal_waiters = {
+    let (signal_waiters, has_own_timeout) = {
         let mut state = shared.lock();
         let program = &mut state.node_mut(instance.node).program;
         program.is_signalled = true;
-        std::mem::take(&mut program.signal_waiters)
+        let waiters = std::mem::take(&mut program.signal_waiters);
+        (waiters, program.has_own_stop_timeout)
     };
     if signal_waiters.is_empty() {
         return true;
@@ -172,7 +175,7 @@ pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) 
     signal_waiters.into_iter().for_each(Waker::wake);
     let limit = nanoseconds(limit);
     let deadline = shared.now().saturating_add(limit);
-    while instance.is_alive() && shared.now() < deadline {
+    while instance.is_alive() && (has_own_timeout || shared.now() < deadline) {
         WorldSleep::new(shared.clone(), shared.now() + POLL_INTERVAL).await;
     }
     !instance.is_alive()
