@@ -3,6 +3,9 @@
 use std::process;
 
 use steadfast_sim::Outcome;
+use steadfast_sim::sweep::PlannedRun;
+
+use crate::test_file::is_undecided;
 
 /// The exit status of a command, ordered from least to most severe. If several apply, the
 /// most severe one is used. Divergence outranks all other run outcomes, because no verdict
@@ -54,6 +57,15 @@ Exit codes, from least to most severe (the most severe one applies):
             Outcome::Diverged { .. } => Self::Diverged,
             Outcome::Panicked { .. } => Self::Panicked,
         }
+    }
+
+    /// Returns the exit code for a run of any scenario or test file.
+    pub(crate) fn of_run(planned: &PlannedRun) -> Self {
+        let outcome = &planned.run.report.outcome;
+        if is_undecided(&planned.plan.scenario, &outcome.key()) {
+            return Self::Unknown;
+        }
+        Self::of(outcome)
     }
 
     /// Returns the numeric exit code.

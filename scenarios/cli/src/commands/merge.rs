@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::run::test::inconclusive;
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
@@ -15,6 +16,7 @@ use crate::sweep::results::Totals;
 use crate::sweep::runs::RunSet;
 use crate::sweep::summary::{Summary, SummaryOptions};
 use crate::sweep::write_summary;
+use crate::test_file::is_test_file;
 
 #[derive(Debug, Args)]
 pub(crate) struct MergeArguments {
@@ -69,11 +71,19 @@ pub(super) fn merge(
     let mut junit = junit.transpose()?;
     junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
     let results = parts.into_iter().map(|(_, part)| part.results);
+    let totals = Totals::of(results.collect());
+    let has_test_file = totals
+        .scenarios
+        .iter()
+        .any(|scenario| is_test_file(&scenario.name));
+    let error = has_test_file.then(|| inconclusive(&totals)).flatten();
     let options = SummaryOptions {
+        error: error.inspect(CommandError::print).map(|error| error.code),
+        never_held: totals.never_held(),
         verbose: arguments.verbose,
         ..SummaryOptions::default()
     };
-    let summary = Summary::new(Totals::of(results.collect()), options);
+    let summary = Summary::new(totals, options);
     write_summary(&summary, arguments.format, junit, builtins, output)?;
     Ok(summary.worst())
 }

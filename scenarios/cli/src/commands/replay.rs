@@ -224,7 +224,7 @@ fn write_result(
         }
         output.line(Replay::report(annotated, report, &more));
     }
-    ExitCode::of(&report.outcome)
+    ExitCode::of_run(first)
 }
 
 /// Maximum number of events shown from the interval in which the failure became likely.

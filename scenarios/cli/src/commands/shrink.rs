@@ -87,7 +87,7 @@ pub(super) fn shrink(
         &catalogue.builtins,
         output,
     );
-    Ok(ExitCode::of(outcome))
+    Ok(ExitCode::of_run(&failed))
 }
 
 /// Executes the run to be shrunk. A failing run is repeated to check that it is

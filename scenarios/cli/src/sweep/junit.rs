@@ -75,7 +75,7 @@ fn unwritable(path: &Path, error: &io::Error) -> CommandError {
 fn document(summary: &Summary) -> String {
     let inconclusive = summary
         .inconclusive
-        .then(|| "INCONCLUSIVE: the runs exercised nothing".to_owned());
+        .then(|| "INCONCLUSIVE: the runs do not support a verdict".to_owned());
     let shortfall = inconclusive.or(summary.shortfall());
     let mut suites = String::new();
     let mut count = Count::default();

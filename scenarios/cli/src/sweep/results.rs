@@ -19,6 +19,9 @@ use super::failure_groups::{FailedRun, FailureGroups};
 use super::runs::{RunId, RunSet};
 use super::shard::Shard;
 
+/// Reachability assertions, and whether each has held in some run.
+pub(crate) type Assertions = BTreeMap<String, bool>;
+
 /// A batch of consecutive runs, stored as one line of a journal.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Batch {
@@ -29,6 +32,9 @@ pub(crate) struct Batch {
     /// Statistics of the scenarios that were run.
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
+    /// The results of a test file's reachability assertions that earlier batches lack.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) assertions: Assertions,
     /// Wall-clock time of the batch.
     wall: Duration,
 }
@@ -56,6 +62,7 @@ pub(crate) struct Results {
     ended_before: Option<u64>,
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
+    pub(crate) assertions: Assertions,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     /// The digests of each scenario, in ascending order of seed.
@@ -70,6 +77,7 @@ pub(crate) struct Totals {
     pub(crate) shard: Shard,
     pub(crate) scenarios: Vec<ScenarioFigures>,
     pub(crate) faults: BTreeMap<String, FaultFigures>,
+    pub(crate) assertions: Assertions,
     pub(crate) groups: FailureGroups,
     pub(crate) wall: Duration,
     pub(crate) digest: Digest,
@@ -107,6 +115,7 @@ impl BatchBuilder {
                 .filter(|scenario| scenario.runs > 0)
                 .collect(),
             faults: figures.faults,
+            assertions: Assertions::new(),
             wall,
         }
     }
@@ -124,6 +133,7 @@ impl Results {
             digests: vec![Vec::new(); figures.scenarios.len()],
             scenarios: figures.scenarios,
             faults: figures.faults,
+            assertions: Assertions::new(),
             groups: FailureGroups::default(),
             wall: Duration::ZERO,
             outcomes: BTreeMap::new(),
@@ -190,6 +200,7 @@ impl Results {
         }
         accumulate(&mut self.scenarios, &batch.scenarios);
         accumulate_faults(&mut self.faults, &batch.faults);
+        accumulate_assertions(&mut self.assertions, batch.assertions);
         Ok(())
     }
 }
@@ -213,6 +224,7 @@ impl Totals {
             shard,
             scenarios: first.scenarios,
             faults: first.faults,
+            assertions: first.assertions,
             groups: first.groups,
             wall: first.wall,
             digest,
@@ -223,10 +235,17 @@ impl Totals {
         for part in parts {
             accumulate(&mut total.scenarios, &part.scenarios);
             accumulate_faults(&mut total.faults, &part.faults);
+            accumulate_assertions(&mut total.assertions, part.assertions);
             total.groups.merge(part.groups, &names);
             total.wall += part.wall;
         }
         total
+    }
+
+    /// Returns the reachability assertions of a test file that held in no run.
+    pub(crate) fn never_held(&self) -> Vec<String> {
+        let unmet = self.assertions.iter().filter(|(_, has_held)| !**has_held);
+        unmet.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns the totals over all scenarios.
@@ -253,6 +272,12 @@ fn accumulate_faults(
 ) {
     for (fault, figures) in figures {
         sums.entry(fault.clone()).or_default().absorb(figures);
+    }
+}
+
+fn accumulate_assertions(sums: &mut Assertions, assertions: Assertions) {
+    for (name, has_held) in assertions {
+        *sums.entry(name).or_default() |= has_held;
     }
 }
 

@@ -19,6 +19,7 @@ use crate::output::rows::Rows;
 use crate::output::table::{Table, abbreviate, pluralize, with_separators};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 use crate::target::Replay;
+use crate::test_file::is_undecided;
 
 /// Maximum number of distinct failures that are shrunk and reported in full.
 pub(crate) const REPORTS_MAX: usize = 8;
@@ -65,7 +66,7 @@ pub(crate) struct Summary {
     explored: Option<BTreeMap<String, Explored>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     assertions_never_held: Vec<String>,
-    /// Whether the runs passed without exercising anything.
+    /// Whether no run failed, but the runs do not support a verdict.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) inconclusive: bool,
     #[serde(skip)]
@@ -197,13 +198,22 @@ impl Summary {
         }
     }
 
+    /// Returns the number of runs whose history was too hard to check.
+    fn undecided(&self) -> u64 {
+        let failures = self.failures.iter();
+        let undecided =
+            failures.filter(|failure| is_undecided(&failure.scenario, &failure.outcome));
+        undecided.map(|failure| failure.count).sum()
+    }
+
     /// Returns the most severe exit code.
     pub(crate) fn worst(&self) -> ExitCode {
         let total = &self.total;
         let codes = [
             (total.stalled, ExitCode::Stalled),
             (total.panicked, ExitCode::Panicked),
-            (total.violated, ExitCode::Violated),
+            (self.undecided(), ExitCode::Unknown),
+            (total.violated - self.undecided(), ExitCode::Violated),
             (total.diverged, ExitCode::Diverged),
             (
                 u64::from(self.options.was_interrupted),
@@ -270,7 +280,7 @@ impl Summary {
         if let Some(shortfall) = self.shortfall() {
             output.line(shortfall);
         }
-        let failed = self.total.runs - self.total.passed;
+        let failed = self.total.runs - self.total.passed - self.undecided();
         let (style, verdict) = match failed {
             0 if self.worst() <= ExitCode::Interrupted => (GREEN, "passed".to_owned()),
             0 if self.worst() == ExitCode::Unknown => (RED, "INCONCLUSIVE".to_owned()),

@@ -29,6 +29,10 @@ pub(super) enum Syntax {
 
 /// Splits a command as a shell would, unless it needs more of a shell than quotes.
 pub(super) fn split(command: &str) -> Syntax {
+    let is_blank = |line: &str| line.is_empty() || line.starts_with('#');
+    if command.lines().map(str::trim).all(is_blank) {
+        return Syntax::Words(Vec::new());
+    }
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut quote = None;
@@ -64,7 +68,13 @@ pub(super) fn split(command: &str) -> Syntax {
     }
 }
 
-/// Returns the process of a command. `is_provided` tells whether `files` creates a path.
+/// Returns whether a script calls `wait` without arguments, which succeeds even if a process fails.
+pub(super) fn has_bare_wait(command: &str) -> bool {
+    let mut statements = command.split([';', '&', '|', '(', ')', '\n']);
+    split(command) == Syntax::Shell && statements.any(|statement| statement.trim() == "wait")
+}
+
+/// Returns the process of a command. `is_provided` returns whether `files` creates a path.
 pub(super) fn process(
     command: &Text,
     directory: &Path,

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use steadfast_sim::fault::{
-    Delay, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Swarm, Target,
+    Delay, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target,
 };
-use steadfast_sim::{Key, NodeId, Test};
+use steadfast_sim::{Key, NodeId, Plan, Test};
 
 use super::format::{FaultsTable, TestFile, Text};
 use super::names::Names;
@@ -13,14 +13,22 @@ use super::source::Mistake;
 
 const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Crash, FaultKind::Pause, FaultKind::Cut];
 
-/// The average number of random faults per second, and the bounds of that number for a run.
+/// The average number of random faults per second, and the bounds of that number for a period.
 const RATE: f64 = 0.6;
 const INTENSITY_MIN: f64 = 3.0;
-const INTENSITY_MAX: f64 = 30.0;
+const INTENSITY_MAX: f64 = 6.0;
+
+/// A long run is divided into periods, whose faults are drawn separately. Many faults that are long
+/// in relation to their interval would merge into one outage.
+const PERIOD_MIN: Duration = Duration::from_secs(10);
+const PERIODS_MAX: u32 = 10;
+
+/// The share of runs that have one period in any case, for faults that outlast long timeouts.
+const UNDIVIDED: f64 = 0.2;
 
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
-/// The share of crashes that are extended to all hosts. Replication hides the others.
+/// The share of crashes that are extended to all targets. Replication hides the others.
 const POWER_FAILURES: f64 = 0.2;
 
 const SCHEDULED_MAX: usize = 64;
@@ -80,6 +88,15 @@ fn kind(name: &Text) -> Result<(Random, Fault), Mistake> {
         .ok_or_else(unknown)
 }
 
+/// Returns the kind that a file uses for a fault, given its name in a report.
+pub(crate) fn kind_of(fault: &str) -> &str {
+    match fault {
+        "cut" => "partition",
+        _ if fault.starts_with("delay_") => "delay",
+        _ => fault,
+    }
+}
+
 /// Adds the faults of a file to its test.
 pub(super) fn add(mut test: Test, file: &TestFile, names: &Names<'_>) -> Result<Test, Mistake> {
     let table = &file.faults;
@@ -107,14 +124,13 @@ pub(super) fn add(mut test: Test, file: &TestFile, names: &Names<'_>) -> Result<
     if table.restart_on_failure > 0 {
         test = test.restart_on_failure(table.restart_on_failure.into(), RESTART_DELAY);
     }
-    let targets = targets(table, names)?;
-    let swarm = swarm(table, duration)?.nodes(targets.clone());
+    let random = RandomFaults {
+        kinds: random_kinds(table)?,
+        targets: targets(table, names)?,
+        duration,
+    };
     if !names.hosts().is_empty() {
-        test = test.plan(move |plan| {
-            let episodes = swarm.draw(plan.seed, &plan.topology);
-            plan.episodes
-                .extend(retarget(episodes, &targets, plan.seed));
-        });
+        test = test.plan(move |plan| random.add_to(plan));
     } else if let Some(kind) = table.kinds.iter().flatten().next() {
         let message = "faults affect only hosts, and the file has none";
         return Err(Mistake::at(kind, message, "add a [hosts.NAME] table"));
@@ -122,7 +138,7 @@ pub(super) fn add(mut test: Test, file: &TestFile, names: &Names<'_>) -> Result<
     Ok(test)
 }
 
-/// Returns the nodes of `hosts`, or none if it is not set.
+/// Returns the nodes of `hosts`, or none if every host is a target.
 fn targets(table: &FaultsTable, names: &Names<'_>) -> Result<Vec<NodeId>, Mistake> {
     let Some(hosts) = &table.hosts else {
         return Ok(Vec::new());
@@ -138,47 +154,156 @@ fn targets(table: &FaultsTable, names: &Names<'_>) -> Result<Vec<NodeId>, Mistak
             "for no faults, set `kinds = []`",
         ));
     }
+    if names.hosts().iter().all(|host| chosen.contains(&host.name)) {
+        return Ok(Vec::new());
+    }
     let nodes = (1..).map(NodeId).zip(names.hosts());
     let nodes = nodes.filter(|(_, host)| chosen.contains(&host.name));
     Ok(nodes.map(|(node, _)| node).collect())
 }
 
-fn swarm(table: &FaultsTable, duration: Duration) -> Result<Swarm, Mistake> {
-    let mut basic = Vec::new();
-    let mut extended = Vec::new();
+fn random_kinds(table: &FaultsTable) -> Result<Vec<Random>, Mistake> {
     if table.kinds.is_none() && (table.schedule.is_empty() || table.hosts.is_some()) {
-        basic.extend(DEFAULT_KINDS);
+        return Ok(DEFAULT_KINDS.map(Random::Basic).into());
     }
-    for name in table.kinds.iter().flatten() {
-        match kind(name)? {
-            (Random::Basic(kind), _) => basic.push(kind),
-            (Random::Extended(kind), _) => extended.push(kind),
-        }
-    }
-    let intensity = (RATE * duration.as_secs_f64()).clamp(INTENSITY_MIN, INTENSITY_MAX);
-    let per_kind = intensity / (basic.len() + extended.len()).max(1) as f64;
-    let latest = duration.mul_f64(0.8);
-    Ok(Swarm::of(&basic)
-        .intensity(per_kind * basic.len() as f64)
-        .extended(per_kind * extended.len() as f64, &extended)
-        .between(Duration::ZERO, latest)
-        .lengths(duration / 100, latest)
-        .calm(0.0))
+    let names = table.kinds.iter().flatten();
+    names.map(|name| Ok(kind(name)?.0)).collect()
 }
 
-/// Adjusts the targets of random faults. `targets` is empty if every host is one.
-fn retarget(mut episodes: Vec<Episode>, targets: &[NodeId], seed: u64) -> Vec<Episode> {
-    // A swarm of few kinds often repeats an episode exactly.
-    episodes.dedup();
-    for (index, episode) in (0..).zip(&mut episodes) {
-        let key = Key::new(seed, "retarget").with(index);
-        if targets.is_empty() {
-            if episode.fault == CRASH && key.chance(POWER_FAILURES) {
-                episode.target = Target::All;
+/// The generator of a file's random faults.
+struct RandomFaults {
+    kinds: Vec<Random>,
+    /// Empty if every host is a target.
+    targets: Vec<NodeId>,
+    duration: Duration,
+}
+
+impl RandomFaults {
+    fn add_to(&self, plan: &mut Plan) {
+        let key = Key::new(plan.seed, "periods");
+        let periods = if key.chance(UNDIVIDED) {
+            1
+        } else {
+            (self.duration.div_duration_f64(PERIOD_MIN) as u32).clamp(1, PERIODS_MAX)
+        };
+        let period = self.duration / periods;
+        let swarm = self.swarm(period);
+        for index in 0..periods {
+            let seed = match index {
+                0 => plan.seed,
+                _ => key.with(index.into()).bits(),
+            };
+            for mut episode in self.retarget(swarm.draw(seed, &plan.topology), seed) {
+                if let Start::At(start) = &mut episode.start {
+                    *start += period * index;
+                }
+                plan.episodes.push(episode);
             }
-        } else if episode.target == Target::All {
-            episode.target = Target::Node(targets[key.below(targets.len() as u64) as usize]);
         }
     }
-    episodes
+
+    fn swarm(&self, period: Duration) -> Swarm {
+        let mut basic = Vec::new();
+        let mut extended = Vec::new();
+        for kind in &self.kinds {
+            match *kind {
+                Random::Basic(kind) => basic.push(kind),
+                Random::Extended(kind) => extended.push(kind),
+            }
+        }
+        let intensity = (RATE * period.as_secs_f64()).clamp(INTENSITY_MIN, INTENSITY_MAX);
+        let per_kind = intensity / self.kinds.len().max(1) as f64;
+        let latest = period.mul_f64(0.8);
+        Swarm::of(&basic)
+            .nodes(self.targets.iter().copied())
+            .intensity(per_kind * basic.len() as f64)
+            .extended(per_kind * extended.len() as f64, &extended)
+            .between(Duration::ZERO, latest)
+            .lengths(period / 100, latest)
+            .calm(0.0)
+    }
+
+    /// Extends some crashes to all targets, and keeps the faults away from other hosts.
+    fn retarget(&self, mut episodes: Vec<Episode>, seed: u64) -> Vec<Episode> {
+        // A swarm of few kinds often repeats an episode exactly.
+        episodes.dedup();
+        let mut retargeted = Vec::new();
+        for (index, episode) in (0..).zip(episodes) {
+            let key = Key::new(seed, "retarget").with(index);
+            let is_power_failure = episode.fault == CRASH && key.chance(POWER_FAILURES);
+            let targets = match (&self.targets[..], is_power_failure) {
+                ([], true) => vec![Target::All],
+                (nodes, true) => nodes.iter().copied().map(Target::Node).collect(),
+                (nodes @ [_, ..], false) if episode.target == Target::All => {
+                    vec![Target::Node(nodes[key.below(nodes.len() as u64) as usize])]
+                }
+                (_, false) => vec![episode.target.clone()],
+            };
+            retargeted.extend(targets.into_iter().map(|target| Episode {
+                target,
+                ..episode.clone()
+            }));
+        }
+        retargeted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the random crashes of three hosts, for each of 100 seeds.
+    fn crashes(seconds: u64, targets: &[NodeId]) -> Vec<Vec<Episode>> {
+        let random = RandomFaults {
+            kinds: vec![Random::Basic(FaultKind::Crash)],
+            targets: targets.to_vec(),
+            duration: Duration::from_secs(seconds),
+        };
+        let draw = |seed| {
+            let mut plan = Plan::new("t.toml", seed, 3);
+            random.add_to(&mut plan);
+            plan.episodes
+        };
+        (0..100).map(draw).collect()
+    }
+
+    #[test]
+    fn longer_run_has_more_crashes_and_similar_uptime() {
+        for (seconds, restarts_min) in [(10, 200), (60, 1_000), (600, 1_500), (3_600, 1_500)] {
+            let mut uptime = 0;
+            let mut restarts = 0;
+            for episodes in crashes(seconds, &[NodeId(1)]) {
+                let is_up = |step: u32| {
+                    let time = Duration::from_secs(seconds) * step / 1_000;
+                    !episodes.iter().any(|episode| match episode.start {
+                        Start::At(at) => (at..at + episode.duration.unwrap()).contains(&time),
+                        Start::On { .. } => false,
+                    })
+                };
+                let samples = Vec::from_iter((0..1_000).map(is_up));
+                uptime += samples.iter().filter(|is_up| **is_up).count();
+                restarts += samples
+                    .windows(2)
+                    .filter(|pair| pair[0] && !pair[1])
+                    .count();
+            }
+            assert!(uptime > 45_000, "{seconds} s: {uptime} of 100,000");
+            assert!(restarts > restarts_min, "{seconds} s: {restarts}");
+        }
+    }
+
+    #[test]
+    fn power_failure_affects_exactly_the_chosen_hosts() {
+        let chosen = [NodeId(1), NodeId(3)];
+        let episodes = crashes(10, &chosen).concat();
+        let targets = chosen.map(Target::Node);
+        assert!(
+            episodes
+                .iter()
+                .all(|episode| targets.contains(&episode.target))
+        );
+        let is_joint =
+            |pair: &&[Episode]| pair[0].start == pair[1].start && pair[0].target != pair[1].target;
+        assert!(episodes.windows(2).filter(is_joint).count() > 50);
+    }
 }

@@ -19,6 +19,7 @@ use steadfast_sim::Scenario;
 use steadfast_sim::check::linearizability::{Counter, Kv, Lock, Register};
 
 use crate::error::CommandError;
+pub(crate) use faults::kind_of;
 use format::{Model, TestFile};
 use names::Names;
 use source::{Mistake, Source};
@@ -30,6 +31,11 @@ pub(crate) fn is_test_file(name: &str) -> bool {
     name.ends_with(EXTENSION)
 }
 
+/// Returns whether the key of an outcome means that a test file's history was too hard to check.
+pub(crate) fn is_undecided(name: &str, outcome: &str) -> bool {
+    is_test_file(name) && outcome == "violated/history/judged"
+}
+
 /// Returns the start of the names of a scenario's output files.
 pub(crate) fn stem(name: &str) -> &str {
     let file = name.rsplit('/').next().unwrap_or(name);
@@ -39,9 +45,12 @@ pub(crate) fn stem(name: &str) -> &str {
 /// Reads a test file and runs its preparations. The scenario is named by `path`, so that the
 /// commands in reports, and capsules, lead back to the file.
 pub(crate) fn load(path: &str) -> Result<Arc<dyn Scenario>, CommandError> {
-    Workload::__check_platform().map_err(|error| {
-        CommandError::usage(error.to_string(), "use a virtual machine or a container")
-    })?;
+    if Workload::__check_platform().is_err() {
+        return Err(CommandError::usage(
+            "test files need x86-64 Linux with glibc",
+            "run `steadfast` on such a machine, or in a virtual machine or container",
+        ));
+    }
     let source = Source::read(path)?;
     let name = path.strip_prefix("./").unwrap_or(path).to_owned().leak();
     let file = source.parse();

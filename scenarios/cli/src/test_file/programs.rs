@@ -1,5 +1,6 @@
 //! The hosts and the workload of a test file.
 
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +16,10 @@ use super::names::{Member, Names};
 use super::source::{MANUAL, Mistake};
 
 const DATA: &str = "/data";
+
+/// The limits of the real files that one table copies. Every run holds them in memory.
+const COPIED_BYTES_MAX: u64 = 256 << 20;
+const COPIED_FILES_MAX: u64 = 10_000;
 
 const SERVERS: [&str; 3] = ["postgres", "redis", "etcd"];
 
@@ -34,6 +39,7 @@ pub(super) fn workload(
     names: &Names<'_>,
     directory: &Path,
 ) -> Result<Workload, Mistake> {
+    check_shared_files(file.workload.settings())?;
     let mut workload = Workload::new();
     for member in names.hosts() {
         workload = workload.host(host(member, file, names, directory)?);
@@ -46,7 +52,7 @@ pub(super) fn workload(
         directory,
     };
     if let Some(command) = &table.setup {
-        workload = workload.setup(program("setup", 1).command(command)?);
+        workload = workload.setup(program("setup", 1).step(command)?);
     }
     let mut clients = Vec::new();
     if let Some(value) = &table.clients {
@@ -54,12 +60,38 @@ pub(super) fn workload(
     }
     for (number, command) in (1..).zip(&clients) {
         let name = &*format!("client{number}").leak();
-        workload = workload.client(name, program(name, number).command(command)?);
+        workload = workload.client(name, program(name, number).step(command)?);
     }
     if let Some(command) = &table.check {
-        workload = workload.check(program("check", 1).command(command)?);
+        workload = workload.check(program("check", 1).step(command)?);
     }
     Ok(workload)
+}
+
+/// Rejects a file of the workload that would differ between its programs, which share one disk.
+fn check_shared_files(settings: Settings<'_>) -> Result<(), Mistake> {
+    for contents in settings.files.values() {
+        if let Contents::Inline { text } = contents.get_ref()
+            && fill(text, "", 0) != *text
+        {
+            let message = "all programs of the workload share this file, so it cannot use `{name}` or `{number}`";
+            return Err(Mistake::at(
+                contents,
+                message,
+                "pass them in `env` or in the command",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the placeholders, but not a shell's `${name}`.
+fn fill(text: &str, name: &str, number: u32) -> String {
+    let fill = |part: &str| {
+        let named = part.replace("{name}", name);
+        named.replace("{number}", &number.to_string())
+    };
+    text.split("${").map(fill).collect::<Vec<_>>().join("${")
 }
 
 /// Appends the command of each client.
@@ -100,7 +132,7 @@ fn host(
         (Some(command), None, None) => program.command(command)?.directory(DATA),
         (Some(command), None, Some(prepare)) => program
             .command(command)?
-            .prepare(DATA, program.command(prepare)?),
+            .prepare(DATA, program.step(prepare)?),
         (None, Some(server), None) => program.server(server, &names.resolve(member.key)?)?,
         (None, Some(_), Some(prepare)) => {
             let hint = "fill it with `setup` in [workload]";
@@ -138,7 +170,7 @@ fn host(
                 settings: file.workload.settings(),
                 ..program
             };
-            Ok(host.ready_on_command(probe.command(command)?))
+            Ok(host.ready_on_command(probe.step(command)?))
         }
         _ => {
             let hint = r#"write { port = 80 }, { log = "listening" } or { command = "…" }"#;
@@ -160,13 +192,8 @@ struct Program<'a> {
 }
 
 impl Program<'_> {
-    /// Replaces the placeholders, but not a shell's `${name}`.
     fn fill(&self, text: &str) -> String {
-        let fill = |part: &str| {
-            let named = part.replace("{name}", self.name);
-            named.replace("{number}", &self.number.to_string())
-        };
-        text.split("${").map(fill).collect::<Vec<_>>().join("${")
+        fill(text, self.name, self.number)
     }
 
     /// Fills a text that is passed to a process, which cannot receive a zero byte.
@@ -175,6 +202,16 @@ impl Program<'_> {
             return Err(Mistake::at(text, "the text has a zero byte", "remove it"));
         }
         Ok(Spanned::new(text.span(), self.fill(text.get_ref())))
+    }
+
+    /// Returns the process of a command whose exit code is its result.
+    fn step(&self, command: &Text) -> Result<Process, Mistake> {
+        if command::has_bare_wait(command.get_ref()) {
+            let message = "`wait` without arguments ignores the failures of background processes";
+            let hint = "wait for each one: `a & pid=$!; b; wait $pid`";
+            return Err(Mistake::at(command, message, hint));
+        }
+        self.command(command)
     }
 
     fn command(&self, command: &Text) -> Result<Process, Mistake> {
@@ -217,13 +254,7 @@ impl Program<'_> {
             }
             process = process.env(name.get_ref(), self.argument(value)?.into_inner());
         }
-        for (path, contents) in self.settings.files {
-            let path = self.directory.join(path.get_ref());
-            process = match contents.get_ref() {
-                Contents::Inline { text } => process.file(path, self.fill(text)),
-                Contents::Copy(real) => process.copy(self.real(real, contents.span())?, path),
-            };
-        }
+        process = self.add_files(process)?;
         for path in self.settings.visible {
             process = process.visible(self.real(path.get_ref(), path.span())?);
         }
@@ -240,6 +271,32 @@ impl Program<'_> {
         Ok(process)
     }
 
+    fn add_files(&self, mut process: Process) -> Result<Process, Mistake> {
+        let mut copied = Size::default();
+        for (key, contents) in self.settings.files {
+            let path = self.directory.join(key.get_ref());
+            let is_directory;
+            (process, is_directory) = match contents.get_ref() {
+                Contents::Inline { text } => (process.file(&path, self.fill(text)), false),
+                Contents::Copy(real) => {
+                    let real = self.real(real, contents.span())?;
+                    copied.add(&real).map_err(|error| {
+                        let message = format!("cannot copy {real:?}: {error}");
+                        Mistake::at(contents, message, "for read-only files, use `visible`")
+                    })?;
+                    (process.copy(&real, &path), real.is_dir())
+                }
+            };
+            let directories = [self.directory, Path::new(DATA), Path::new("/tmp")];
+            let is_taken = directories.iter().any(|known| known.starts_with(&path));
+            if path.file_name().is_none() || is_taken && !is_directory {
+                let message = format!("{:?} is already a directory", key.get_ref());
+                return Err(Mistake::at(key, message, "name a path inside it"));
+            }
+        }
+        Ok(process)
+    }
+
     /// Resolves a path of the real machine, which must exist.
     fn real(&self, path: &str, span: Range<usize>) -> Result<PathBuf, Mistake> {
         let joined = self.directory.join(path);
@@ -252,6 +309,34 @@ impl Program<'_> {
         })?;
         // A link must stay visible by its own name.
         Ok(if path.contains("..") { real } else { joined })
+    }
+}
+
+/// The total size of real files and directories.
+#[derive(Default)]
+struct Size {
+    files: u64,
+    bytes: u64,
+}
+
+impl Size {
+    /// Adds a file or directory. Fails if the total exceeds a limit.
+    fn add(&mut self, path: &Path) -> io::Result<()> {
+        let status = path.metadata()?;
+        self.files += 1;
+        self.bytes += if status.is_file() { status.len() } else { 0 };
+        if self.files > COPIED_FILES_MAX || self.bytes > COPIED_BYTES_MAX {
+            return Err(io::Error::other(format!(
+                "`files` is limited to {} MiB in {COPIED_FILES_MAX} files",
+                COPIED_BYTES_MAX >> 20
+            )));
+        }
+        if status.is_dir() {
+            for entry in path.read_dir()? {
+                self.add(&entry?.path())?;
+            }
+        }
+        Ok(())
     }
 }
 

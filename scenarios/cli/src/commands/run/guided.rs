@@ -19,7 +19,7 @@ use crate::output::rows::Rows;
 use crate::output::table::{Table, with_separators};
 use crate::sweep::failure_groups::FailureGroups;
 use crate::sweep::junit::JunitFile;
-use crate::sweep::results::Totals;
+use crate::sweep::results::{Assertions, Totals};
 use crate::sweep::shard::Shard;
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{sweep_error, write_summary};
@@ -86,6 +86,7 @@ pub(super) fn run_guided(
         digest: figures.digest(),
         scenarios: figures.scenarios,
         faults: figures.faults,
+        assertions: Assertions::new(),
         groups,
         wall,
     };

@@ -58,11 +58,12 @@ pub(super) fn run_seeds(
     let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
     junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
     let interruption = Interruption::install()?;
-    // A journal does not record the assertions of earlier runs.
-    let reachability = (sweep.results.done == 0).then(Reachability::collect);
+    // A journal records the assertions of earlier runs only for a test file.
+    sweep.reachability =
+        (test_file.is_some() || sweep.results.done == 0).then(Reachability::collect);
     let error = sweep.run(&scenarios, &interruption, output);
-    let never_held = reachability.iter().flat_map(Reachability::never_held);
-    let never_held: Vec<String> = never_held.collect();
+    let never_held = sweep.reachability.iter().flat_map(Reachability::never_held);
+    let mut never_held: Vec<String> = never_held.collect();
     let SeedSweep {
         results,
         failures,
@@ -84,8 +85,11 @@ pub(super) fn run_seeds(
     }
     let planned = (!is_complete).then(|| sweep.results.planned().count());
     let totals = Totals::of(vec![sweep.results]);
-    if test_file.is_some() && error.is_none() && !interruption.is_requested() {
-        error = test::inconclusive(&totals, &never_held);
+    if test_file.is_some() {
+        never_held = totals.never_held();
+        if error.is_none() && !interruption.is_requested() {
+            error = test::inconclusive(&totals);
+        }
     }
     if let Some(error) = &error {
         // Still report the results collected before the error.
@@ -114,6 +118,7 @@ struct SeedSweep<'a> {
     results: Results,
     journal: Option<Journal>,
     failures: FailureHandler<'a>,
+    reachability: Option<Reachability>,
     /// Time since the last batch.
     since: Stopwatch,
 }
@@ -141,6 +146,7 @@ impl<'a> SeedSweep<'a> {
             results,
             journal,
             failures,
+            reachability: None,
             since: Stopwatch::start(),
         })
     }
@@ -236,7 +242,13 @@ impl<'a> SeedSweep<'a> {
         if self.builder.count() == 0 {
             return Ok(());
         }
-        let batch = self.builder.take_batch(self.since.elapsed());
+        let mut batch = self.builder.take_batch(self.since.elapsed());
+        if self.arguments.has_test_file() {
+            let known = &self.results.assertions;
+            let results = self.reachability.iter().flat_map(Reachability::__results);
+            let new = results.filter(|(name, has_held)| known.get(name) < Some(has_held));
+            batch.assertions = new.collect();
+        }
         self.since = Stopwatch::start();
         let written = match &mut self.journal {
             Some(journal) => journal.add(&batch),

@@ -1,5 +1,6 @@
 //! `steadfast test`: a sweep of a test file.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::output::Output;
 use crate::sweep::results::Totals;
-use crate::test_file::is_test_file;
+use crate::test_file::{is_test_file, is_undecided, kind_of};
 
 /// The defaults for test files, whose runs take seconds.
 pub(super) const SEEDS: u64 = 20;
@@ -80,35 +81,16 @@ pub(super) fn run(
     run_seeds(arguments, catalogue, output)
 }
 
-/// Returns the reason why a sweep has no verdict although every run passed, if there is one. Warns
+/// Returns the reason why a sweep has no verdict although no run found a bug, if there is one. Warns
 /// about faults that had no effect, or none on the clients.
-pub(super) fn inconclusive(totals: &Totals, never_held: &[String]) -> Option<CommandError> {
-    if totals.groups.len() > 0 {
-        return None;
-    }
-    let faults = &totals.faults;
-    let unused = faults.iter().filter(|(_, figures)| figures.effective == 0);
-    for (kind, _) in unused.clone() {
-        warn(&format!("no `{kind}` fault had an effect"));
-    }
-    let is_missing = |assertion: &str| never_held.iter().any(|name| name == assertion);
-    if is_missing(Workload::__OVERLAPPED) {
-        warn(
-            "the clients always ended before a fault had an effect: pace them to last for `duration`",
-        );
-    }
-    let missing = Workload::__REQUIRED
-        .into_iter()
-        .find(|(assertion, _)| is_missing(assertion));
-    let (message, hint) = if let Some((_, message)) = missing {
+pub(crate) fn inconclusive(totals: &Totals) -> Option<CommandError> {
+    let (message, hint) = if totals.groups.len() == 0 {
+        untested(totals)?
+    } else if (totals.groups.iter()).all(|group| is_undecided(&group.scenario, &group.outcome)) {
         (
-            message,
-            "see the clients' errors with `trace FILE.toml --seed N --domain run`",
-        )
-    } else if !faults.is_empty() && unused.count() == faults.len() {
-        (
-            "no fault had an effect in any run",
-            "run more seeds, or choose `kinds` and times at which the hosts are busy",
+            "the linearizability check reached its limits",
+            "use fewer clients or more keys, and print `fail` instead of `info` for a request that \
+             was never sent",
         )
     } else {
         return None;
@@ -116,6 +98,35 @@ pub(super) fn inconclusive(totals: &Totals, never_held: &[String]) -> Option<Com
     let mut error = CommandError::usage(message, hint);
     error.code = ExitCode::Unknown;
     Some(error)
+}
+
+/// Returns a message and a hint if the runs, which have all passed, have tested nothing.
+fn untested(totals: &Totals) -> Option<(&'static str, &'static str)> {
+    if totals.sum().runs == 0 {
+        return Some(("the shard has no runs", "use more seeds or fewer shards"));
+    }
+    let mut effects = BTreeMap::<&str, u64>::new();
+    for (fault, figures) in &totals.faults {
+        *effects.entry(kind_of(fault)).or_default() += figures.effective;
+    }
+    let unused = effects.iter().filter(|(_, count)| **count == 0);
+    for (kind, _) in unused.clone() {
+        warn(&format!("no `{kind}` fault had an effect"));
+    }
+    let is_missing = |assertion: &str| totals.assertions.get(assertion) == Some(&false);
+    if is_missing(Workload::__OVERLAPPED) {
+        warn(
+            "the clients always ended before a fault had an effect: pace them to last for `duration`",
+        );
+    }
+    let mut required = Workload::__REQUIRED.into_iter();
+    if let Some((_, message, hint)) = required.find(|(assertion, ..)| is_missing(assertion)) {
+        return Some((message, hint));
+    }
+    (!effects.is_empty() && unused.count() == effects.len()).then_some((
+        "no fault had an effect in any run",
+        "run more seeds, or choose `kinds` and times at which the hosts are busy",
+    ))
 }
 
 fn warn(text: &str) {
