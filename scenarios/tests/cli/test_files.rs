@@ -144,6 +144,72 @@ schedule = [{ kind = "stop", host = "db", at = "1s", for = "1s" }]
     assert_result(&test(file), 0, &[]);
 }
 
+/// Runs a host with a handler for `SIGTERM` in its first incarnation, after the lines `more`.
+fn test_stop(handler: &str, more: &str) -> CommandOutput {
+    let start = "[ ! -e /data/a ] || exec sleep 1000; : >/data/a";
+    let command = format!("{start}; trap '{handler}' TERM; sleep 1000 & wait");
+    test(&format!(
+        "workload.check = 'true'\n{more}\nhosts.db.command = \"{command}\""
+    ))
+}
+
+const STOP: &str = "faults.schedule = [{ kind = 'stop', host = 'db', at = '1s', for = '1s' }]";
+
+#[test]
+fn abort_or_hang_in_a_stop_fails_the_run() {
+    for faults in [STOP, "faults.kinds = []"] {
+        let more = format!("{faults}\nworkload.timeout = '2s'");
+        for (handler, part) in [
+            (
+                "kill -ABRT $$",
+                "db aborted after the signal to stop: killed by SIGABRT",
+            ),
+            ("exit 134", "db aborted"),
+            (
+                "sleep 1000",
+                "db had not exited 2s after the signal to stop",
+            ),
+        ] {
+            assert_result(&test_stop(handler, &more), 10, &[part]);
+        }
+    }
+    let restarted = format!("{STOP}\nfaults.restart_on_failure = 1");
+    assert_result(&test_stop("kill -ABRT $$", &restarted), 0, &[]);
+}
+
+#[test]
+fn stop_may_take_as_long_as_the_timeout() {
+    let more = "faults.kinds = []\nworkload.timeout = '3m'";
+    assert_result(&test_stop("sleep 125; exit", more), 0, &[]);
+}
+
+#[test]
+fn stop_may_interrupt_an_assertion() {
+    let output = test_stop("printf { >$ANTITHESIS_SDK_LOCAL_OUTPUT; exit", STOP);
+    assert_result(&output, 0, &[]);
+}
+
+#[test]
+fn ready_text_needs_no_newline_and_may_span_writes() {
+    let command = "printf %995s lis; printf tening; exec sleep 1000";
+    let file = format!(
+        "faults.kinds = []\nhosts.db = {{ command = '{command}', ready.log = 'listening' }}"
+    );
+    assert_result(&test(&file), 0, &[]);
+}
+
+#[test]
+fn naming_all_hosts_as_targets_equals_the_default() {
+    let steadfast = Steadfast::new();
+    let digests = ["", "faults.hosts = ['n']"].map(|line| {
+        let hosts = "hosts.n = { command = 'sleep 1000', replicas = 2 }";
+        let file = format!("{hosts}\nworkload.check = 'true'\nfaults.kinds = ['crash']\n{line}");
+        steadfast.write("t.toml", file);
+        steadfast.json("test t.toml --seeds 0..3 --format json")["digest"].clone()
+    });
+    assert_eq!(digests[0], digests[1]);
+}
+
 #[test]
 fn set_model_accepts_only_a_complete_final_read() {
     let client = r#"add 1 ok; add 2 ok; echo 'got {"type":"pong"}'; add 3 info; add 4 fail"#;
@@ -152,6 +218,12 @@ fn set_model_accepts_only_a_complete_final_read() {
         ("list 3,2,1", 0, "passed"),
         ("list 1,3", 10, "lacks 1 of 2 acknowledged values: 2"),
         ("list 1,2; list 2", 10, "client1: add 1 -> acknowledged"),
+        (
+            "list 2; list 1,2",
+            10,
+            "lacks 1 of 2 acknowledged values: 1",
+        ),
+        ("list 1,2; add 5 ok; list 1,2,5", 0, "passed"),
         ("list 1,2,2", 10, "repeated, failed or were never added: 2"),
         ("list 1,2,4,5", 10, "never added: 4, 5"),
         ("list 1,2; add 5 ok", 10, "no successful `read` of the key"),
@@ -162,9 +234,51 @@ fn set_model_accepts_only_a_complete_final_read() {
 }
 
 #[test]
+fn read_of_a_client_may_be_stale_but_not_invented() {
+    let run = |client: &str| test_history(client, "list 1,2", "model = 'set'");
+    assert_result(&run("add 1 ok; add 2 ok; list 1,1"), 0, &[]);
+    assert_result(&run("add 1 ok; add 2 ok; list 9"), 10, &["never added: 9"]);
+}
+
+#[test]
+fn check_without_a_successful_operation_fails_the_run() {
+    let refused = r#"echo '{"type":"invoke","op":"read"}'; echo '{"type":"info","error":"reset"}'"#;
+    for model in ["model = 'set'", "model = 'counter'"] {
+        let parts = [
+            "the system is unavailable",
+            "the last result: reset",
+            "no response (reset)",
+        ];
+        assert_result(&test_history("add 1 ok", refused, model), 10, &parts);
+    }
+    let retried = test_history(
+        "add 1 ok",
+        &format!("{refused}; list 1; {refused}"),
+        "model = 'set'",
+    );
+    assert_result(&retried, 0, &[]);
+}
+
+#[test]
+fn event_of_a_host_is_rejected_and_that_of_a_probe_is_ignored() {
+    let host = |keys: &str| {
+        let more = format!("model = 'set'\n[faults]\nkinds = []\n[hosts.db]\n{keys}");
+        test_history("add 1 ok", "list 1", &more)
+    };
+    let printing = host("command = '. ./set.sh; list; exec sleep 1000'");
+    assert_result(&printing, 10, &["only `setup`, clients and `check`"]);
+    let probed = host("command = 'sleep 1000'\nready.command = '. ./set.sh; list'");
+    assert_result(&probed, 0, &[]);
+}
+
+#[test]
 fn final_read_may_be_longer_than_a_line_of_output() {
     let client = "for value in $(seq 1000 1400); do add $value ok; done";
-    let output = test_history(client, "list $(seq -s, 1000 1400)", "model = 'set'");
+    let output = test_history(
+        client,
+        "list $(seq -s, 1000 1400) | sed 's/^/ /'",
+        "model = 'set'",
+    );
     assert_result(&output, 0, &[]);
 }
 
@@ -179,6 +293,7 @@ fn history_that_proves_nothing_fails_the_run() {
             "exited without printing `ok`",
         ),
         ("add 1 okay", "not \"okay\""),
+        ("add 18446744073709551615 ok", "a signed 64-bit integer"),
         ("add None ok", "it is not one JSON object"),
         ("printf 'log: '; add 1 ok", "an event must start its line"),
         ("add 1 ok >&2", "events belong on standard output"),
@@ -213,6 +328,8 @@ fn printed_history_is_checked_for_linearizability() {
         10,
         &["linearizable"],
     );
+    let sums = r#"for sum in 1 2; do add 1 "ok\",\"value\":$sum,\"node\":\"a"; done"#;
+    assert_result(&test_history(sums, "true", model), 0, &[]);
     let buffered = test_history("add 2 ok >/tmp/all; cat /tmp/all", &read(2), model);
     assert_result(&buffered, 10, &["flush standard output"]);
 }
@@ -226,6 +343,8 @@ fn sweep_that_exercises_nothing_is_inconclusive() {
     let harmless = test_history("add 1 ok", "list 1", &fault("disk_full"));
     assert_result(&harmless, 14, &["INCONCLUSIVE"]);
     harmless.assert_stderr_contains("no fault had an effect");
+    let idle = test_history("add 1 ok", "list 1", &fault("partition"));
+    idle.assert_stderr_contains("no `partition` fault had an effect");
     let refused = test_history("add 1 info", "list", &fault("crash"));
     assert_result(&refused, 14, &["INCONCLUSIVE"]);
     refused.assert_stderr_contains("no operation of a client succeeded");
@@ -240,6 +359,79 @@ fn sweep_that_exercises_nothing_is_inconclusive() {
     assert_result(&unread, 14, &["inconclusive"]);
     unread.assert_stderr_contains("no read succeeded");
     assert!(steadfast.read("report.xml").contains("INCONCLUSIVE"));
+}
+
+#[test]
+fn history_that_could_hide_a_loss_is_inconclusive() {
+    let read = r#"echo '{"type":"invoke","op":"read"}'; echo '{"type":"ok","value":0}'"#;
+    let counter = "model = 'counter'";
+    let setup = |command: &str| format!("{counter}\nsetup = '''. ./set.sh; {command} '''");
+    let read_first = format!("{read}; add 1 ok");
+    let refused = format!("add 1 fail; {read}");
+    for (client, check, more, part) in [
+        (read, "true", counter, "no write succeeded"),
+        (&refused, "true", &setup("add 0 ok"), "no write succeeded"),
+        (&read_first, "true", counter, "no read succeeded"),
+        (
+            "add 1 ok",
+            "true",
+            &setup(&format!("add 0 ok; {read}")),
+            "no read succeeded",
+        ),
+        (
+            "add 1 ok; add 1 ok",
+            "list 1",
+            "model = 'set'",
+            "acknowledged a value twice",
+        ),
+    ] {
+        let output = test_history(client, check, more);
+        assert_result(&output, 14, &["INCONCLUSIVE"]);
+        output.assert_stderr_contains(part);
+    }
+    assert_result(&test_history(read, "true", &setup("add 0 ok")), 0, &[]);
+}
+
+#[test]
+fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
+    let unread = "workload = { clients = '. ./set.sh; add 1 ok', model = 'counter' }";
+    let harmless =
+        "hosts.db.command = 'sleep 1000'\nworkload.check = 'true'\nfaults.kinds = ['torn_tail']";
+    for (file, code) in [(unread, 14), (harmless, 14), ("workload.check = 'true'", 0)] {
+        let steadfast = Steadfast::new();
+        steadfast.write("set.sh", OPERATIONS);
+        steadfast.write("t.toml", file);
+        let shard = |number: u32| {
+            steadfast.run(&format!(
+                "test t.toml --seeds 0..1 --shard {number}/2 --journal {number}.j"
+            ))
+        };
+        assert_result(&shard(1), code, &[]);
+        assert_result(&shard(1), code, &[]);
+        let empty = shard(2);
+        assert_result(&empty, 14, &[]);
+        empty.assert_stderr_contains("the shard has no runs");
+        assert_result(&steadfast.run("merge 2.j 1.j"), code, &[]);
+    }
+}
+
+#[test]
+fn assertion_counts_in_a_ready_command_and_is_rejected_under_another_key() {
+    let assertion = serde_json::json!({
+        "hit": true, "must_hit": true, "assert_type": "always", "condition": false,
+        "message": "balanced",
+    });
+    for (key, part) in [
+        ("antithesis_assert", "assertion: balanced"),
+        (
+            "antithesis_asert",
+            "must be the value of `antithesis_assert`",
+        ),
+    ] {
+        let command = format!(r#"echo '{{"{key}":{assertion}}}' >$ANTITHESIS_SDK_LOCAL_OUTPUT"#);
+        let file = format!("[hosts.db]\ncommand = 'sleep 1000'\nready.command = '''{command}'''");
+        assert_result(&test(&file), 10, &[part]);
+    }
 }
 
 #[test]
@@ -274,8 +466,14 @@ command = "cat /data/seed.txt; exec sleep 1000"
 ready.log = "first"
 "#;
     steadfast.write("seed.txt", "first\n");
-    assert_result(&test_in(&steadfast, file), 0, &[]);
-    assert_result(&test_in(&steadfast, file), 0, &[]);
+    for is_cached in [false, true] {
+        let output = test_in(&steadfast, file);
+        assert_result(&output, 0, &[]);
+        assert_eq!(output.stderr.contains("running cp to prepare"), !is_cached);
+    }
+    let failed = test_in(&steadfast, &file.replace("cp seed", "false seed"));
+    assert_result(&failed, 2, &[]);
+    failed.assert_stderr_contains("line 3: cannot add db: its preparation failed");
     steadfast.write("seed.txt", "second\n");
     assert_result(
         &test_in(&steadfast, file),
@@ -318,7 +516,12 @@ fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
     assert_result(
         &sweep,
         10,
-        &["(shrunk run)", "faults: 1 planned", "/data/b"],
+        &[
+            "(shrunk run)",
+            "faults: 1 planned",
+            "/data/b",
+            "capsules/t-",
+        ],
     );
     assert!(steadfast.read("report.xml").contains("<failure"));
     let (_, command) = sweep.stdout.split_once("reproduce with:\n").unwrap();
@@ -342,6 +545,8 @@ fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
 fn mistake_is_reported_with_its_line_and_a_suggestion() {
     let steadfast = Steadfast::new();
     steadfast.write("plain.sh", "true");
+    let half = std::fs::File::create(steadfast.path().join("half")).unwrap();
+    half.set_len((128 << 20) + 1).unwrap();
     let schedule = |host: &str, at: &str| {
         format!(
             "faults.schedule = [{{ kind = 'crash', host = '{host}', at = '{at}', for = '1s' }}]"
@@ -363,9 +568,20 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
             "hosts.a = { command = 'true', ready = {} }",
             "exactly one condition",
         ),
+        ("workload.check = '# false'", "the command is empty"),
+        ("workload.check = 'false & wait'", "wait $pid"),
+        ("workload.files.id.text = '{number}'", "share this file"),
         (
-            "hosts.a = { command = 'true', prepare = 'false', ready.port = 1 }",
-            "preparation failed",
+            "workload = { check = 'true', files.'/'.text = 'a' }",
+            "already a directory",
+        ),
+        (
+            "hosts.a = { command = 'true', files.'/data' = 'plain.sh' }",
+            "already a directory",
+        ),
+        (
+            "workload = { check = 'true', files = { a = 'half', b = 'half' } }",
+            "limited to 256 MiB",
         ),
         ("workload.check = 'plain.sh'", "write `./plain.sh`"),
         ("workload.check = './plain.sh'", "chmod +x"),
