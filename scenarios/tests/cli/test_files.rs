@@ -416,6 +416,30 @@ fn resumed_and_merged_sweeps_have_the_verdict_of_the_whole_sweep() {
 }
 
 #[test]
+fn history_that_is_too_hard_to_check_is_inconclusive() {
+    let steadfast = Steadfast::new();
+    steadfast.write("set.sh", OPERATIONS);
+    let client = r#". ./set.sh; add 1 "ok\",\"value\":7,\"node\":\"a""#;
+    steadfast.write(
+        "t.toml",
+        format!("workload = {{ clients = '{client}', model = 'counter' }}"),
+    );
+    let sweep = "test t.toml --seeds 0..1 --shrink 0 --journal t.j";
+    assert_result(&steadfast.run(sweep), 10, &[]);
+    // Reaching the limits of the search would take seconds.
+    let journal = steadfast.read("t.j");
+    steadfast.write(
+        "t.j",
+        journal.replace("history/linearizable", "history/judged"),
+    );
+    for command in [sweep, "merge t.j"] {
+        let output = steadfast.run(command);
+        assert_result(&output, 14, &["INCONCLUSIVE"]);
+        output.assert_stderr_contains("use fewer clients");
+    }
+}
+
+#[test]
 fn assertion_counts_in_a_ready_command_and_is_rejected_under_another_key() {
     let assertion = serde_json::json!({
         "hit": true, "must_hit": true, "assert_type": "always", "condition": false,

@@ -31,10 +31,6 @@ pub(crate) enum Source {
 /// method of [`ProcessHosts`](crate::ProcessHosts).
 #[derive(Debug, Clone)]
 #[must_use = "pass the process to `process_host` or `process_client`"]
-#[cfg_attr(
-    not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
-    expect(dead_code, reason = "no process starts on this platform")
-)]
 pub struct Process {
     pub(crate) source: Source,
     pub(crate) arguments: Vec<OsString>,

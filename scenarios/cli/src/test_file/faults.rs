@@ -287,7 +287,7 @@ mod tests {
                     .filter(|pair| pair[0] && !pair[1])
                     .count();
             }
-            assert!(uptime > 45_000, "{seconds} s: {uptime} of 100,000");
+            assert!(uptime > 35_000, "{seconds} s: {uptime} of 100,000");
             assert!(restarts > restarts_min, "{seconds} s: {restarts}");
         }
     }

@@ -348,3 +348,20 @@ fn error_number(name: &Text) -> Result<i32, Mistake> {
     let unknown = || Mistake::at(name, "unknown error", "use a name such as ENOSYS or EPERM");
     (1..=133).find(is_named).ok_or_else(unknown)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_of_a_directory_count_towards_the_limit_of_files() {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        assert!(Size::default().add(&directory).is_ok());
+        let mut size = Size {
+            files: COPIED_FILES_MAX - 1,
+            bytes: 0,
+        };
+        let error = size.add(&directory).unwrap_err();
+        assert!(error.to_string().contains("10000 files"), "{error}");
+    }
+}
