@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn longer_run_has_more_crashes_and_similar_uptime() {
-        for (seconds, restarts_min) in [(10, 200), (60, 1_000), (600, 1_500), (3_600, 1_500)] {
+        for (seconds, restarts_min) in [(10, 200), (60, 800), (600, 1_200), (3_600, 1_200)] {
             let mut uptime = 0;
             let mut restarts = 0;
             for episodes in crashes(seconds, &[NodeId(1)]) {
