@@ -11,6 +11,9 @@ use crate::fixture::{Cluster, SimCluster, simulation};
 fn contract_holds_in_simulation() {
     let count = cases::<SimCluster>().len() as u64;
     simulation("raft_contract", 0..count)
+        // The seed selects the case, so none can be omitted.
+        .seeds(0..count)
+        .end_early()
         .plan(|plan| plan.limits.safety = Duration::from_secs(180))
         .run(|world| async move {
             let cases = cases::<SimCluster>();

@@ -114,11 +114,12 @@ pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Returns a test of nodes that run [`boot`], with a safety limit of one minute.
+/// Returns a test of nodes that run [`boot`], with a safety limit of one minute. By default, it
+/// runs only the first few of `seeds`.
 #[track_caller]
 pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
     test(name)
-        .seeds(seeds)
+        .seeds(steadfast_tests::seeds(seeds))
         .watchdog(WATCHDOG)
         .boot(boot)
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))

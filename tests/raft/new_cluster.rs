@@ -29,7 +29,7 @@ const WARNING: &str = "its data has not reached";
 #[track_caller]
 fn unstarted(name: &'static str, seeds: Range<u64>) -> Test {
     test(name)
-        .seeds(seeds)
+        .seeds(steadfast_tests::seeds(seeds))
         .watchdog(WATCHDOG)
         .end_early()
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))

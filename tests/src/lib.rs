@@ -1,4 +1,19 @@
-//! Compiles the examples in the README and the manual as doctests.
+//! Selects the seeds of the integration tests, and compiles the examples in the README and the
+//! manual as doctests.
+
+use std::ops::Range;
+
+/// Returns the first two of `all` seeds, or all of them if `STEADFAST_ALL_SEEDS` is set.
+///
+/// Use it only if each seed is checked on its own. A test that searches for a failure, or that
+/// sums over its seeds, needs all of them.
+#[must_use]
+pub fn seeds(all: Range<u64>) -> Range<u64> {
+    match std::env::var_os("STEADFAST_ALL_SEEDS") {
+        Some(_) => all,
+        None => all.start..all.end.min(all.start + 2),
+    }
+}
 
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

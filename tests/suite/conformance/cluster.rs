@@ -14,6 +14,7 @@ use steadfast::runtime::NodeId;
 use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Test, TestError, World, test};
+use steadfast_tests::seeds;
 
 use super::harness::{SECOND, has_incident};
 
@@ -116,7 +117,7 @@ fn supervising(builder: SystemBuilder) -> SystemBuilder {
 }
 
 fn three_nodes(name: &'static str, system: fn(SystemBuilder) -> SystemBuilder) -> Test {
-    let test = test(name).nodes(3).seeds(0..3);
+    let test = test(name).nodes(3).seeds(seeds(0..3));
     test.duration(SECOND * 60).system(system)
 }
 

@@ -9,6 +9,7 @@ use steadfast::process::Node;
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{BoxFuture, Outcome, Plan, Run, Scenario, SimRuntime, World, run_plan};
+use steadfast_tests::seeds;
 
 use super::journal::last_lines;
 
@@ -92,9 +93,9 @@ impl Cluster {
         self
     }
 
-    /// Runs several schedules, each of which must pass.
+    /// Runs up to `schedules` schedules, each of which must pass.
     pub(crate) fn passes(&self, schedules: u64) {
-        for seed in 0..schedules {
+        for seed in seeds(0..schedules) {
             self.run_with(seed, Capture::Tail(1000));
         }
     }

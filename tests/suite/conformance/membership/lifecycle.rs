@@ -6,6 +6,7 @@ use std::time::Duration;
 use steadfast::event::MembershipEvent;
 use steadfast::membership::MemberChange;
 use steadfast::runtime::{Incarnation, NodeId};
+use steadfast_tests::seeds;
 
 use super::fixture::{MILLISECOND, Observation, converge, leave, view};
 use crate::conformance::harness::{Cluster, SECOND};
@@ -99,7 +100,7 @@ fn member_falsely_declared_down_rejoins_automatically() {
             world.sleep_until(8 * SECOND).await;
             converge(&world, &ALL, 5 * SECOND).await.map(drop)
         });
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let observations = cluster.run(seed).observations();
         let renewed = observations.iter().any(|observation| {
             observation.observer == NodeId(3)
@@ -137,7 +138,7 @@ fn restarted_member_replaces_its_old_incarnation() {
                 world.sleep_until(back + MILLISECOND).await;
                 converge(&world, &ALL, SECOND).await.map(drop)
             });
-        for seed in 0..SEEDS {
+        for seed in seeds(0..SEEDS) {
             let observations = cluster.run(seed).observations();
             let events = observations_of(&observations, 3, (Duration::ZERO, 19 * SECOND));
             for observer in [1, 2, 4, 5] {
@@ -170,7 +171,7 @@ fn graceful_leave_is_seen_without_suspicion() {
             }
             Ok(())
         });
-    for seed in 0..SEEDS {
+    for seed in seeds(0..SEEDS) {
         let observations = cluster.run(seed).observations();
         let events = observations_of(&observations, 3, (Duration::ZERO, 11 * SECOND));
         for observer in [1, 2, 4, 5] {

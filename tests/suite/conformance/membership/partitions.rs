@@ -7,6 +7,7 @@ use steadfast::event::MembershipEvent;
 use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::Target;
+use steadfast_tests::seeds;
 
 use super::fixture::{CUT, MILLISECOND, Observation, converge};
 use crate::conformance::harness::{Cluster, SECOND};
@@ -40,7 +41,7 @@ fn indirect_probes_bridge_a_cut_link() {
                 let all: Vec<_> = (1..=size).collect();
                 converge(&world, &all, 2 * SECOND).await.map(drop)
             });
-        for seed in 0..20 {
+        for seed in seeds(0..20) {
             let observations = cluster.run(seed).observations();
             let suspicions = observations.iter().filter(|observation| {
                 let event = &observation.event;
@@ -118,13 +119,13 @@ fn members_reconnect_after_a_one_way_partition() {
 
 #[test]
 fn lossy_network_detects_a_crash_without_false_positives() {
-    for (size, seeds) in [(10, 5), (40, 2), (100, 1)] {
+    for (size, count) in [(10, 5), (40, 2), (100, 1)] {
         let crash_time = 30 * SECOND;
         let cluster = Cluster::membership(size)
             .lossy(0.05)
             .crash(2, crash_time, None)
             .length(45 * SECOND);
-        for seed in 0..seeds {
+        for seed in seeds(0..count) {
             let observations = cluster.run(seed).observations();
             assert_eq!(
                 downs(&observations, crash_time),

@@ -61,7 +61,8 @@ fn retry_of_an_unknown_commit_deposits_twice() {
     let Some((test, again)) = bank(&[]).zip(bank(&[])) else {
         return;
     };
-    let report = failure(test.shrink(10 * SECOND));
+    // The search starts at the first seed that fails.
+    let report = failure(test.seeds(14..100).shrink(10 * SECOND));
     assert!(report.contains("deposits made a balance of"), "{report}");
 
     let capsule = report

@@ -87,7 +87,10 @@ async fn order_teas() -> Result<(), TestError> {
 /// Runs the service with a bug until a seed fails, then reruns that seed.
 fn assert_detected(name: &'static str, fixes: Fixes) {
     let found = |seeds| {
-        let panic = catch_unwind(|| service(name, fixes).seeds(seeds).run_programs());
+        let panic = catch_unwind(|| {
+            let service = service(name, fixes).seeds(seeds);
+            service.shrink(Duration::from_secs(2)).run_programs();
+        });
         let text = panic.expect_err("a seed fails").downcast::<String>();
         *text.expect("the failure is a text")
     };
