@@ -2,6 +2,7 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -426,6 +427,9 @@ fn example(file: &str, requirement: &str, seeds: &str) -> Option<CommandOutput> 
             is_packaged() || !is_required,
             "a program is missing: {requirement}"
         );
+        // Output of `eprintln!` would be shown only for failed tests.
+        let notice = format!("\nskipped: {file}: it needs the repository and `{requirement}`\n");
+        std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return None;
     }
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -14,6 +14,7 @@
 )]
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::time::{Duration, SystemTime};
 
 use steadfast::System;
@@ -280,7 +281,8 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
         let remedy = "etcd is missing: install `etcd-server` with apt, or `etcd` from conda-forge";
         let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
         assert!(!is_required, "{remedy}");
-        return eprintln!("skipped, because {remedy}");
+        // Output of `eprintln!` would be shown only for failed tests.
+        return writeln!(std::io::stderr(), "\nskipped: {remedy}").unwrap();
     }
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first = number("STEADFAST_HOST_FIRST_SEED", 0);

@@ -10,7 +10,9 @@ use steadfast_sim::Test;
 use steadfast_sim::isolation::relay;
 
 use super::calls::raw::forbid_ptrace;
-use super::{CRASH, Checked, assert_contains, assert_fails, is_missing, test, test_with};
+use super::{
+    CRASH, Checked, assert_contains, assert_fails, deterministic, is_missing, test, test_with,
+};
 
 /// Marks a new execution of a test.
 const INNER: &str = "STEADFAST_HOST_INNER";
@@ -44,9 +46,7 @@ fn shell_script_is_deterministic_and_sees_a_small_machine() {
          env -i env | grep -q OPENSSL_ia32cap
          timeout 2 sleep 5 || test $? = 124; head -c8 /dev/urandom | od -x; mktemp",
     );
-    let test = test()
-        .start_date(1_935_619_200 * super::SECOND)
-        .check_determinism();
+    let test = deterministic(test()).start_date(1_935_619_200 * super::SECOND);
     test.process_client("script", process.cpus(5))
         .run_programs();
 }
@@ -270,8 +270,7 @@ print(id(get), {'a', 'b', 'c'}, subprocess.check_output('date'))";
         .clone()
         .args(["-m", "http.server", "-d", "/www"])
         .file("/www/page", "text");
-    test_with(CRASH)
-        .check_determinism()
+    deterministic(test_with(CRASH))
         .process_host("web", server)
         .process_client("client", python.args(["-c", CLIENT]))
         .run_programs();

@@ -7,7 +7,7 @@ use steadfast_sim::Key;
 use steadfast_sim::fault::{Episode, Target};
 use steadfast_sim::files::FileSystem;
 
-use super::{CRASH, MILLISECOND, SECOND, is_missing, seeds, test};
+use super::{CRASH, MILLISECOND, SECOND, deterministic, is_missing, seeds, test};
 
 /// Returns the program that uses a crate, unless it has not been built.
 fn program(name: &str) -> Option<Process> {
@@ -25,7 +25,7 @@ fn libraries_are_deterministic() {
         .into_iter()
         .filter_map(|name| Some((name, program(name)?)))
     {
-        let test = test().seeds(seeds(1)).check_determinism();
+        let test = deterministic(test()).seeds(seeds(1));
         test.process_client(name, process).run_programs();
     }
 }
@@ -47,10 +47,7 @@ fn embedded_databases_keep_their_commits_across_crashes() {
         let process = process
             .file("/acknowledged", "")
             .file_system(FileSystem::Ext4);
-        let test = test()
-            .seeds(seeds(1))
-            .duration(5 * SECOND)
-            .check_determinism();
+        let test = deterministic(test()).seeds(seeds(1)).duration(5 * SECOND);
         test.faults(crashes)
             .process_host(name, process)
             .run_programs();

@@ -11,7 +11,7 @@ use steadfast_sim::isolation::relay;
 
 use super::calls::raw::{hardware_random, hidden_inputs};
 use super::libraries::http;
-use super::{SECOND, assert_fails, seeds, test};
+use super::{SECOND, assert_fails, deterministic, has_random_addresses, seeds, test};
 
 /// Prints values that differ between executions on a real machine.
 fn observer() {
@@ -43,6 +43,9 @@ fn workload() -> Test {
 
 #[test]
 fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
+    if has_random_addresses() {
+        return;
+    }
     let seeds = seeds(3);
     let digests = |test: Test| test.digests(|_| async { Ok(()) });
     // Each relayed call runs in a new execution of the test.
@@ -63,7 +66,7 @@ fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
 
 #[test]
 fn payloads_do_not_depend_on_the_environment_of_the_test() {
-    workload().seeds(0..1).check_determinism().run_programs();
+    deterministic(workload()).seeds(0..1).run_programs();
 }
 
 #[test]

@@ -25,10 +25,12 @@ mod spinning;
 mod v6771922a;
 mod workload;
 
+use std::io::Write as _;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use nix::sys::personality::{self, Persona};
 use steadfast_host::Process;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError};
@@ -45,15 +47,44 @@ fn seeds(count: u64) -> Range<u64> {
     0..std::env::var("STEADFAST_HOST_SEEDS").map_or(count, |count| count.parse().unwrap())
 }
 
+/// Reports that the test or a part of it is skipped, or fails if the environment requires it.
+fn skip(reason: &str) {
+    let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
+    assert!(!is_required, "{reason}");
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or_default();
+    // Output of `eprintln!` would be shown only for failed tests.
+    let notice = format!("\nskipped: {test}: {reason}\n");
+    std::io::stderr().write_all(notice.as_bytes()).unwrap();
+}
+
 /// Returns whether a test must be skipped, because its program is not installed.
 fn is_missing(process: &Process, remedy: &str) -> bool {
     let is_missing = !process.is_installed();
     if is_missing {
-        let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
-        assert!(!is_required, "a program is missing: {remedy}");
-        eprintln!("skipped, because a program is missing: {remedy}");
+        skip(&format!("a program is missing: {remedy}"));
     }
     is_missing
+}
+
+/// Returns whether two executions cannot be compared, because their addresses are randomized.
+fn has_random_addresses() -> bool {
+    let fixed = |flags| personality::set(flags | Persona::ADDR_NO_RANDOMIZE);
+    let restored = personality::get()
+        .and_then(fixed)
+        .and_then(personality::set);
+    if restored.is_err() {
+        skip("the check of determinism needs the `personality` system call, which is forbidden");
+    }
+    restored.is_err()
+}
+
+/// Adds the check of determinism to a test, unless addresses are randomized.
+fn deterministic(test: Test) -> Test {
+    if has_random_addresses() {
+        return test;
+    }
+    test.check_determinism()
 }
 
 /// Returns a test of one seed without shrinking.

@@ -8,7 +8,9 @@ use steadfast_host::{Process, ProcessHosts as _, servers};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
 use steadfast_sim::{Key, Test, TestError};
 
-use super::{CRASH, Checked, MILLISECOND, SECOND, assert_fails, is_missing, seeds, test};
+use super::{
+    CRASH, Checked, MILLISECOND, SECOND, assert_fails, deterministic, is_missing, seeds, test,
+};
 
 /// The number of keys that a client writes, one after another.
 const KEYS: u32 = 60;
@@ -192,6 +194,6 @@ fn servers_are_deterministic() {
         crashing(servers::etcd(), etcd_client),
     ];
     for test in tests.into_iter().flatten() {
-        test.seeds(seeds(1)).check_determinism().run_programs();
+        deterministic(test).seeds(seeds(1)).run_programs();
     }
 }

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use steadfast_host::{Process, ProcessHosts as _};
 
-use super::{MILLISECOND, SECOND, assert_fails, seeds, test};
+use super::{MILLISECOND, SECOND, assert_fails, deterministic, seeds, test};
 
 static IS_DONE: AtomicBool = AtomicBool::new(false);
 static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -33,7 +33,7 @@ fn waiting_thread_is_preempted_at_the_same_point_of_its_loop() {
         COUNTER.store((COUNTER.load(SeqCst) + 1) % 5, SeqCst);
     }
     for main in [|| wait_with(spin_loop), || wait_with(take_turns)] {
-        let test = test().seeds(seeds(4)).check_determinism();
+        let test = deterministic(test()).seeds(seeds(4));
         test.process_client("client", Process::new::<()>(main))
             .run_programs();
     }

@@ -6,7 +6,7 @@ use std::thread::sleep;
 
 use steadfast_host::{Host, Process, ProcessHosts as _, Workload, WorkloadError};
 
-use super::{SECOND, assert_fails, test};
+use super::{SECOND, assert_fails, deterministic, test};
 
 /// Sends the number of its starts, and is slow to start.
 fn server() {
@@ -36,7 +36,7 @@ fn workload(check: fn()) -> Workload {
 #[test]
 fn check_runs_after_a_crash_that_outlasts_the_duration_has_healed() {
     let crashing = || test().crash("server", SECOND..1_000 * SECOND);
-    workload(expect_starts::<2>).run(crashing().check_determinism());
+    workload(expect_starts::<2>).run(deterministic(crashing()));
     let wrong = workload(expect_starts::<1>).add_to(crashing()).unwrap();
     assert_fails(wrong, &["the number of starts", "in check"]);
 }

@@ -2,7 +2,9 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
+use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
 use std::time::Duration;
 
 use steadfast_host::{Process, ProcessHosts as _, servers};
@@ -29,11 +31,19 @@ async fn customer() -> Result<(), TestError> {
     Ok(())
 }
 
+/// Reports that a test or a part of it is skipped, or fails if the environment requires it.
+fn skip(reason: &str) {
+    let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
+    assert!(!is_required, "{reason}");
+    // Output of `eprintln!` would be shown only for failed tests.
+    writeln!(std::io::stderr(), "\nskipped: bank: {reason}").unwrap();
+}
+
 /// Returns a test in which the database crashes and pauses, unless PostgreSQL is missing.
 fn bank(arguments: &[&str]) -> Option<Test> {
     let database = servers::postgres();
-    if !database.is_installed() && std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none() {
-        eprintln!("skipped, because PostgreSQL is missing: run `apt-get install postgresql`");
+    if !database.is_installed() {
+        skip("PostgreSQL is missing: run `apt-get install postgresql`");
         return None;
     }
     let bank = Process::command(env!("CARGO_BIN_EXE_bank"))
@@ -61,7 +71,13 @@ fn retry_of_an_unknown_commit_deposits_twice() {
     let Some((test, again)) = bank(&[]).zip(bank(&[])) else {
         return;
     };
-    // The search starts at the first seed that fails.
+    // PostgreSQL replays only without address randomization, which containers may enforce.
+    let probe = Command::new("setarch").args(["-R", "true"]).output();
+    if !probe.is_ok_and(|probe| probe.status.success()) {
+        return skip("the replay needs the `personality` system call, but `setarch -R` fails");
+    }
+
+    // The search starts at a seed that fails.
     let report = failure(test.seeds(14..100).shrink(10 * SECOND));
     assert!(report.contains("deposits made a balance of"), "{report}");
 
