@@ -19,6 +19,9 @@ pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
 
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
+/// The time by which a lease may outlast its TTL.
+pub(crate) const SLACK: Duration = Duration::from_millis(500);
+
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -189,17 +192,24 @@ pub(crate) struct Cluster<R: Runtime> {
     pub(crate) replicas: Arc<Replicas<R>>,
     clock: R,
     ttl: Duration,
+    slack: Duration,
     next_node: AtomicUsize,
 }
 
 pub(crate) type SimCluster = Cluster<SimRuntime>;
 
 impl<R: Runtime> Cluster<R> {
-    pub(crate) fn new(replicas: Arc<Replicas<R>>, clock: R, ttl: Duration) -> Self {
+    pub(crate) fn new(
+        replicas: Arc<Replicas<R>>,
+        clock: R,
+        ttl: Duration,
+        slack: Duration,
+    ) -> Self {
         Self {
             replicas,
             clock,
             ttl,
+            slack,
             next_node: AtomicUsize::new(0),
         }
     }
@@ -215,7 +225,7 @@ impl Cluster<SimRuntime> {
             }
             world.sleep(Duration::from_millis(1)).await;
         };
-        Self::new(replicas, clock, Duration::from_secs(2))
+        Self::new(replicas, clock, Duration::from_secs(2), SLACK)
     }
 }
 
@@ -262,7 +272,7 @@ impl<R: Runtime> Harness for Cluster<R> {
     }
 
     fn slack(&self) -> Duration {
-        Duration::from_millis(500)
+        self.slack
     }
 }
 
