@@ -1,5 +1,5 @@
 //! For every scenario and specimen, a seed produces the same run alone and in a two-job
-//! batch in another process.
+//! batch in another process. Every scenario must also pass that run.
 //!
 //! One seed each, since this build is slow; `.ci/run` compares more seeds, with one and
 //! with two jobs.
@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast_scenarios::{catalogue, specimens};
-use steadfast_sim::Scenario;
 use steadfast_sim::isolation::{Separation, relay};
 use steadfast_sim::sweep::{Keep, Seeds, Source, Sweep, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
+use steadfast_sim::{Outcome, Scenario};
 
 /// Number of seeds per scenario and specimen.
 const SEEDS: u64 = 1;
@@ -65,8 +65,8 @@ fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec
     .unwrap()
 }
 
-/// Compares the runs of `scenarios`.
-fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) {
+/// Compares the runs of `scenarios`, and returns them.
+fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
     let expected = run_separately(scenarios);
     assert_eq!(expected.len() as u64, scenarios().len() as u64 * SEEDS);
     assert_eq!(
@@ -74,11 +74,14 @@ fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) {
         expected,
         "in another process, in a batch, with two jobs"
     );
+    expected
 }
 
 #[test]
-fn scenario_digests_match_alone_and_in_a_sweep() {
-    compare(catalogue);
+fn scenarios_pass_with_the_same_digest_alone_and_in_a_sweep() {
+    let mut failed = compare(catalogue);
+    failed.retain(|(.., outcome)| *outcome != Outcome::Passed.key());
+    assert!(failed.is_empty(), "{failed:#?}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod determinism;
 mod event_names;
 mod generated_operations;
 mod invariants;
+mod models;
 mod public_items;
 mod real_processes;
 mod registry_traces;
