@@ -21,6 +21,36 @@ use crate::types::Member;
 ///
 /// The handle owns the state, and its [driver](Self::child_spec), a supervised child, keeps
 /// it up to date. While the driver restarts, the handle returns the last known state.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::membership::{Membership, MembershipConfig};
+/// use steadfast::process::Node;
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+/// use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioRuntime::builder(NodeId(1)).build()?);
+///
+///     let config = MembershipConfig::lan("shop").seeds([NodeId(1)]);
+///     let membership = Membership::new(node.runtime(), config)?;
+///     let driver = membership.child_spec("membership");
+///     let spec = SupervisorSpec::new(Strategy::OneForOne).child(driver);
+///     Supervisor::start(&node, "top", spec).await?;
+///
+///     // No other node has joined yet.
+///     assert!(membership.is_up(NodeId(1)));
+///     assert!(membership.peers().is_empty());
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     Ok(())
+/// }
+/// ```
 pub struct Membership<R: Runtime = AnyRuntime>(Arc<Hub>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for Membership<R> {

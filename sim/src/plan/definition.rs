@@ -12,6 +12,29 @@ use super::topology::Topology;
 
 /// The complete input of a run. A plan is plain data that can be printed, stored, edited
 /// and shrunk.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast_sim::fault::{Episode, Fault, Target};
+/// use steadfast_sim::{NodeId, Plan};
+///
+/// let seed = 7;
+/// let nodes = 3;
+/// let mut plan = Plan::new("locks", seed, nodes);
+///
+/// let crash = Fault::Crash { wipe_disk: false };
+/// let period = Duration::from_secs(1)..Duration::from_secs(2);
+/// let episode = Episode::during(crash, Target::Node(NodeId(3)), period);
+/// plan.episodes.push(episode);
+/// assert!(plan.validate().is_ok());
+///
+/// // The crashed node must be part of the topology.
+/// plan.topology.nodes = 2;
+/// assert!(plan.validate().is_err());
+/// ```
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {

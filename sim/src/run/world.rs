@@ -17,6 +17,26 @@ use crate::plan::Plan;
 use crate::trace::{RunEvent, TraceEvent};
 
 /// A handle to the simulated world. Cheap to clone.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast_sim::{NodeId, TestError, World};
+///
+/// async fn workload(world: World) -> Result<(), TestError> {
+///     let limit = Duration::from_secs(1);
+///     assert!(world.until(limit, || world.is_up(NodeId(1))).await);
+///
+///     // Time is simulated, so this returns at once.
+///     world.sleep(Duration::from_secs(5)).await;
+///     assert!(world.time() >= Duration::from_secs(5));
+///     Ok(())
+/// }
+///
+/// steadfast_sim::test("time_passes").seeds(0..3).run(workload);
+/// ```
 #[derive(Clone)]
 pub struct World(Arc<Shared>);
 

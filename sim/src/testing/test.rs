@@ -61,6 +61,29 @@ type ChangeFn = Box<dyn Fn(&mut Plan) + Send + Sync>;
 
 /// A simulated test. Created by [`test()`] and executed by [`Test::run`] or
 /// [`Test::trace`].
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast_sim::NodeId;
+/// use steadfast_sim::fault::Fault;
+///
+/// const SECOND: Duration = Duration::from_secs(1);
+///
+/// steadfast_sim::test("crashed_node_restarts")
+///     .seeds(0..3)
+///     .inject(Fault::Crash { wipe_disk: false }, "n2", SECOND..3 * SECOND)
+///     .run(|world| async move {
+///         world.sleep_until(2 * SECOND).await;
+///         assert!(!world.is_up(NodeId(2)));
+///
+///         world.sleep_until(4 * SECOND).await;
+///         assert!(world.is_up(NodeId(2)));
+///         Ok(())
+///     });
+/// ```
 #[must_use = "a test runs when `run` or `trace` is called"]
 pub struct Test {
     name: &'static str,

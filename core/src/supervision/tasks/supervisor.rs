@@ -18,6 +18,34 @@ use crate::supervision::{AutoShutdown, ChildKind, ChildSpec, Strategy};
 ///
 /// On an exit signal, a task supervisor rejects new tasks, sends all tasks a shutdown
 /// signal, kills those that time out, and exits after the last one.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::process::{ExitReason, Node, ProcessSpec};
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+/// use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
+///
+/// #[tokio::main(flavor = "current_thread")]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioRuntime::builder(NodeId(1)).build()?);
+///     let options = TaskSupervisorOptions::default().max_children(100);
+///     let tasks = TaskSupervisor::start(&node, "tasks", options)?;
+///
+///     let caller = node.start(ProcessSpec::new("caller"), async move |context| {
+///         let product = tasks.spawn_async(&context, "product", async |_context| 6 * 7)?;
+///         assert_eq!(product.wait(Duration::from_secs(10)).await?, 42);
+///         Ok::<(), ExitReason>(())
+///     })?;
+///     assert_eq!(node.exited(caller).await, ExitReason::Normal);
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     Ok(())
+/// }
+/// ```
 #[derive(Debug)]
 pub enum TaskSupervisor {}
 

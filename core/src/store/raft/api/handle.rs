@@ -23,6 +23,33 @@ use crate::store::readiness::{Body, Restartable};
 use crate::supervision::{Backoff, ChildSpec};
 
 /// A handle to the local member of a Raft-replicated store. Cheap to clone.
+///
+/// # Examples
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use steadfast::process::Node;
+/// use steadfast::runtime::NodeId;
+/// use steadfast::runtime::tokio::TokioRuntime;
+/// use steadfast::store::{RaftOptions, RaftStore};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let data = tempfile::tempdir()?;
+///     let runtime = TokioRuntime::builder(NodeId(1)).storage(data.path());
+///     let node = Node::new(runtime.build()?);
+///
+///     // A cluster with one voter.
+///     let raft = RaftStore::start(&node, "store", RaftOptions::new([NodeId(1)]))?;
+///     raft.store().put("config/mode", "fast").await?;
+///     let status = raft.status().ok_or("the store is not running")?;
+///     assert_eq!(status.leader, Some(NodeId(1)));
+///
+///     node.stop(Duration::from_secs(5)).await;
+///     Ok(())
+/// }
+/// ```
 pub struct RaftStore<R: Runtime = AnyRuntime>(Arc<dyn DynRaftEngine>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for RaftStore<R> {
