@@ -282,7 +282,8 @@ fn store_is_linearizable_and_lock_is_exclusive_under_faults() {
         let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
         assert!(!is_required, "{remedy}");
         // Output of `eprintln!` would be shown only for failed tests.
-        return writeln!(std::io::stderr(), "\nskipped: {remedy}").unwrap();
+        let notice = format!("\nskipped: {remedy}\n");
+        return std::io::stderr().write_all(notice.as_bytes()).unwrap();
     }
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let first = number("STEADFAST_HOST_FIRST_SEED", 0);

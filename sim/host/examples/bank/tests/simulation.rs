@@ -36,7 +36,8 @@ fn skip(reason: &str) {
     let is_required = std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_some();
     assert!(!is_required, "{reason}");
     // Output of `eprintln!` would be shown only for failed tests.
-    writeln!(std::io::stderr(), "\nskipped: bank: {reason}").unwrap();
+    let notice = format!("\nskipped: bank: {reason}\n");
+    std::io::stderr().write_all(notice.as_bytes()).unwrap();
 }
 
 /// Returns a test in which the database crashes and pauses, unless PostgreSQL is missing.
