@@ -87,13 +87,16 @@ const EXCLUDED: &[(&[&str], &str)] = &[
     (&["System::__stop"], "`System::stop` calls it"),
 ];
 
+/// Appends the code in `folder` to `text`, without comment lines.
 fn read_all(folder: &Path, text: &mut String) {
     for entry in fs::read_dir(folder).expect("cannot list a folder") {
         let path = entry.expect("cannot read an entry").path();
         if path.is_dir() {
             read_all(&path, text);
         } else {
-            *text += &fs::read_to_string(&path).expect("cannot read a file");
+            let file = fs::read_to_string(&path).expect("cannot read a file");
+            let lines = file.split_inclusive('\n');
+            text.extend(lines.filter(|line| !line.trim_start().starts_with("//")));
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Compares the table of standard invariant names with the manual and with the source.
+//! Compares `invariants.txt` with the source. Runs, process hosts and scenarios report their
+//! invariants as literals, and passing runs report none, so only the source contains them all.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 const TABLE: &str = include_str!("../../sim/src/diagnose/report/invariants.txt");
-const PAGE: &str = include_str!("../../docs/invariants.md");
 
 /// The folders whose code reports violations.
 const FOLDERS: [&str; 4] = [
@@ -14,12 +14,11 @@ const FOLDERS: [&str; 4] = [
     "scenarios/src",
 ];
 
-/// The folders in which every `snake_case` literal of three or more words is an invariant.
-const SNAKE_CASE_FOLDERS: [&str; 2] = ["sim/src/check", "scenarios/src/system"];
+/// The folder in which every `snake_case` literal of three or more words is an invariant.
+const SNAKE_CASE_FOLDER: &str = "scenarios/src/system";
 
 /// Code that directly precedes the key of a checker or an invariant.
-const MARKERS: [&str; 7] = [
-    "checker_metadata!(name:",
+const MARKERS: [&str; 6] = [
     ".violated(",
     ".violated_by(",
     ".fail(",
@@ -94,26 +93,9 @@ fn is_snake_case_sentence(text: &str) -> bool {
 }
 
 #[test]
-fn manual_lists_the_rows_of_the_table() {
-    let mut expected = Vec::new();
-    for line in TABLE.lines() {
-        if let Some((key, name)) = checker(line) {
-            expected.push(format!("| **{name}** | `{key}` |"));
-        } else if let Some((key, name)) = invariant(line) {
-            expected.push(format!("| {name} | `{key}` |"));
-        }
-    }
-    let rows: Vec<&str> = PAGE.lines().filter(|line| line.ends_with("` |")).collect();
-    for (row, expected) in rows.iter().zip(&expected) {
-        assert_eq!(*row, expected.as_str(), "update docs/invariants.md");
-    }
-    assert_eq!(rows.len(), expected.len(), "update docs/invariants.md");
-}
-
-#[test]
 fn every_built_in_key_has_a_standard_name() {
     let all = code(&FOLDERS);
-    let snake_case = code(&SNAKE_CASE_FOLDERS);
+    let snake_case = code(&[SNAKE_CASE_FOLDER]);
     let mut found: Vec<&str> = Vec::new();
     for marker in MARKERS {
         found.extend(all.split(marker).skip(1).filter_map(literal));
@@ -130,10 +112,13 @@ fn every_built_in_key_has_a_standard_name() {
     }
     let literals = snake_case.split('"');
     found.extend(literals.filter(|text| is_snake_case_sentence(text)));
-    assert!(found.len() > 300, "only {} keys were found", found.len());
+    assert!(found.len() > 100, "only {} keys were found", found.len());
     let keys = keys();
     found.retain(|key| !keys.contains(key));
-    assert!(found.is_empty(), "add these to invariants.txt: {found:?}");
+    assert!(
+        found.is_empty(),
+        "declare these with `invariants!` or in invariants.txt: {found:?}"
+    );
 }
 
 #[test]

@@ -28,10 +28,35 @@ mod supervision;
 pub use crate::record::Subject;
 #[cfg(not(steadfast_minimal))]
 pub use coordination::Use;
-pub(crate) use framework::REAL_TIME;
+pub(crate) use framework::{ANY_CHECKER, Invariant, REAL_TIME};
 pub use framework::{Checker, Findings};
+pub(crate) use run::CONVERGENCE_CHECK;
 pub use run::NoteChecker;
 pub use standard::standard;
+
+/// Returns the names of the built-in checkers and their invariants.
+pub(crate) fn names() -> impl Iterator<Item = &'static framework::Names> {
+    let domains = [
+        run::NAMES,
+        linearizability::NAMES,
+        process::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        supervision::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        supervision::restart::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        supervision::spec::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        cluster::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        registry::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        raft::NAMES,
+        #[cfg(not(steadfast_minimal))]
+        coordination::NAMES,
+    ];
+    domains.into_iter().flatten()
+}
 
 // Released paths of the checkers in `builtin`.
 #[doc(hidden)]

@@ -13,11 +13,16 @@ use steadfast::runtime::audit::{ClusterEvidence, CoordinationEvidence, Evidence}
 use steadfast::store::LeaseId;
 
 use crate::check::framework::{
-    Checker, ClockTolerance, Findings, HOST, checker_metadata, remove_terminated,
+    Checker, ClockTolerance, Findings, HOST, checker_metadata, invariants, remove_terminated,
 };
 use crate::fault::Fault;
 use crate::record::Subject;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
+
+invariants! {
+    ONE_INSTANCE = "one_instance": "an instance exits promptly once its successor starts";
+    NO_LOST_CHILD = "no_lost_child": "every stored child eventually has an instance";
+}
 
 /// The prefix of the supervisor's keys in the store.
 const KEYS: &[u8] = b"steadfast-cluster/";
@@ -174,7 +179,7 @@ impl ClusterChildren {
                     .map(Subject::Process)
                     .into_iter()
                     .chain([path]);
-                return findings.violated_by("no_lost_child", detail, subjects);
+                return findings.violated_by(NO_LOST_CHILD, detail, subjects);
             }
             self.missing.insert(child.clone(), since);
         }
@@ -205,7 +210,7 @@ impl Checker for ClusterChildren {
             {
                 let after = Duration::from_nanos(now - since);
                 let detail = format!("{old} still runs {child} {after:?} after {new} started it");
-                findings.violated_by("one_instance", detail, [*old, *new].map(Subject::Process));
+                findings.violated_by(ONE_INSTANCE, detail, [*old, *new].map(Subject::Process));
             }
         }
         self.clocks.observe(record);

@@ -7,8 +7,22 @@ use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, MembershipEvent, ProcessEvent};
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    CONVERGES = "the_core_agrees": "healed nodes converge on an accurate membership view";
+    CRASH_DETECTED = "the_dead_are_noticed": "a crashed node is detected in time";
+    NO_FALSE_SUSPICION = "nobody_is_suspected_for_nothing":
+        "no member is suspected in the absence of faults";
+    VALID_SUSPICION = "only_members_are_suspected":
+        "only live members are suspected, and only suspects cleared";
+    NO_PHANTOM_MEMBER = "no_member_is_invented":
+        "only an incarnation that has started is reported as up";
+    UP_AND_DOWN_ALTERNATE = "up_and_gone_alternate": "a member's up and down events alternate";
+    MONOTONIC_INCARNATIONS = "a_member_is_no_older_than_before":
+        "a member's incarnation never decreases";
+}
 
 /// Checks the membership events of each node. A node may wrongly declare a live member
 /// dead; the checker only requires its events to be self-consistent.
@@ -120,7 +134,7 @@ impl Membership {
         for (observer, view) in self.views.iter().filter(|(observer, _)| up(observer)) {
             if let Some((dead, seen)) = view.up.iter().find(|(node, _)| !up(node)) {
                 let detail = format!("{observer} sees {dead} as {seen:?}");
-                findings.violated("the_dead_are_noticed", detail);
+                findings.violated(CRASH_DETECTED, detail);
             }
         }
     }
@@ -133,7 +147,7 @@ impl Membership {
                 let incarnation = member.incarnation;
                 if self.started.get(&node) < Some(&incarnation) {
                     let detail = format!("{observer}: {member} was never started");
-                    findings.violated("no_member_is_invented", detail);
+                    findings.violated(NO_PHANTOM_MEMBER, detail);
                 }
                 view.member_up(observer, node, incarnation, findings);
             }
@@ -147,7 +161,7 @@ impl Membership {
                 let removed = view.up.remove(&member.node);
                 if removed.map(|up| up.incarnation) != Some(member.incarnation) {
                     let detail = format!("{observer}: {member} is removed, but {removed:?} was up");
-                    findings.violated("up_and_gone_alternate", detail);
+                    findings.violated(UP_AND_DOWN_ALTERNATE, detail);
                 }
             }
             // A departed node has no members in its view.
@@ -167,7 +181,7 @@ impl Membership {
                     && seen.map(|up| up.incarnation) == started.copied();
                 if !agrees {
                     let detail = format!("{observer} sees {node} as {seen:?}, not {started:?}");
-                    findings.violated("the_core_agrees", detail);
+                    findings.violated(CONVERGES, detail);
                 }
             }
         }
@@ -188,7 +202,7 @@ impl View {
             .filter(|latest| incarnation < **latest)
         {
             let detail = format!("{observer}: {node}.{incarnation} is up after {node}.{latest}");
-            findings.violated("a_member_is_no_older_than_before", detail);
+            findings.violated(MONOTONIC_INCARNATIONS, detail);
         }
         let latest = self.latest.entry(node).or_insert(incarnation);
         *latest = incarnation.max(*latest);
@@ -198,7 +212,7 @@ impl View {
         };
         if let Some(before) = self.up.insert(node, up) {
             let detail = format!("{observer}: {node}.{incarnation} joins, but {before:?} is up");
-            findings.violated("up_and_gone_alternate", detail);
+            findings.violated(UP_AND_DOWN_ALTERNATE, detail);
         }
     }
 
@@ -218,7 +232,7 @@ impl View {
             other => {
                 let word = if suspected { "suspected" } else { "cleared" };
                 let detail = format!("{observer}: {node}.{incarnation} is {word}, was {other:?}");
-                findings.violated("only_members_are_suspected", detail);
+                findings.violated(VALID_SUSPICION, detail);
             }
         }
     }
@@ -235,7 +249,7 @@ impl Checker for Membership {
             && !self.down.contains(&member.node)
         {
             let detail = format!("{:?} reports {member} as unresponsive", record.node);
-            findings.violated("nobody_is_suspected_for_nothing", detail);
+            findings.violated(NO_FALSE_SUSPICION, detail);
         }
         if let TraceEvent::Run(RunEvent::PhaseStarted { .. }) = &record.event
             && self.is_stable(record.time, Duration::from_secs(4))

@@ -9,9 +9,18 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence, FailureEvidence};
 
-use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, remove_terminated};
 use crate::record::Subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    AT_MOST_ONCE = "at_most_once": "delivery is at most once, and never after a definite failure";
+    IN_ORDER = "in_order": "the messages of a node are delivered in order";
+    TO_ADDRESSEE = "to_the_addressee": "a message is delivered only to its addressee";
+    SUCCESS_IS_DELIVERED = "a_confirmed_message_was_delivered":
+        "a successful send or call was delivered";
+    LOSS_REPORTED = "a_lost_cast_is_reported": "every lost cast is reported";
+}
 
 /// The number of recent requests that are remembered for each sender.
 const HISTORY_MAX: usize = 8_192;
@@ -61,7 +70,7 @@ impl RemoteMessages {
         let is_forgotten = requests.len() == HISTORY_MAX && requests.keys().next() > Some(&id);
         if !matches!(requests.get(&id), Some(Some(_))) && !is_forgotten && !self.is_incomplete {
             let detail = format!("message {id} of {from} was confirmed, but never delivered");
-            let invariant = "a_confirmed_message_was_delivered";
+            let invariant = SUCCESS_IS_DELIVERED;
             self.violation
                 .get_or_insert((invariant, detail, Subject::Node(from.node)));
         }
@@ -80,7 +89,7 @@ impl RemoteMessages {
             );
             let subject = caller.map_or(Subject::Node(from.node), Subject::Process);
             self.violation
-                .get_or_insert(("a_lost_cast_is_reported", detail, subject));
+                .get_or_insert((LOSS_REPORTED, detail, subject));
         }
     }
 
@@ -104,7 +113,7 @@ impl RemoteMessages {
             let receiver = receiver.or(earlier.flatten());
             let subject = receiver.map_or(Subject::Node(from.node), Subject::Process);
             self.violation
-                .get_or_insert(("at_most_once", detail, subject));
+                .get_or_insert((AT_MOST_ONCE, detail, subject));
         }
     }
 }
@@ -182,12 +191,12 @@ impl Checker for RemoteMessages {
             if let Some(last) = last.filter(|last| *last > id) {
                 let detail = format!("{receiver} received message {id} of {from} after {last}");
                 self.violation
-                    .get_or_insert(("in_order", detail, subject.clone()));
+                    .get_or_insert((IN_ORDER, detail, subject.clone()));
             }
             if let Some(addressee) = addressee.filter(|addressee| *addressee != receiver) {
                 let detail = format!("{receiver} received message {id} of {from} to {addressee}");
                 self.violation
-                    .get_or_insert(("to_the_addressee", detail, subject));
+                    .get_or_insert((TO_ADDRESSEE, detail, subject));
             }
         }
     }

@@ -13,3 +13,20 @@ pub use children::ClusterChildren;
 pub use membership::Membership;
 pub use messages::RemoteMessages;
 pub use tasks::RemoteTasks;
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[
+    Names::new("membership", "membership", &[membership::INVARIANTS]),
+    Names::new(
+        "remote_messages",
+        "remote messages",
+        &[messages::INVARIANTS],
+    ),
+    Names::new("remote_tasks", "remote tasks", &[tasks::INVARIANTS]),
+    Names::new(
+        "cluster_children",
+        "cluster children",
+        &[children::INVARIANTS],
+    ),
+];

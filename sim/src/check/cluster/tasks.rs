@@ -10,10 +10,16 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
 use crate::check::framework::{
-    Checker, ClockTolerance, Findings, checker_metadata, remove_terminated,
+    Checker, ClockTolerance, Findings, checker_metadata, invariants, remove_terminated,
 };
 use crate::record::Subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    NO_REMOTE_ORPHAN = "no_remote_orphan": "a remote task stops when its caller is gone";
+    NO_FALSE_EXIT = "a_monitor_reports_only_exits":
+        "a monitor never reports the exit of a running process";
+}
 
 /// The documented time within which an abandoned task is killed.
 const BOUND: Duration = Duration::from_secs(7);
@@ -92,7 +98,7 @@ impl Checker for RemoteTasks {
                 let caller = task.caller;
                 let after = Duration::from_nanos(now - since);
                 let detail = format!("{process} runs {after:?} after {caller} stopped waiting");
-                findings.violated_by("no_remote_orphan", detail, [Subject::Process(*process)]);
+                findings.violated_by(NO_REMOTE_ORPHAN, detail, [Subject::Process(*process)]);
             }
             !is_late
         });
@@ -100,7 +106,7 @@ impl Checker for RemoteTasks {
         if let Some(process) = self.misreported.take() {
             let detail = format!("a monitor reported the exit of {process}, which is running");
             let subjects = [Subject::Process(process)];
-            findings.violated_by("a_monitor_reports_only_exits", detail, subjects);
+            findings.violated_by(NO_FALSE_EXIT, detail, subjects);
         }
         if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, .. })) =
             record.event

@@ -7,8 +7,14 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
+
+invariants! {
+    ONE_HOLDER = "one_holds_a_barrier": "a barrier has at most one holder";
+    MONOTONIC_GENERATIONS = "generations_grow": "barrier generations increase monotonically";
+    HELD_BARRIER_BLOCKS = "nobody_passes_a_held_barrier": "no waiter passes a held barrier";
+}
 
 #[derive(Debug, Clone, Copy)]
 struct Hold {
@@ -60,10 +66,10 @@ impl Barriers {
             let session = other.session;
             let generation = other.generation;
             let detail = format!("{subject}, and so does {session} in generation {generation}");
-            findings.violated("one_holds_a_barrier", detail);
+            findings.violated(ONE_HOLDER, detail);
         }
         if let Some(before) = state.highest.filter(|before| *before >= generation) {
-            findings.violated("generations_grow", format!("{subject}, after {before}"));
+            findings.violated(MONOTONIC_GENERATIONS, format!("{subject}, after {before}"));
         }
         state.highest = state.highest.max(Some(generation));
         state.held = Some(hold);
@@ -111,7 +117,7 @@ impl Barriers {
                     let detail = format!(
                         "{session} on {node} passes {barrier}, held in generation {generation}"
                     );
-                    findings.violated("nobody_passes_a_held_barrier", detail);
+                    findings.violated(HELD_BARRIER_BLOCKS, detail);
                 }
             }
             E::Arrived { .. }

@@ -3,9 +3,15 @@
 use steadfast::Label;
 use steadfast::collections::SortedMap;
 
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
+
+invariants! {
+    NO_LOST_ADDITION = "what_was_confirmed_is_there": "a read includes every acknowledged addition";
+    NO_REPEATED_ADDITION = "nothing_is_counted_twice": "no addition is applied twice";
+    VALID_EVENTS = "readable": "every history event is well-formed";
+}
 
 /// Separate sums of the positive and the negative additions to one counter.
 #[derive(Debug, Clone, Copy, Default)]
@@ -115,12 +121,12 @@ impl CounterBounds {
                 if actual < low {
                     let detail =
                         format!("{process} read {value} from {counter}, expected at least {low}");
-                    findings.violated("what_was_confirmed_is_there", detail);
+                    findings.violated(NO_LOST_ADDITION, detail);
                 }
                 if actual > high {
                     let detail =
                         format!("{process} read {value} from {counter}, expected at most {high}");
-                    findings.violated("nothing_is_counted_twice", detail);
+                    findings.violated(NO_REPEATED_ADDITION, detail);
                 }
             }
             (Kind::Info | Kind::Invoke, _) | (Kind::Fail, Call::Read(_)) => {}
@@ -141,7 +147,7 @@ impl Checker for CounterBounds {
             None => Ok(()),
         };
         if let Err(reason) = read {
-            findings.violated("readable", reason);
+            findings.violated(VALID_EVENTS, reason);
         }
     }
 }

@@ -6,9 +6,14 @@ use steadfast::event::{CoordinationEvent, CounterEvent};
 use steadfast::runtime::NodeId;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
+
+invariants! {
+    ONE_VALUE_PER_REVISION = "one_value_a_revision": "a counter has one value per revision";
+    RESULT_MATCHES_EVENT = "an_answer_is_announced": "the result of a call matches its last event";
+}
 
 /// Checks counter events against the history that clients
 /// [record](crate::history::HistoryRecorder) at the instant each call returns.
@@ -98,7 +103,7 @@ impl CounterFacts {
             let known = *known.or_insert(value);
             if known != value {
                 let detail = format!("{name} is {known} at {revision}, and {value}");
-                findings.violated("one_value_a_revision", detail);
+                findings.violated(ONE_VALUE_PER_REVISION, detail);
             }
         }
         self.last.insert((node, name.clone()), event.clone());
@@ -121,7 +126,7 @@ impl CounterFacts {
                 "{op} {argument} returned {}, but the last event is {last:?}",
                 entry.value
             );
-            findings.violated("an_answer_is_announced", detail);
+            findings.violated(RESULT_MATCHES_EVENT, detail);
         }
     }
 }

@@ -9,8 +9,18 @@ use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::trace::Record;
+
+invariants! {
+    AGREEMENT = "one_value_is_decided": "all nodes decide the same value";
+    VALIDITY = "what_is_decided_was_proposed": "the decided value was proposed";
+    FAILED_PROPOSAL_NOT_DECIDED = "what_came_to_nothing_is_not_decided":
+        "an aborted or rejected proposal is never decided";
+    DISTINCT_INDEXES = "instances_differ": "two instances are never decided at the same index";
+    RESULT_MATCHES_EVENT = "answers_are_announced":
+        "the result of a proposal matches its last event";
+}
 
 /// The result of a proposal, noted by a workload when the call returns:
 /// `proposal in INSTANCE: decided`, or `open` if the call returned no decision.
@@ -89,7 +99,7 @@ impl Decisions {
         let last = self.last.get(&(node, Label::from(result.instance)));
         if last != Some(&result.decided) {
             let detail = format!("{result} on {node} does not match its last event");
-            findings.violated("answers_are_announced", detail);
+            findings.violated(RESULT_MATCHES_EVENT, detail);
         }
     }
 
@@ -106,13 +116,13 @@ impl Decisions {
             if (&decided.value, decided.index) != (value, index) {
                 let Decision { value, index, node } = decided;
                 let detail = format!("{subject}, but {node} learned {value} at {index}");
-                findings.violated("one_value_is_decided", detail);
+                findings.violated(AGREEMENT, detail);
             }
             return;
         }
         match instance.proposals.get(value) {
-            None => findings.violated("what_is_decided_was_proposed", subject.as_str()),
-            Some(0) => findings.violated("what_came_to_nothing_is_not_decided", subject.as_str()),
+            None => findings.violated(VALIDITY, subject.as_str()),
+            Some(0) => findings.violated(FAILED_PROPOSAL_NOT_DECIDED, subject.as_str()),
             Some(_) => {}
         }
         let value = value.clone();
@@ -120,7 +130,7 @@ impl Decisions {
         instance.decision = Some(Decision { value, index, node });
         if let Some(other) = known {
             findings.violated(
-                "instances_differ",
+                DISTINCT_INDEXES,
                 format!("{subject}, as {other} was decided"),
             );
         }
@@ -134,7 +144,7 @@ impl Decisions {
         let decided = instance.decision.as_ref();
         if *remaining == 0 && decided.is_some_and(|decided| decided.value == *value) {
             let detail = format!("{value} is decided in {name}, but all its proposals failed");
-            findings.violated("what_came_to_nothing_is_not_decided", detail);
+            findings.violated(FAILED_PROPOSAL_NOT_DECIDED, detail);
         }
     }
 }

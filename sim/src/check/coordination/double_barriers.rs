@@ -12,8 +12,20 @@ use steadfast::store::{LeaseId, Revision};
 
 use super::generation::{Generation, Participant};
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::trace::Record;
+
+invariants! {
+    NO_EARLY_ENTRY = "nobody_passes_before_all_are_there":
+        "no participant enters before all have arrived";
+    NO_EARLY_LEAVE = "nobody_leaves_before_all_do":
+        "no participant leaves before all have started to leave";
+    PARTICIPANT_LIMIT = "no_more_than_expected_pass":
+        "at most the expected number of participants enter";
+    COUNTED_BEFORE_ENTRY = "whoever_passes_was_counted":
+        "a participant enters only a generation that counted it";
+    RESET_WAKES_ALL = "a_reset_answers_all_who_wait": "a reset wakes every waiter";
+}
 
 /// A note that a workload records before a participant starts to leave:
 /// `leaves BARRIER as SESSION`.
@@ -158,16 +170,16 @@ impl DoubleBarriers {
         let subject = format!("{session} passes {barrier} in {generation}");
         match known.members.get_mut(&session) {
             Some(participant) => *participant = Participant::Inside,
-            None => findings.violated("whoever_passes_was_counted", subject.as_str()),
+            None => findings.violated(COUNTED_BEFORE_ENTRY, subject.as_str()),
         }
         if let Some(detail) = known.left_behind.remove(&session) {
-            findings.violated("nobody_leaves_before_all_do", detail);
+            findings.violated(NO_EARLY_LEAVE, detail);
         }
         known.passed += 1;
         known.last_passed = Some(now);
         if known.passed > known.expected {
             let detail = format!("{subject}, as one of {}", known.passed);
-            findings.violated("no_more_than_expected_pass", detail);
+            findings.violated(PARTICIPANT_LIMIT, detail);
         }
     }
 
@@ -195,7 +207,7 @@ impl DoubleBarriers {
         {
             let detail = format!("{session} left {barrier} {generation}, {other} {participant}");
             if *participant == Participant::Inside {
-                return findings.violated("nobody_leaves_before_all_do", detail);
+                return findings.violated(NO_EARLY_LEAVE, detail);
             }
             // The waiter may have been replaced, with neither change confirmed yet. Only its
             // pass shows that it was still there.
@@ -336,7 +348,7 @@ fn check_reset_delay(
     let late = waits.map(|reset| Duration::from_nanos(now.saturating_sub(reset)));
     if let Some(late) = late.filter(|late| *late > RESET_TIMEOUT) {
         let detail = format!("{session} waits {late:?} after the reset of {barrier}");
-        findings.violated("a_reset_answers_all_who_wait", detail);
+        findings.violated(RESET_WAKES_ALL, detail);
     }
 }
 
@@ -366,7 +378,7 @@ fn check_attendance(
         let detail = format!(
             "{barrier} passed in {name} with {counted} (+{possible} possible) of {expected} arrivals"
         );
-        findings.violated("nobody_passes_before_all_are_there", detail);
+        findings.violated(NO_EARLY_ENTRY, detail);
     }
 }
 

@@ -7,8 +7,12 @@ use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::trace::Record;
+
+invariants! {
+    STALE_TOKEN_REJECTED = "the_past_is_refused": "a resource rejects stale fencing tokens";
+}
 
 /// An access to a guarded resource, noted by a workload: `used NAME with TOKEN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,7 +99,7 @@ impl Checker for Fencing {
         let highest = self.highest.entry(used.name.to_owned()).or_default();
         if used.token < *highest {
             let detail = format!("{used}, after {highest}");
-            findings.violated("the_past_is_refused", detail);
+            findings.violated(STALE_TOKEN_REJECTED, detail);
         }
         *highest = used.token.max(*highest);
     }

@@ -9,8 +9,16 @@ use steadfast::store::LeaseId;
 
 use super::input::Input;
 use super::late_losses::LateLosses;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
+
+invariants! {
+    ONE_LEADER = "one_leads": "an election has at most one leader at a time";
+    MONOTONIC_TERMS = "terms_grow": "terms increase monotonically";
+    ONLY_LATEST_RESUMES = "only_the_last_leader_goes_on":
+        "only the latest leadership can be resumed";
+    ONLY_LEADER_RESIGNS = "only_a_leader_ends": "only the leader resigns or loses leadership";
+}
 
 #[derive(Debug, Clone, Copy)]
 struct Leadership {
@@ -91,17 +99,17 @@ impl Leaderships {
                 self.late
                     .expect((name.clone(), session), node, time, detail);
             } else {
-                findings.violated("one_leads", detail);
+                findings.violated(ONE_LEADER, detail);
             }
         }
         if resumed {
             if election.term.is_some_and(|last| last != term) {
                 let last = election.term.map(|last| last.to_string());
                 let detail = format!("{subject} again, after {}", last.unwrap_or_default());
-                findings.violated("only_the_last_leader_goes_on", detail);
+                findings.violated(ONLY_LATEST_RESUMES, detail);
             }
         } else if let Some(before) = election.term.filter(|before| *before >= term) {
-            findings.violated("terms_grow", format!("{subject}, after {before}"));
+            findings.violated(MONOTONIC_TERMS, format!("{subject}, after {before}"));
         }
         election.term = election.term.max(Some(term));
         election.leader = Some(leadership);
@@ -119,7 +127,7 @@ impl Leaderships {
                 return;
             }
             let detail = format!("{session} {how} {name}, which it does not lead");
-            findings.violated("only_a_leader_ends", detail);
+            findings.violated(ONLY_LEADER_RESIGNS, detail);
             return;
         }
         election.leader = None;
@@ -186,7 +194,7 @@ impl Checker for Leaderships {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(detail) = self.late.observe(record) {
-            findings.violated("one_leads", detail);
+            findings.violated(ONE_LEADER, detail);
         }
         match Input::of(record) {
             Some(Input::Event(node, CoordinationEvent::Election(event))) => {

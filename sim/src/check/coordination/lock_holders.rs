@@ -9,8 +9,15 @@ use steadfast::store::LeaseId;
 
 use super::input::Input;
 use super::late_losses::LateLosses;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
+
+invariants! {
+    COMPATIBLE_MODES = "holders_fit": "concurrent holders of a lock have compatible modes";
+    MONOTONIC_TOKENS = "tokens_grow": "fencing tokens increase monotonically";
+    HELD_BEFORE_END = "only_what_is_held_ends": "only a held lock is released, lost or downgraded";
+    NO_LOCKS_AFTER_SESSION = "an_ended_session_holds_nothing": "an ended session holds no locks";
+}
 
 /// A group of lock kinds that exclude each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,12 +135,12 @@ impl LockHolders {
                     late.expect(key, hold.node, time, detail.clone());
                 }
             } else {
-                findings.violated("holders_fit", detail);
+                findings.violated(COMPATIBLE_MODES, detail);
             }
         }
         let before = if exclusive { lock.any } else { lock.exclusive };
         if let Some(before) = before.filter(|before| *before >= token) {
-            findings.violated("tokens_grow", format!("{subject}, after {before}"));
+            findings.violated(MONOTONIC_TOKENS, format!("{subject}, after {before}"));
         }
         if exclusive {
             lock.exclusive = lock.exclusive.max(Some(token));
@@ -156,7 +163,7 @@ impl LockHolders {
         let is_late = may_be_late && self.late.resolve(&(family(kind), name.clone(), token));
         if self.lock(name, kind).holders.remove(&token).is_none() && !is_late {
             let detail = format!("{kind} {name} with {token} was {how}, but not held");
-            findings.violated("only_what_is_held_ends", detail);
+            findings.violated(HELD_BEFORE_END, detail);
         }
     }
 
@@ -225,7 +232,7 @@ impl LockHolders {
                     let kind = hold.kind;
                     let detail =
                         format!("{session} {end} while it held {kind} {name} with {token}");
-                    findings.violated("an_ended_session_holds_nothing", detail);
+                    findings.violated(NO_LOCKS_AFTER_SESSION, detail);
                 }
             }
         }
@@ -237,7 +244,7 @@ impl Checker for LockHolders {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let Some(detail) = self.late.observe(record) {
-            findings.violated("holders_fit", detail);
+            findings.violated(COMPATIBLE_MODES, detail);
         }
         match Input::of(record) {
             Some(Input::Event(node, CoordinationEvent::Lock(event))) => {

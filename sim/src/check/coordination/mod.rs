@@ -36,3 +36,38 @@ pub use lock_holders::LockHolders;
 pub(super) use namespaces::PerNamespace;
 pub use observers::Observers;
 pub use request_lifecycle::{RequestAnswer, RequestLifecycle};
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[
+    Names::new(
+        "lock_holders",
+        "mutual exclusion",
+        &[lock_holders::INVARIANTS],
+    ),
+    Names::new("fencing", "fencing", &[fencing::INVARIANTS]),
+    Names::new(
+        "places",
+        "request lifecycle",
+        &[request_lifecycle::INVARIANTS],
+    ),
+    Names::new("leaderships", "leader election", &[leaderships::INVARIANTS]),
+    Names::new("observers", "election observers", &[observers::INVARIANTS]),
+    Names::new("gates", "barriers", &[barriers::INVARIANTS]),
+    Names::new(
+        "assemblies",
+        "double barriers",
+        &[double_barriers::INVARIANTS],
+    ),
+    Names::new(
+        "counter_bounds",
+        "counter bounds",
+        &[counter_bounds::INVARIANTS],
+    ),
+    Names::new(
+        "counter_facts",
+        "counter events",
+        &[counter_facts::INVARIANTS],
+    ),
+    Names::new("decisions", "consensus", &[decisions::INVARIANTS]),
+];

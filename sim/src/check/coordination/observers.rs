@@ -8,8 +8,16 @@ use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
 use super::input::Input;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
+
+invariants! {
+    OBSERVERS_AGREE = "observers_agree": "observers see the same leader at the same revision";
+    MONOTONIC_OBSERVATIONS = "an_observer_never_goes_back":
+        "observed revisions and terms never decrease";
+    NOT_OBSERVED_EARLY = "a_term_comes_from_its_state":
+        "a leader is not observed before its term starts";
+}
 
 /// An observer's latest observation.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +71,7 @@ impl Observers {
             leader(term)
         );
         if term.is_some_and(|term| term.0 > revision) {
-            findings.violated("a_term_comes_from_its_state", subject.clone());
+            findings.violated(NOT_OBSERVED_EARLY, subject.clone());
         }
         let key = (node, name.clone(), observer);
         let before = self.observers.get(&key).copied();
@@ -73,7 +81,7 @@ impl Observers {
                 let seen = leader(before.term);
                 let at = before.revision;
                 let detail = format!("{subject}, after it saw {seen} and was at {at}");
-                findings.violated("an_observer_never_goes_back", detail);
+                findings.violated(MONOTONIC_OBSERVATIONS, detail);
             }
         }
         let highest = term.max(before.and_then(|before| before.term));
@@ -86,7 +94,7 @@ impl Observers {
         let known = *leaders.entry(revision).or_insert(term);
         if known != term {
             let detail = format!("{subject}, and another one sees {}", leader(known));
-            findings.violated("observers_agree", detail);
+            findings.violated(OBSERVERS_AGREE, detail);
         }
         if leaders.len() > COMPARED_MAX {
             leaders.pop_first();

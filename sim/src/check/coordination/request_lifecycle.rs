@@ -13,9 +13,19 @@ use steadfast::store::LeaseId;
 
 use super::input::Input;
 use crate::check::framework::{
-    Checker, Findings, REAL_SLACK, begins_real_time, checker_metadata, note_text,
+    Checker, Findings, REAL_SLACK, begins_real_time, checker_metadata, invariants, note_text,
 };
 use crate::trace::Record;
+
+invariants! {
+    SESSION_LIFECYCLE = "a_session_has_one_life":
+        "a session opens and ends once, and is used only while open";
+    VALID_TRANSITIONS = "a_place_has_one_story": "a queue entry makes only valid state transitions";
+    CORRECT_DURATIONS = "times_are_right":
+        "reported wait and hold durations match the elapsed time";
+    RESULT_MATCHES_EVENT = "answers_are_announced":
+        "the result of a request matches its last event";
+}
 
 /// The result of a request, noted by a workload when the call returns:
 /// `answer LOCK as SESSION: WORD`.
@@ -153,7 +163,7 @@ impl RequestLifecycle {
         if !is_valid {
             let before = self.sessions.get(&session).map(|(_, state)| state);
             let detail = format!("{session} is {now:?}, after {before:?}");
-            findings.violated("a_session_has_one_life", detail);
+            findings.violated(SESSION_LIFECYCLE, detail);
         }
         self.sessions.insert(session, (node, now));
     }
@@ -177,7 +187,7 @@ impl RequestLifecycle {
         let entry_key = |token: &FencingToken| (name.clone(), session, *token);
         let mut invalid = |what: &str, token: FencingToken, was: Option<State>| {
             let detail = format!("{name} of {session} with {token} {what}, after {was:?}");
-            findings.violated("a_place_has_one_story", detail);
+            findings.violated(VALID_TRANSITIONS, detail);
         };
         let (word, times) = match event {
             EntryEvent::Requested => {
@@ -261,7 +271,7 @@ impl RequestLifecycle {
         );
         if begins && !self.is_in(session, SessionState::Open) {
             let detail = format!("{session} requests or acquires {name}, but is not open");
-            findings.violated("a_session_has_one_life", detail);
+            findings.violated(SESSION_LIFECYCLE, detail);
         }
         let times = self.apply((name, session), event, now, findings);
         let is_real = self.is_real;
@@ -269,7 +279,7 @@ impl RequestLifecycle {
         if let Some((elapsed, reported)) = wrong {
             let detail =
                 format!("{name} of {session} reports {reported:?}, but {elapsed:?} elapsed");
-            findings.violated("times_are_right", detail);
+            findings.violated(CORRECT_DURATIONS, detail);
         }
     }
 
@@ -278,7 +288,7 @@ impl RequestLifecycle {
         let last = self.last.get(&key).copied().unwrap_or("nothing");
         // A rejected request that was already queued is withdrawn afterwards.
         if last != result.word && !(last == "withdrawn" && result.word == "refused") {
-            findings.violated("answers_are_announced", format!("{result}, after {last}"));
+            findings.violated(RESULT_MATCHES_EVENT, format!("{result}, after {last}"));
         }
     }
 }

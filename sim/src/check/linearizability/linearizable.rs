@@ -5,8 +5,13 @@ use super::check::check;
 use super::model::Model;
 use super::recorded::Recorded;
 use super::verdict::Verdict;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, invariants};
 use crate::trace::Record;
+
+invariants! {
+    LINEARIZABLE = "linearizable": "linearizable";
+    WITHIN_LIMITS = "judged": "the linearizability check finishes within its limits";
+}
 
 /// Checks, at the end of a run, the history that the run
 /// [records](crate::history::HistoryRecorder) under one name. The invariants are:
@@ -68,8 +73,8 @@ where
         };
         match check(&self.model, history, self.bounds).verdict {
             Verdict::Linearizable => {}
-            Verdict::Illegal(witness) => findings.violated("linearizable", witness.text("record")),
-            Verdict::Unknown(reason) => findings.violated("judged", reason.to_string()),
+            Verdict::Illegal(witness) => findings.violated(LINEARIZABLE, witness.text("record")),
+            Verdict::Unknown(reason) => findings.violated(WITHIN_LIMITS, reason.to_string()),
         }
     }
 }

@@ -71,6 +71,18 @@ pub use set::FinalRead;
 pub use verdict::{CheckResult, UnknownReason, Verdict};
 pub use witness::{Fact, Placement, Witness};
 
+use crate::check::framework::{ANY_CHECKER, Names};
+
+pub(super) const NAMES: &[Names] = &[Names::new(
+    ANY_CHECKER,
+    "linearizability",
+    &[
+        linearizable::INVARIANTS,
+        recorded::INVARIANTS,
+        set::INVARIANTS,
+    ],
+)];
+
 /// Renamed to [`WithInitialState`].
 #[deprecated(note = "renamed to `WithInitialState`")]
 pub type Beginning<M> = WithInitialState<M>;

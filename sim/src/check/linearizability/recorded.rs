@@ -1,8 +1,13 @@
 //! Collects the history that a run records under one name.
 
-use crate::check::framework::{Findings, note_text};
+use crate::check::framework::{Findings, invariants, note_text};
 use crate::history::{History, HistoryOf, Moment, Vocabulary, add_event, event_of_note};
 use crate::trace::Record;
+
+invariants! {
+    VALID_EVENTS = "readable": "every history event is valid for the model";
+    NOT_EMPTY = "recorded": "the history has at least one operation";
+}
 
 /// Maximum number of operations in a run.
 const OPERATIONS_MAX: usize = 100_000;
@@ -30,7 +35,7 @@ impl<V: Vocabulary> Recorded<V> {
             && let Err(reason) = self.add_note(vocabulary, record, text)
         {
             self.is_unreadable = true;
-            findings.violated("readable", format!("{text}: {reason}"));
+            findings.violated(VALID_EVENTS, format!("{text}: {reason}"));
         }
     }
 
@@ -41,7 +46,7 @@ impl<V: Vocabulary> Recorded<V> {
         }
         if self.history.operations().is_empty() {
             let name = self.name;
-            findings.violated("recorded", format!("history {name} has no operations"));
+            findings.violated(NOT_EMPTY, format!("history {name} has no operations"));
             return None;
         }
         Some(&self.history)

@@ -6,9 +6,18 @@ use steadfast::Label;
 use steadfast::collections::SortedMap;
 
 use super::recorded::Recorded;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, invariants};
 use crate::history::{Invocation, Operation, Outcome, Value, Vocabulary};
 use crate::trace::Record;
+
+invariants! {
+    NO_LOST_VALUE = "every acknowledged value is in the final read":
+        "every acknowledged value is in the final read";
+    NO_EXTRA_VALUE = "no value is read more often than it was added":
+        "no value is read more often than it was added";
+    FINAL_READ = "a read follows the last acknowledged addition":
+        "a read follows the last acknowledged addition";
+}
 
 /// The number of values, and of operations, that a violation lists.
 const VALUES_MAX: usize = 10;
@@ -132,7 +141,7 @@ fn judge(operations: &[&SetOperation]) -> Result<(), Violation> {
     if let Some((_, addition)) = unread {
         let text = "no successful read starts after this addition, so its loss would go unnoticed";
         return Err(Violation {
-            invariant: "a read follows the last acknowledged addition",
+            invariant: FINAL_READ,
             detail: describe(text, [*addition].into_iter(), None),
         });
     }
@@ -154,7 +163,7 @@ fn judge(operations: &[&SetOperation]) -> Result<(), Violation> {
         );
         let first = lost.iter().map(|(_, addition)| *addition).take(1);
         return Err(Violation {
-            invariant: "every acknowledged value is in the final read",
+            invariant: NO_LOST_VALUE,
             detail: describe(&text, first, Some(read)),
         });
     }
@@ -184,7 +193,7 @@ fn check_surplus<'a>(
     );
     let of_first = additions.iter().filter(|(value, _)| value == first);
     Err(Violation {
-        invariant: "no value is read more often than it was added",
+        invariant: NO_EXTRA_VALUE,
         detail: describe(&text, of_first.map(|(_, addition)| *addition), Some(read)),
     })
 }

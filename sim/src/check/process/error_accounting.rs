@@ -9,8 +9,18 @@ use steadfast::runtime::audit::{Evidence, FailureEvidence};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::receipts::{Receipts, Settled};
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    SETTLED = "every_failure_is_settled": "every error is returned, escalated or reported";
+    UNIQUE_IDS = "a_failure_is_delivered_once": "failure IDs are unique";
+    SETTLED_ONCE = "a_failure_is_settled_once": "a failure is handled at most once";
+    DELIVERED_FIRST = "only_delivered_failures_are_settled":
+        "only a delivered failure is handled or dropped";
+    INCIDENT_IF_REPORTED = "what_is_reported_is_an_incident":
+        "a failure has an incident if and only if it is reported";
+}
 
 /// Checks the "no swallowed errors" guarantee.
 ///
@@ -77,7 +87,7 @@ impl ErrorAccounting {
                 let delivered = self.delivered.entry(key).or_default();
                 if !delivered.add(failure.ordinal) {
                     let detail = format!("{failure} was delivered twice, now for: {what}");
-                    findings.violated("a_failure_is_delivered_once", detail);
+                    findings.violated(UNIQUE_IDS, detail);
                 }
                 let open = OpenFailure {
                     what: what.clone(),
@@ -95,7 +105,7 @@ impl ErrorAccounting {
                 let holder = self.close(*failure, findings).and_then(|open| open.holder);
                 let holder = holder.map_or_else(String::new, |holder| format!(" by {holder}"));
                 let detail = format!("{failure} was swallowed{holder}: {what}");
-                findings.violated("every_failure_is_settled", detail);
+                findings.violated(SETTLED, detail);
             }
             FailureEvent::Incident { failure, what, .. } => {
                 let Some(failure) = failure else { return };
@@ -115,7 +125,7 @@ impl ErrorAccounting {
         };
         if open.reported != (how == Settlement::Reported) {
             let detail = format!("{failure} was settled: {how:?}");
-            findings.violated("what_is_reported_is_an_incident", detail);
+            findings.violated(INCIDENT_IF_REPORTED, detail);
         }
         if let Some((by, panicking)) = settling {
             let settled = Settled {
@@ -138,10 +148,10 @@ impl ErrorAccounting {
             let known = self.delivered.get(&key);
             if known.is_some_and(|known| known.contains(failure.ordinal)) {
                 let detail = format!("{failure} was settled again");
-                findings.violated("a_failure_is_settled_once", detail);
+                findings.violated(SETTLED_ONCE, detail);
             } else {
                 let detail = format!("{failure} was settled but never delivered");
-                findings.violated("only_delivered_failures_are_settled", detail);
+                findings.violated(DELIVERED_FIRST, detail);
             }
         }
         open
@@ -176,7 +186,7 @@ impl ErrorAccounting {
             count => format!(" (and {} more)", count - 1),
         };
         let detail = format!("{failure}{holder}, is open {when}{more}: {}", first.what);
-        findings.violated("every_failure_is_settled", detail);
+        findings.violated(SETTLED, detail);
     }
 }
 

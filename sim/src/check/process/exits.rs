@@ -8,9 +8,23 @@ use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
+use crate::check::framework::{
+    Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,
+};
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    UNIQUE_IDS = "a_process_starts_once": "process IDs are unique";
+    EXITS_ONCE = "a_process_exits_once": "a process exits at most once, after it was spawned";
+    OBSERVED_ONCE = "an_exit_is_seen_once":
+        "a supervisor observes each exit promptly and exactly once";
+    OBSERVED_BY_PARENT = "an_exit_is_seen_by_the_parent":
+        "a supervisor observes only the exits of its children";
+    NOT_OBSERVED_EARLY = "an_exit_is_not_seen_early": "an exit is not observed before it occurs";
+    SAME_REASON = "an_exit_keeps_its_reason": "the observed exit reason is the actual one";
+    INACTIVE_AFTER_EXIT = "the_dead_are_silent": "a process is inactive after its exit";
+}
 
 /// Checks that the exit of every supervised process reaches its supervisor.
 ///
@@ -84,7 +98,7 @@ impl Exits {
                 let state = self.node_state(*process);
                 if process.local <= state.last {
                     let detail = format!("{process} {path} has the ID of an earlier process");
-                    findings.violated("a_process_starts_once", detail);
+                    findings.violated(UNIQUE_IDS, detail);
                 }
                 state.last = state.last.max(process.local);
                 let parent = parent.map(|parent| parent.local);
@@ -135,7 +149,7 @@ impl Exits {
                 let path = &pending.path;
                 let detail =
                     format!("{supervisor} stopped without seeing the exit of {path} ({local})");
-                findings.violated("an_exit_is_seen_once", detail);
+                findings.violated(OBSERVED_ONCE, detail);
             }
         }
     }
@@ -164,7 +178,7 @@ impl Exits {
                 pending.supervisor,
                 Self::SEEN_WITHIN
             );
-            findings.violated("an_exit_is_seen_once", detail);
+            findings.violated(OBSERVED_ONCE, detail);
         }
     }
 }
@@ -223,7 +237,7 @@ impl NodeState {
                 "exited but was never spawned"
             };
             let detail = format!("{process} {how}: {reason}");
-            findings.violated("a_process_exits_once", detail);
+            findings.violated(EXITS_ONCE, detail);
             return false;
         };
         if self.supervisors.remove(&process.local) {
@@ -256,17 +270,17 @@ impl NodeState {
         let key = (supervisor.node, supervisor.incarnation);
         if key != (process.node, process.incarnation) {
             let detail = format!("{supervisor} saw the exit of {process}, of another node");
-            findings.violated("an_exit_is_seen_by_the_parent", detail);
+            findings.violated(OBSERVED_BY_PARENT, detail);
             return;
         }
         let Some(pending) = self.pending.get(&process.local) else {
             let alive = self.alive.contains_key(&process.local);
             if alive || process.local > self.last {
                 let detail = format!("{supervisor} saw {child} exit, but {process} has not");
-                findings.violated("an_exit_is_not_seen_early", detail);
+                findings.violated(NOT_OBSERVED_EARLY, detail);
             } else {
                 let detail = format!("{supervisor} saw the exit of {child} ({process}) again");
-                findings.violated("an_exit_is_seen_once", detail);
+                findings.violated(OBSERVED_ONCE, detail);
             }
             return;
         };
@@ -275,7 +289,7 @@ impl NodeState {
                 "{supervisor} saw the exit of {}, not its child",
                 pending.path
             );
-            findings.violated("an_exit_is_seen_by_the_parent", detail);
+            findings.violated(OBSERVED_BY_PARENT, detail);
             return;
         }
         if pending.reason != *reason {
@@ -283,7 +297,7 @@ impl NodeState {
                 "{process} {} exited with `{}`, its supervisor saw `{reason}`",
                 pending.path, pending.reason
             );
-            findings.violated("an_exit_keeps_its_reason", detail);
+            findings.violated(SAME_REASON, detail);
         }
         self.pending.remove(&process.local);
     }
@@ -291,7 +305,7 @@ impl NodeState {
     fn expect_alive(&self, process: ProcessId, what: &str, findings: &mut Findings) {
         if process.local <= self.last && !self.alive.contains_key(&process.local) {
             let detail = format!("{process} {what} after its exit");
-            findings.violated("the_dead_are_silent", detail);
+            findings.violated(INACTIVE_AFTER_EXIT, detail);
         }
     }
 }

@@ -19,3 +19,20 @@ pub use error_accounting::ErrorAccounting;
 pub use exits::Exits;
 pub use orphans::Orphans;
 pub use signals::{SignalNote, Signals, ToldSignal};
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[
+    Names::new(
+        "orphans",
+        "orphans",
+        &[orphans::INVARIANTS, owners::INVARIANTS],
+    ),
+    Names::new(
+        "books",
+        "error accounting",
+        &[error_accounting::INVARIANTS, receipts::INVARIANTS],
+    ),
+    Names::new("exits", "process exits", &[exits::INVARIANTS]),
+    Names::new("signals", "signals", &[signals::INVARIANTS]),
+];

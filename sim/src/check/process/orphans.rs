@@ -11,9 +11,24 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::node_state::{NodeState, Process, Task};
 use super::owners::Owners;
-use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
+use crate::check::framework::{
+    Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,
+};
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
+
+invariants! {
+    NO_ORPHANED_TASK = "no_task_outlives_its_owner": "no task outlives its owner";
+    NO_ORPHANED_CHILD = "no_child_outlives_its_parent": "no child outlives its parent";
+    LIVE_PARENT = "born_under_the_living": "a process starts only under a live parent";
+    SPAWNED_BY_RUNTIME = "every_task_is_the_runtimes": "every task is spawned through the runtime";
+    TASK_RUNS_UNTIL_EXIT = "a_process_has_its_task":
+        "the task of a process runs until the process exits";
+    EMPTY_AFTER_STOP = "nothing_lives_after_a_stop":
+        "a stopped node has no live processes or tasks";
+    NO_EVENTS_AFTER_END = "nothing_is_seen_after_the_end":
+        "a crashed or stopped node emits no events";
+}
 
 /// Checks the "no orphans" guarantee.
 ///
@@ -66,7 +81,7 @@ impl Orphans {
         let Some(node) = record.node else { return };
         if let Some(terminated) = self.node_state(node).termination(emitter(event)) {
             let detail = format!("{node} emitted an event after it had {terminated}");
-            findings.violated("nothing_is_seen_after_the_end", detail);
+            findings.violated(NO_EVENTS_AFTER_END, detail);
             return;
         }
         let Event::Process(event) = event else { return };
@@ -97,7 +112,7 @@ impl Orphans {
                 }
                 Some(_) | None => {
                     let detail = format!("{process} {path} started under {parent}, not alive");
-                    findings.violated("born_under_the_living", detail);
+                    findings.violated(LIVE_PARENT, detail);
                 }
             }
         }
@@ -122,7 +137,7 @@ impl Orphans {
         if !entry.children.is_empty() {
             let children = state.list_processes(entry.children.iter());
             let detail = format!("{process} {} exited before {children}", entry.path);
-            findings.violated("no_child_outlives_its_parent", detail);
+            findings.violated(NO_ORPHANED_CHILD, detail);
         }
         if let Some(parent) = entry.parent
             && let Some(parent) = state.processes.get_mut(&parent)
@@ -151,7 +166,7 @@ impl Orphans {
                     .node
                     .map_or_else(String::new, |node| format!(" on {node}"));
                 let detail = format!("{count} tasks{node} were not started through the runtime");
-                findings.violated("every_task_is_the_runtimes", detail);
+                findings.violated(SPAWNED_BY_RUNTIME, detail);
                 return;
             }
         };
@@ -159,7 +174,7 @@ impl Orphans {
         let known = state.tasks.contains_key(&task.ordinal);
         if let Some(terminated) = state.termination(Some(task.incarnation)).filter(|_| !known) {
             let detail = format!("task {task} was seen after its node had {terminated}");
-            findings.violated("nothing_is_seen_after_the_end", detail);
+            findings.violated(NO_EVENTS_AFTER_END, detail);
             return;
         }
         match event {
@@ -222,7 +237,7 @@ impl Orphans {
                 "task {task} of {} ended, but the process did not exit",
                 state.list_processes([process].iter())
             );
-            findings.violated("a_process_has_its_task", detail);
+            findings.violated(TASK_RUNS_UNTIL_EXIT, detail);
         }
         for ordinal in entry.owned {
             self.grant_grace(TaskId { ordinal, ..task }, time);
@@ -257,7 +272,7 @@ impl Orphans {
                 entry.place,
                 Duration::from_nanos(now - since)
             );
-            findings.violated("no_task_outlives_its_owner", detail);
+            findings.violated(NO_ORPHANED_TASK, detail);
             state.tasks.remove(&task.ordinal);
         }
     }
@@ -279,7 +294,7 @@ impl Orphans {
                 let alive = state.list_alive();
                 if let Some(alive) = alive {
                     let detail = format!("{node} has stopped, but {alive} are alive");
-                    findings.violated("nothing_lives_after_a_stop", detail);
+                    findings.violated(EMPTY_AFTER_STOP, detail);
                 }
                 let mut tasks = std::mem::take(&mut state.tasks);
                 // Keep tasks that are being aborted, so that their grace period is still

@@ -8,9 +8,13 @@ use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
-use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, invariants, remove_terminated};
 use crate::record::Subject;
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    STOPS_WITH_OWNER = "no_process_outlives_its_owner": "a process stops when its owner is dropped";
+}
 
 /// The live processes that are not being stopped.
 pub(super) struct Owners {
@@ -86,7 +90,7 @@ impl Owners {
                  it was dropped"
             );
             let subjects = [Subject::Process(process)];
-            findings.violated_by("no_process_outlives_its_owner", detail, subjects);
+            findings.violated_by(STOPS_WITH_OWNER, detail, subjects);
             self.running.remove(&process);
         }
     }

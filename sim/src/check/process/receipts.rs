@@ -10,10 +10,25 @@ use steadfast::failure::{FailureId, Settlement};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::audit::FailureEvidence;
 
-use crate::check::framework::Findings;
+use crate::check::framework::{Findings, invariants};
 use crate::record::Subject;
 
-const ESCALATED: &str = "an_escalated_failure_is_received";
+invariants! {
+    ESCALATION_RECEIVED = "an_escalated_failure_is_received":
+        "an escalated failure reaches a supervisor or an incident";
+    RETURN_RECEIVED = "a_returned_failure_is_received":
+        "a returned error is read by a caller or reported";
+    NOT_DISCARDED = "a_failure_ends_only_with_its_holder":
+        "a failure is not discarded while its holder runs";
+    IN_EXIT_REASON = "an_exit_reason_contains_the_failure":
+        "an exit reason includes the failure of the process";
+    REACHES_PARENT = "a_failed_child_reaches_its_parent":
+        "a child's failure reaches its parent or is reported";
+    HANDLED_BY_SUPERVISOR = "a_supervisor_settles_each_failed_child":
+        "a supervisor handles every child failure";
+}
+
+const ESCALATED: &str = ESCALATION_RECEIVED;
 
 /// The failures of one incarnation that have yet to reach a receiver.
 #[derive(Default)]
@@ -243,7 +258,7 @@ impl Receipts {
             Settlement::EndedWithHolder => {
                 if !settled.panicking && holder.is_some_and(|holder| !holder.is_interrupted) {
                     let detail = format!("{failure} ended with a holder that still runs: {what}");
-                    findings.violated("a_failure_ends_only_with_its_holder", detail);
+                    findings.violated(NOT_DISCARDED, detail);
                 }
             }
             Settlement::Reported => {}
@@ -286,7 +301,7 @@ impl Receipts {
             if !reason.to_string().contains(&**text) {
                 let detail =
                     format!("{id} exited with `{reason}`, which omits its failure: {text}");
-                let invariant = "an_exit_reason_contains_the_failure";
+                let invariant = IN_EXIT_REASON;
                 findings.violated_by(invariant, detail, [Subject::Process(id)]);
             }
         }
@@ -310,13 +325,13 @@ impl Receipts {
                  was reported: {text}"
             );
             let subjects = [child, id].map(Subject::Process);
-            findings.violated_by("a_failed_child_reaches_its_parent", detail, subjects);
+            findings.violated_by(REACHES_PARENT, detail, subjects);
         }
         let failed = process.failed_children.filter(|_| !process.is_interrupted);
         for (child, text) in failed.into_iter().flatten() {
             let detail = format!("supervisor {id} ignored the failure of {child}: {text}");
             let subjects = [Subject::Process(child)];
-            findings.violated_by("a_supervisor_settles_each_failed_child", detail, subjects);
+            findings.violated_by(HANDLED_BY_SUPERVISOR, detail, subjects);
         }
         if let (Some(parent), Body::Ended) = (process.parent, process.body)
             && let Some(text) = failure_text(reason)
@@ -332,7 +347,7 @@ impl Receipts {
                 "{failure} was returned, but no caller read it and no incident was reported: \
                  {what}"
             );
-            findings.violated("a_returned_failure_is_received", detail);
+            findings.violated(RETURN_RECEIVED, detail);
         }
     }
 }

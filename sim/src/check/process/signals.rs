@@ -12,9 +12,21 @@ use steadfast::runtime::NodeId;
 use steadfast::supervision::ShutdownPolicy;
 
 use crate::check::framework::{
-    Checker, ClockTolerance, Findings, checker_metadata, note_text, parse_note, write_note,
+    Checker, ClockTolerance, Findings, checker_metadata, invariants, note_text, parse_note,
+    write_note,
 };
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    MATCHES_CAUSE = "a_signal_has_a_cause": "each signal matches its cause and is delivered once";
+    DELIVERED_IN_ORDER = "signals_come_in_order": "signals are delivered in order";
+    DELIVERED_PROMPTLY = "a_signal_comes_soon": "a signal is delivered within a second";
+    EXIT_REASON = "an_end_has_its_reason":
+        "an exit reason is the one that was returned or received";
+    EXITS_ON_SIGNAL = "who_must_end_does":
+        "a process exits after a kill or an untrapped exit request";
+    VALID_NOTES = "a_note_can_be_read": "the checker's notes are well-formed";
+}
 
 /// A signal that a process received; mirrors [`Signal`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -323,7 +335,7 @@ impl Signals {
                 if reason != ExitReason::NoProcess && ended != Some(&reason) || ended.is_none() {
                     let detail =
                         format!("awaiting {process} returned {reason}, expected {ended:?}");
-                    findings.violated("a_signal_has_a_cause", detail);
+                    findings.violated(MATCHES_CAUSE, detail);
                 }
             }
         }
@@ -407,7 +419,7 @@ impl Signals {
         let mut waiting = process.signals.iter();
         let Some(index) = waiting.position(|(_, _, waiting)| waiting == signal) else {
             let detail = format!("{id} received {signal:?}, not one of {:?}", process.signals);
-            findings.violated("a_signal_has_a_cause", detail);
+            findings.violated(MATCHES_CAUSE, detail);
             return;
         };
         let is_request =
@@ -425,12 +437,12 @@ impl Signals {
         });
         if let Some((_, _, overtaken)) = overtaken {
             let detail = format!("{id} received {signal:?} before {overtaken:?}");
-            findings.violated("signals_come_in_order", detail);
+            findings.violated(DELIVERED_IN_ORDER, detail);
         }
         if self.is_overdue(record, id, since) {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
             let detail = format!("{id} received {signal:?} after {after:?}");
-            findings.violated("a_signal_comes_soon", detail);
+            findings.violated(DELIVERED_PROMPTLY, detail);
         }
     }
 
@@ -464,7 +476,7 @@ impl Signals {
             };
             if Some(reason) != expected && !(with_parent && *reason == ExitReason::Killed) {
                 let detail = format!("{id} ends with `{reason}`, not {expected:?}");
-                findings.violated("an_end_has_its_reason", detail);
+                findings.violated(EXIT_REASON, detail);
             }
             self.check_exit_deadline(record, id, &exited, findings);
             self.ended.insert(id, reason.clone());
@@ -517,7 +529,7 @@ impl Signals {
         if self.is_overdue(record, id, since) {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
             let detail = format!("{id} kept running for {after:?} although it must exit");
-            findings.violated("who_must_end_does", detail);
+            findings.violated(EXITS_ON_SIGNAL, detail);
         }
     }
 
@@ -532,7 +544,7 @@ impl Signals {
             let late = signals.find(|(_, since, _)| self.is_overdue(record, *id, *since));
             if let Some((_, _, signal)) = late {
                 let detail = format!("{id} did not receive {signal:?}");
-                findings.violated("a_signal_comes_soon", detail);
+                findings.violated(DELIVERED_PROMPTLY, detail);
             }
         }
     }
@@ -614,7 +626,7 @@ impl Checker for Signals {
                 }
                 match note_text(record).and_then(SignalNote::parse) {
                     Some(Ok(note)) => self.note(record, note, findings),
-                    Some(Err(error)) => findings.violated("a_note_can_be_read", error),
+                    Some(Err(error)) => findings.violated(VALID_NOTES, error),
                     None => {}
                 }
             }

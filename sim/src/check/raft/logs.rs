@@ -9,8 +9,20 @@ use steadfast::runtime::NodeId;
 
 use super::disk::Disk;
 use super::input::{Input, Voters, store_name};
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
+
+invariants! {
+    LOG_MATCHING = "logs_match": "entries at the same position are identical on all nodes";
+    DURABLE_COMMITS = "committed_stays": "a committed entry is never lost or replaced";
+    LEADER_COMPLETENESS = "leader_has_committed_entries": "a new leader has every committed entry";
+    COMMITTED_BY_QUORUM = "committed_by_a_quorum": "a committed entry is stored on a quorum";
+    APPLIED_IN_ORDER = "applied_in_order": "entries are applied once, in order and without gaps";
+    DURABLE_SYNCS = "synced_survives": "fsynced entries are durable across restarts";
+    ONE_CHANGE_AT_A_TIME = "one_change_at_a_time": "at most one membership change is uncommitted";
+    OWN_TERM_COMMITS_FIRST = "own_term_commits_first":
+        "a leader commits in its term before changing the membership";
+}
 
 /// The term and the leader of an entry.
 type Author = (u64, NodeId);
@@ -83,7 +95,7 @@ impl Log {
             let differs = before.zip(follows).is_some_and(|(one, other)| one != other);
             if content != entry.content || differs {
                 let detail = format!("{node} differs from another log at {}", at(entry.at));
-                findings.violated("logs_match", detail);
+                findings.violated(LOG_MATCHING, detail);
             }
             let index = entry.at.index;
             if let Some(committed) = self
@@ -95,7 +107,7 @@ impl Log {
                 let new = at(entry.at);
                 let old = at(committed.at);
                 let detail = format!("{node} stores {new} in place of {old}, which was committed");
-                findings.violated("committed_stays", detail);
+                findings.violated(DURABLE_COMMITS, detail);
             }
             disk.store(entry);
         }
@@ -119,7 +131,7 @@ impl Log {
     fn check_truncation(&mut self, node: NodeId, findings: &mut Findings) {
         if let Some(entry) = self.truncated_committed.remove(&node) {
             let detail = format!("{node} truncates {}, which was committed", at(entry.at));
-            findings.violated("committed_stays", detail);
+            findings.violated(DURABLE_COMMITS, detail);
         }
     }
 
@@ -136,7 +148,7 @@ impl Log {
                 "{node} leads in term {term} without {}, which was committed",
                 at(last.at)
             );
-            findings.violated("leader_has_committed_entries", detail);
+            findings.violated(LEADER_COMPLETENESS, detail);
         }
     }
 
@@ -147,7 +159,7 @@ impl Log {
                 "{node} has a snapshot of {}, where another entry was committed",
                 at(last)
             );
-            findings.violated("committed_stays", detail);
+            findings.violated(DURABLE_COMMITS, detail);
         }
         self.truncated_committed.remove(&node);
         self.disks.entry(node).or_default().install(last);
@@ -158,7 +170,7 @@ impl Log {
         let next = disk.applied.map_or(0, |applied| applied + 1);
         if since != next {
             let detail = format!("{node} applies entry {since}, and {next} is next");
-            findings.violated("applied_in_order", detail);
+            findings.violated(APPLIED_IN_ORDER, detail);
         }
         disk.applied = Some(last.index);
         self.latest_leader = self.latest_leader.max(Some(author(last)));
@@ -166,7 +178,7 @@ impl Log {
             let entry = self.disks[&node].entry(index).cloned();
             let Some(entry) = entry.filter(|entry| index < last.index || entry.at == last) else {
                 let detail = format!("{node} applies entry {index}, which it does not have");
-                findings.violated("applied_in_order", detail);
+                findings.violated(APPLIED_IN_ORDER, detail);
                 return;
             };
             match self.committed.get(&index) {
@@ -178,7 +190,7 @@ impl Log {
                         at(entry.at),
                         at(other.at)
                     );
-                    findings.violated("committed_stays", detail);
+                    findings.violated(DURABLE_COMMITS, detail);
                 }
             }
         }
@@ -213,7 +225,7 @@ impl Log {
                 at(entry.at),
                 at(change.at)
             );
-            findings.violated("one_change_at_a_time", detail);
+            findings.violated(ONE_CHANGE_AT_A_TIME, detail);
         }
         let voters = change.map_or(&self.voters, |(_, voters)| voters);
         let mut own = disk
@@ -228,7 +240,7 @@ impl Log {
                 "{node} changes the membership in {} before a quorum has an entry of that term",
                 at(entry.at)
             );
-            findings.violated("own_term_commits_first", detail);
+            findings.violated(OWN_TERM_COMMITS_FIRST, detail);
         }
     }
 
@@ -253,7 +265,7 @@ impl Log {
                     holders.join(", ")
                 }
             );
-            findings.violated("committed_by_a_quorum", detail);
+            findings.violated(COMMITTED_BY_QUORUM, detail);
         }
         self.committers.insert(entry.at.index, self.latest_leader);
         self.committed.insert(entry.at.index, entry);
@@ -279,7 +291,7 @@ impl Log {
                 "{node} restarts without {}, which it had on disk",
                 at(lost.at)
             );
-            findings.violated("synced_survives", detail);
+            findings.violated(DURABLE_SYNCS, detail);
         }
         self.wrote(node, entries, findings);
     }

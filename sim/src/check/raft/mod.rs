@@ -12,3 +12,10 @@ mod tests;
 
 pub use logs::RaftLogs;
 pub use terms::RaftTerms;
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[
+    Names::new("raft_terms", "Raft elections", &[terms::INVARIANTS]),
+    Names::new("raft_logs", "Raft log", &[logs::INVARIANTS]),
+];

@@ -8,8 +8,15 @@ use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
 
 use super::input::{Input, Voters, store_name};
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::Record;
+
+invariants! {
+    LEADS_ONCE_PER_TERM = "a_lead_begins_once": "a node becomes leader at most once per term";
+    ELECTED_BY_QUORUM = "elected_by_a_quorum": "a leader has the votes of a quorum";
+    MONOTONIC_VOTES = "votes_grow": "a node never votes for an earlier candidacy";
+    DURABLE_VOTES = "votes_survive": "votes are durable across restarts";
+}
 
 /// A term and a candidate in it. Later candidacies compare greater.
 type Candidacy = (u64, NodeId);
@@ -63,7 +70,7 @@ impl Votes {
     fn led(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
         if self.led.insert(node, term) == Some(term) {
             let detail = format!("{node} becomes leader twice in term {term}");
-            findings.violated("a_lead_begins_once", detail);
+            findings.violated(LEADS_ONCE_PER_TERM, detail);
         }
         let no_votes = BTreeSet::new();
         let voted = self.voted.get(&(term, node)).unwrap_or(&no_votes);
@@ -74,7 +81,7 @@ impl Votes {
                 "{node} leads in term {term} with the votes of [{}]",
                 voted.join(" ")
             );
-            findings.violated("elected_by_a_quorum", detail);
+            findings.violated(ELECTED_BY_QUORUM, detail);
         }
     }
 
@@ -84,7 +91,7 @@ impl Votes {
             let detail = format!(
                 "{node} votes for {candidate} in term {term}, after {other} in term {before}"
             );
-            findings.violated("votes_grow", detail);
+            findings.violated(MONOTONIC_VOTES, detail);
         }
         self.last.insert(node, vote);
         self.voted.entry(vote).or_default().insert(node);
@@ -101,7 +108,7 @@ impl Votes {
         }
         if let Some((before, _)) = self.last.get(&node).filter(|(before, _)| *before > term) {
             let detail = format!("{node} restarts in term {term}, after a vote in term {before}");
-            findings.violated("votes_survive", detail);
+            findings.violated(DURABLE_VOTES, detail);
         }
     }
 

@@ -10,8 +10,16 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    AVAILABLE = "the_core_serves": "the registry is available on healed nodes";
+    CONVERGES = "the_core_sees_the_same": "healed nodes converge on the same registrations";
+    DEAD_HOLDERS_REMOVED = "the_dead_are_forgotten":
+        "names of exited processes and down nodes are removed";
+    EXISTS_AT_ORIGIN = "no_row_is_a_zombie": "a replicated name also exists on its holder's node";
+}
 
 /// Checks that a replicated registry has converged at the end of the liveness phase, when
 /// the healed quorum (the *core*) has had the time that its scenario allows.
@@ -55,7 +63,7 @@ impl Agreement {
                 None => {
                     let registry = &self.registry;
                     let detail = format!("{node} is up, but does not serve {registry}");
-                    findings.violated("the_core_serves", detail);
+                    findings.violated(AVAILABLE, detail);
                 }
             }
         }
@@ -77,12 +85,12 @@ impl Agreement {
             if let Some((node, (key, process, metadata), _)) = difference {
                 let detail =
                     format!("of {one} and {other} only {node} sees {key} of {process} {metadata}");
-                findings.violated("the_core_sees_the_same", detail);
+                findings.violated(CONVERGES, detail);
             } else if left.len() != right.len() {
                 let left = left.len();
                 let right = right.len();
                 let detail = format!("{one} sees {left} registrations, {other} sees {right}");
-                findings.violated("the_core_sees_the_same", detail);
+                findings.violated(CONVERGES, detail);
             }
         }
     }
@@ -95,14 +103,14 @@ impl Agreement {
             }
             if !self.alive.contains(&process) {
                 let detail = format!("{node} still sees {key} of {process}, which is gone");
-                findings.violated("the_dead_are_forgotten", detail);
+                findings.violated(DEAD_HOLDERS_REMOVED, detail);
                 return;
             }
             let owner = self.views.view(process.node, &self.registry);
             let own = owner.map_or(&[][..], |owner| owner.held(key));
             if own.iter().all(|own| own.process != process) {
                 let detail = format!("{node} sees {key} of {process}, but its own node does not");
-                findings.violated("no_row_is_a_zombie", detail);
+                findings.violated(EXISTS_AT_ORIGIN, detail);
                 return;
             }
         }

@@ -7,8 +7,17 @@ use super::query::Asked;
 use super::reading::{Reading, Row};
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::trace::Record;
+
+invariants! {
+    QUERY_MATCHES_SCAN = "an_answer_is_what_a_scan_finds":
+        "a query returns exactly the matching names, in order";
+    COUNT_MATCHES_SCAN = "a_count_is_what_a_scan_counts":
+        "a count equals the number of matching names";
+    TABLES_AGREE = "both_tables_agree": "the names listed for a process are those that it holds";
+    VALID_NOTES = "a_reading_can_be_read": "the checker's notes are well-formed";
+}
 
 /// Checks the results that workloads note as [`Reading`]s against a scan of the model.
 /// Indexes, caches, counts and the per-process table must all agree with that scan.
@@ -54,7 +63,7 @@ impl Answers {
                     let rows = list(rows);
                     let expected = list(&expected);
                     let detail = format!("{scope} {asked:?} returns {rows}, not {expected}");
-                    findings.violated("an_answer_is_what_a_scan_finds", detail);
+                    findings.violated(QUERY_MATCHES_SCAN, detail);
                 }
             }
             Reading::Count {
@@ -66,7 +75,7 @@ impl Answers {
                 let expected = scan(view(registry), scope, asked).len();
                 if *count != expected {
                     let detail = format!("{scope} {asked:?} counts {count}, not {expected}");
-                    findings.violated("a_count_is_what_a_scan_counts", detail);
+                    findings.violated(COUNT_MATCHES_SCAN, detail);
                 }
             }
             Reading::Keys {
@@ -83,7 +92,7 @@ impl Answers {
                     let keys = text(keys);
                     let expected = text(&expected);
                     let detail = format!("{process} holds {keys}, not {expected}");
-                    findings.violated("both_tables_agree", detail);
+                    findings.violated(TABLES_AGREE, detail);
                 }
             }
             Reading::Snapshot { .. }
@@ -103,7 +112,7 @@ impl Checker for Answers {
         self.views.observe(record);
         match note_text(record).and_then(Reading::parse) {
             Some(Ok(reading)) => self.reading(record, &reading, findings),
-            Some(Err(error)) => findings.violated("a_reading_can_be_read", error),
+            Some(Err(error)) => findings.violated(VALID_NOTES, error),
             None => {}
         }
     }

@@ -9,8 +9,15 @@ use steadfast::registry::{Cause, RegistryKey};
 use steadfast::runtime::NodeId;
 
 use super::reading::Reading;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    HAS_WINNER = "a_conflict_has_a_survivor": "a name conflict leaves a winner";
+    LOSER_NOTIFIED = "a_loser_is_told": "a process is notified if and only if it loses a conflict";
+    LOST_NAME_NOT_RESTORED = "a_loser_stays_away": "a lost name is not restored without a request";
+    NO_SELF_CONFLICT = "nobody_loses_to_itself": "a process never conflicts with itself";
+}
 
 /// A name in a registry.
 type Name = (Label, RegistryKey);
@@ -78,7 +85,7 @@ impl Conflicts {
                 let name = (registry.clone(), key.clone());
                 if self.lost.remove(&(*process, name.clone())) {
                     let detail = format!("{process} lost {key} and regained it without a request");
-                    findings.violated("a_loser_stays_away", detail);
+                    findings.violated(LOST_NAME_NOT_RESTORED, detail);
                 }
                 // A loss that is reverted before its notification does not count.
                 self.unpaired.remove(&(*process, name.clone()));
@@ -101,7 +108,7 @@ impl Conflicts {
                 if let Claim::Lost(winner) = claim {
                     if winner == *process {
                         let detail = format!("{process} lost {key} to itself");
-                        findings.violated("nobody_loses_to_itself", detail);
+                        findings.violated(NO_SELF_CONFLICT, detail);
                     }
                     self.toggle(*process, name.clone());
                 }
@@ -170,7 +177,7 @@ impl Conflicts {
         if let Some((loser, (registry, key))) = self.unpaired.first() {
             let detail =
                 format!("only one of two events reports that {loser} lost {key} in {registry}");
-            findings.violated("a_loser_is_told", detail);
+            findings.violated(LOSER_NOTIFIED, detail);
         }
         for ((registry, key), claims) in &self.claims {
             let held = |claimant: &Claimant| claimant.claim == Claim::Holds;
@@ -184,7 +191,7 @@ impl Conflicts {
                 let losers: Vec<_> = losers.iter().map(ProcessId::to_string).collect();
                 let losers = losers.join(" to ");
                 let detail = format!("{key} in {registry} has no holder: lost by {losers}");
-                findings.violated("a_conflict_has_a_survivor", detail);
+                findings.violated(HAS_WINNER, detail);
             }
         }
     }

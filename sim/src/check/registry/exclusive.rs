@@ -10,8 +10,13 @@ use steadfast::runtime::NodeId;
 use super::reading::Reading;
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, note_text};
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    ONE_HOLDER_IN_CLUSTER = "a_name_has_one_holder_everywhere":
+        "a unique name has at most one holder in the cluster";
+}
 
 /// The backend that provides this guarantee.
 const BACKEND: &str = "consistent";
@@ -98,7 +103,7 @@ impl Exclusive {
         });
         if let Some(holder) = holders.next() {
             let detail = format!("{key} is held by both {process} and {holder}");
-            findings.violated("a_name_has_one_holder_everywhere", detail);
+            findings.violated(ONE_HOLDER_IN_CLUSTER, detail);
         }
     }
 }

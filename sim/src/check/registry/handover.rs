@@ -6,8 +6,13 @@ use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata, reset_node};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, reset_node};
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    REMOVED_BEFORE_RESTART = "a_successor_finds_no_predecessor":
+        "a child restarts only after its old names are removed";
+}
 
 /// Checks that a supervisor never reports a restart while the child's previous process
 /// still holds a name.
@@ -63,7 +68,7 @@ impl Handover {
                     let detail = format!(
                         "{child} was started as {process} while {previous} held {key} in {registry}"
                     );
-                    findings.violated("a_successor_finds_no_predecessor", detail);
+                    findings.violated(REMOVED_BEFORE_RESTART, detail);
                 }
             }
         } else if let SupervisionEvent::ChildRemoved { supervisor, child } = event {

@@ -33,3 +33,54 @@ pub use reading::{Heard, Reading, Row};
 pub use refusals::Refusals;
 pub use reports::Reports;
 pub use watchers::Watchers;
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[
+    Names::new("registry_holders", "registry state", &[view::INVARIANTS]),
+    Names::new(
+        "registry_exclusive",
+        "registry uniqueness",
+        &[exclusive::INVARIANTS],
+    ),
+    Names::new(
+        "registry_endings",
+        "registry cleanup",
+        &[no_dead_holders::INVARIANTS],
+    ),
+    Names::new(
+        "registry_handover",
+        "registry handover",
+        &[handover::INVARIANTS],
+    ),
+    Names::new(
+        "registry_refusals",
+        "registry rejections",
+        &[refusals::INVARIANTS],
+    ),
+    Names::new(
+        "registry_conflicts",
+        "registry conflicts",
+        &[conflicts::INVARIANTS],
+    ),
+    Names::new(
+        "registry_answers",
+        "registry queries",
+        &[answers::INVARIANTS],
+    ),
+    Names::new(
+        "registry_watchers",
+        "registry subscriptions",
+        &[watchers::INVARIANTS],
+    ),
+    Names::new(
+        "registry_agreement",
+        "registry convergence",
+        &[agreement::INVARIANTS],
+    ),
+    Names::new(
+        "registry_reports",
+        "registry events",
+        &[reports::INVARIANTS],
+    ),
+];

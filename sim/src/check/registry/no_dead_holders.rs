@@ -7,8 +7,15 @@ use steadfast::registry::Cause;
 use steadfast::runtime::NodeId;
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata, reset_node};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, reset_node};
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    REMOVED_ON_EXIT = "the_dead_hold_nothing": "the names of a process are removed when it exits";
+    REGISTERED_WHILE_ALIVE = "the_dead_register_nothing": "only a live process is registered";
+    NO_FALSE_EXIT = "only_the_dead_have_exited":
+        "a name is removed for an exit only if the process exits";
+}
 
 /// Checks that an exited process holds no name on its node: its registrations are removed
 /// before its exit is published, and none is added afterwards.
@@ -75,7 +82,7 @@ impl NoDeadHolders {
         };
         if let Some(process) = before.filter(|process| !exits(*process)) {
             let detail = format!("{process} was unregistered as exited, but is alive");
-            findings.violated("only_the_dead_have_exited", detail);
+            findings.violated(NO_FALSE_EXIT, detail);
         }
     }
 
@@ -90,7 +97,7 @@ impl NoDeadHolders {
                     if let Some(key) = view.keys_of(*process).first() {
                         let detail =
                             format!("{process} has exited and still holds {key} in {registry}");
-                        findings.violated("the_dead_hold_nothing", detail);
+                        findings.violated(REMOVED_ON_EXIT, detail);
                     }
                 }
             }
@@ -104,7 +111,7 @@ impl NoDeadHolders {
             && !self.alive.contains(process)
         {
             let detail = format!("{process} is not alive and was registered as {key}");
-            findings.violated("the_dead_register_nothing", detail);
+            findings.violated(REGISTERED_WHILE_ALIVE, detail);
         }
     }
 }

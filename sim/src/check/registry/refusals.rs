@@ -6,8 +6,14 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    HOLDER_NOT_REJECTED = "nobody_is_refused_what_it_holds":
+        "a process is not rejected for a name that it holds";
+    NAMES_ACTUAL_HOLDER = "a_refusal_names_the_holder": "a rejection names an actual holder";
+}
 
 /// Checks that rejections of registrations are accurate.
 ///
@@ -45,7 +51,7 @@ impl Refusals {
         };
         if process == holder {
             let detail = format!("{process} was refused {key}, because it holds it itself");
-            findings.violated("nobody_is_refused_what_it_holds", detail);
+            findings.violated(HOLDER_NOT_REJECTED, detail);
             return;
         }
         let view = record.node.and_then(|node| self.views.view(node, registry));
@@ -59,7 +65,7 @@ impl Refusals {
                 seen => format!("it is held by {}", seen.join(", ")),
             };
             let detail = format!("{process} was refused {key}, held by {holder}, but {seen}");
-            findings.violated("a_refusal_names_the_holder", detail);
+            findings.violated(NAMES_ACTUAL_HOLDER, detail);
         }
     }
 }

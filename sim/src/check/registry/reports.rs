@@ -7,8 +7,15 @@ use steadfast::runtime::NodeId;
 
 use super::view::View;
 use super::views::Views;
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    COMPLETE_MIGRATION = "a_switch_moves_everything":
+        "a backend switch migrates every local registration";
+    HEALTH_SEQUENCE = "health_changes": "health events form a consistent sequence";
+    DROPPED_PEER_HIDDEN = "a_dropped_peer_is_unseen": "the names of a dropped peer are not visible";
+}
 
 /// Checks a registry's summary events.
 ///
@@ -51,7 +58,7 @@ impl Reports {
             let own = count_of(view, node) as u64;
             if view.backend.as_ref().is_some_and(|known| known != from) || own != *entries {
                 let detail = format!("{entries} moved from {from}, {own} of {:?}", view.backend);
-                findings.violated("a_switch_moves_everything", detail);
+                findings.violated(COMPLETE_MIGRATION, detail);
             }
         }
         if let RegistryEvent::BackendSwitched { registry, .. } = event {
@@ -65,7 +72,7 @@ impl Reports {
             let known = self.health.insert((node, registry.clone()), *to);
             if from == to || known.is_some_and(|known| known != *from) {
                 let detail = format!("{registry} goes from {from:?} to {to:?}, after {known:?}");
-                findings.violated("health_changes", detail);
+                findings.violated(HEALTH_SEQUENCE, detail);
             }
         }
         if let RegistryEvent::PeerDropped {
@@ -84,7 +91,7 @@ impl Reports {
                     "{node} has dropped {peer}, and sees {key} of {}",
                     held.process
                 );
-                findings.violated("a_dropped_peer_is_unseen", detail);
+                findings.violated(DROPPED_PEER_HIDDEN, detail);
             }
         }
     }

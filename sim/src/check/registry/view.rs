@@ -1,11 +1,25 @@
 //! One node's view of one registry, built from its events.
 
+use crate::check::framework::invariants;
 use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::event::RegistryEvent;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey};
 use steadfast::runtime::NodeId;
+
+invariants! {
+    ONE_HOLDER = "a_name_has_one_holder": "a unique name has at most one holder";
+    MONOTONIC_REVISIONS = "revisions_grow": "revisions increase monotonically";
+    REGISTRATION_EXISTS = "only_what_is_held_changes":
+        "only an existing registration is updated or removed";
+    UPDATE_CHANGES_METADATA = "an_update_changes_something": "an update event changes the metadata";
+    REMOVAL_REVISION = "a_registration_keeps_its_revision":
+        "a removal carries the revision of the registration";
+    OPEN_AND_CLOSE_ALTERNATE = "a_scope_opens_and_closes":
+        "a scope's open and close events alternate";
+    CLOSED_SCOPE_IS_EMPTY = "a_closed_scope_is_empty": "a closed scope has no registrations";
+}
 
 /// One registration in a view.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +72,7 @@ impl View {
             E::ScopeOpened { scope, keys, .. } => {
                 if self.scopes.insert(scope.clone(), *keys).is_some() {
                     let detail = format!("scope {scope} was opened again");
-                    found.push(inconsistency("a_scope_opens_and_closes", detail));
+                    found.push(inconsistency(OPEN_AND_CLOSE_ALTERNATE, detail));
                 }
             }
             E::ScopeClosed { scope, .. } => self.close(scope, &mut found),
@@ -161,7 +175,7 @@ impl View {
         let last = self.revisions.entry(process.node).or_default();
         if revision <= *last {
             let detail = format!("{key} changed to revision {revision} after revision {last}");
-            found.push(inconsistency("revisions_grow", detail));
+            found.push(inconsistency(MONOTONIC_REVISIONS, detail));
         }
         *last = revision.max(*last);
     }
@@ -177,7 +191,7 @@ impl View {
         let keys = self.scopes.get(&key.scope);
         if keys.is_none() {
             let detail = format!("{process} registered as {key}, in a scope that is not open");
-            found.push(inconsistency("a_scope_opens_and_closes", detail));
+            found.push(inconsistency(OPEN_AND_CLOSE_ALTERNATE, detail));
         }
         let held = self.names.entry(key.clone()).or_default();
         if keys != Some(&Keys::Duplicate)
@@ -185,7 +199,7 @@ impl View {
         {
             let holder = other.process;
             let detail = format!("{process} registered as {key}, held by {holder}");
-            found.push(inconsistency("a_name_has_one_holder", detail));
+            found.push(inconsistency(ONE_HOLDER, detail));
             decrement(&mut self.counts, holder);
         }
         held.push(Registration {
@@ -209,14 +223,14 @@ impl View {
             Some(held) => {
                 if held.metadata == *metadata {
                     let detail = format!("{key} was updated to the metadata that it had");
-                    found.push(inconsistency("an_update_changes_something", detail));
+                    found.push(inconsistency(UPDATE_CHANGES_METADATA, detail));
                 }
                 held.metadata = metadata.clone();
                 held.revision = Some(revision);
             }
             None => {
                 let detail = format!("{key} of {process} was updated, which it does not hold");
-                found.push(inconsistency("only_what_is_held_changes", detail));
+                found.push(inconsistency(REGISTRATION_EXISTS, detail));
             }
         }
     }
@@ -240,13 +254,13 @@ impl View {
         });
         let Some((exact, removed)) = taken else {
             let detail = format!("{key} of {process} was removed ({cause}), but was not held");
-            found.push(inconsistency("only_what_is_held_changes", detail));
+            found.push(inconsistency(REGISTRATION_EXISTS, detail));
             return;
         };
         if !exact {
             let known = removed.revision.unwrap_or(0);
             let detail = format!("{key} was removed with revision {revision}, but had {known}");
-            found.push(inconsistency("a_registration_keeps_its_revision", detail));
+            found.push(inconsistency(REMOVAL_REVISION, detail));
         }
         if self.names.get(key).is_some_and(Vec::is_empty) {
             self.names.remove(key);
@@ -257,7 +271,7 @@ impl View {
     fn close(&mut self, scope: &Label, found: &mut Vec<Inconsistency>) {
         if self.scopes.remove(scope).is_none() {
             let detail = format!("scope {scope} was closed, but was not open");
-            found.push(inconsistency("a_scope_opens_and_closes", detail));
+            found.push(inconsistency(OPEN_AND_CLOSE_ALTERNATE, detail));
         }
         let remaining: Vec<_> = self
             .scope(scope)
@@ -265,7 +279,7 @@ impl View {
             .collect();
         if let Some((key, process)) = remaining.first() {
             let detail = format!("scope {scope} was closed while {process} held {key}");
-            found.push(inconsistency("a_closed_scope_is_empty", detail));
+            found.push(inconsistency(CLOSED_SCOPE_IS_EMPTY, detail));
         }
         for (key, process) in remaining {
             self.names.remove(&key);

@@ -14,8 +14,18 @@ use super::query::Asked;
 use super::reading::{Heard, Reading, Row};
 use super::view::Registration;
 use super::views::{Views, registry};
-use crate::check::framework::{Checker, Findings, checker_metadata, note_text, reset_node};
+use crate::check::framework::{
+    Checker, Findings, checker_metadata, invariants, note_text, reset_node,
+};
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    SNAPSHOT_MATCHES_SCAN = "a_snapshot_is_what_a_scan_finds":
+        "a snapshot matches the current registrations";
+    ONCE_AND_IN_ORDER = "a_watcher_sees_every_change_once":
+        "changes are delivered once and in order";
+    NO_MISSED_CHANGE = "a_watcher_misses_nothing": "a subscription misses no change";
+}
 
 /// Checks the subscription results that workloads note as [`Reading`]s against the node's
 /// events.
@@ -99,7 +109,7 @@ impl Watchers {
                     let rows = list(&rows);
                     let expected = list(&expected);
                     let detail = format!("watch {watch} begins with {rows}, not {expected}");
-                    findings.violated("a_snapshot_is_what_a_scan_finds", detail);
+                    findings.violated(SNAPSHOT_MATCHES_SCAN, detail);
                 }
                 let started = Watch {
                     registry,
@@ -120,14 +130,14 @@ impl Watchers {
                         "watch {watch} reported {}, not {pending}",
                         describe(&change)
                     );
-                    findings.violated("a_watcher_sees_every_change_once", detail);
+                    findings.violated(ONCE_AND_IN_ORDER, detail);
                 }
             }
             Reading::Quiet { watch } => {
                 let known = self.watches.get(&(node, watch));
                 if let Some(pending) = known.and_then(|watch| watch.pending.front()) {
                     let detail = format!("watch {watch} did not report {}", describe(pending));
-                    findings.violated("a_watcher_misses_nothing", detail);
+                    findings.violated(NO_MISSED_CHANGE, detail);
                 }
             }
             Reading::Ended { watch } => {

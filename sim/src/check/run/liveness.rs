@@ -1,7 +1,15 @@
 //! Checks that a run progresses through its phases.
 
-use crate::check::framework::{Checker, Findings, checker_metadata};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    pub(crate) CONVERGENCE_CHECK = "the healed core converges":
+        "the healed nodes pass the convergence check";
+    CONVERGES_IN_TIME = "the_healed_core_converges":
+        "the healed nodes converge before the run ends";
+    PHASE_ORDER = "phases_come_in_order": "the phases of a run start once each, in order";
+}
 
 /// Checks that the phases of a run occur in order and once each, and that a finished run
 /// has left the liveness phase, which means that its healed quorum converged.
@@ -33,7 +41,7 @@ impl Checker for Liveness {
         if let TraceEvent::Run(RunEvent::PhaseStarted { phase }) = &record.event {
             if let Some(before) = self.phase.filter(|before| before >= phase) {
                 let detail = format!("phase {phase:?} begins after {before:?}");
-                findings.violated("phases_come_in_order", detail);
+                findings.violated(PHASE_ORDER, detail);
             }
             self.phase = Some(*phase);
         }
@@ -42,7 +50,7 @@ impl Checker for Liveness {
     fn finish(&mut self, findings: &mut Findings) {
         if self.phase == Some(Phase::Liveness) {
             let detail = "the run ended before the healed quorum converged";
-            findings.violated("the_healed_core_converges", detail);
+            findings.violated(CONVERGES_IN_TIME, detail);
         }
     }
 }

@@ -5,5 +5,10 @@ mod notes;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use liveness::CONVERGENCE_CHECK;
 pub use liveness::Liveness;
 pub use notes::{Claims, NoteChecker};
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[Names::new("liveness", "liveness", &[liveness::INVARIANTS])];

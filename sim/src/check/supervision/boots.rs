@@ -10,10 +10,25 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 
 use crate::check::framework::{
-    Checker, Findings, checker_metadata, note_text, parse_note, write_note,
+    Checker, Findings, checker_metadata, invariants, note_text, parse_note, write_note,
 };
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    START_ORDER = "services_start_after_what_they_need":
+        "services start in phase and dependency order";
+    COMPLETES_LAST = "a_boot_is_complete_with_all_services":
+        "a boot completes only after every service has started";
+    HEALTH_MATCHES_CHECKS = "health_is_what_checks_say":
+        "a service's health follows from its checks or its exit";
+    RESTART_ATTRIBUTED = "dependents_are_named":
+        "a restart is attributed to the dependency that caused it";
+    STATUS_MATCHES_EVENTS = "a_status_is_what_happened": "the boot status matches the events";
+    EVENTS_EMITTED = "a_boot_tells_what_happens":
+        "each service start, stop and failure emits a boot event";
+    VALID_NOTES = "a_note_can_be_read": "the checker's notes are well-formed";
+}
 
 /// The relevant settings of a service's spec.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -327,7 +342,7 @@ impl Boot {
                 });
                 if position != Some(self.phases_begun) || late.is_some() {
                     let detail = format!("{phase} begins before {late:?}");
-                    findings.violated("services_start_after_what_they_need", detail);
+                    findings.violated(START_ORDER, detail);
                 }
                 self.phases_begun += 1;
             }
@@ -366,7 +381,7 @@ impl Boot {
                     let health = service.health;
                     let detail =
                         format!("{name}: {from:?} to {to:?}, not {reported:?} to {health:?}");
-                    findings.violated("health_is_what_checks_say", detail);
+                    findings.violated(HEALTH_MATCHES_CHECKS, detail);
                 }
                 service.reported = Some(*to);
             }
@@ -377,7 +392,7 @@ impl Boot {
                     .find(|rule| !self.begun.contains(&rule.service));
                 if left.is_some() || self.state != Some(BootStateNote::Starting) {
                     let detail = format!("{left:?} has not started, {:?}", self.state);
-                    findings.violated("a_boot_is_complete_with_all_services", detail);
+                    findings.violated(COMPLETES_LAST, detail);
                 }
                 self.state = Some(BootStateNote::Running);
             }
@@ -402,7 +417,7 @@ impl Boot {
         });
         if !complete || early.is_some() || !order.is_sorted_by_key(phase) {
             let detail = format!("the order is {order:?}: {early:?}");
-            findings.violated("services_start_after_what_they_need", detail);
+            findings.violated(START_ORDER, detail);
         }
     }
 
@@ -420,7 +435,7 @@ impl Boot {
                 "{name} starts before {missing:?} or its phase {}",
                 rule.phase
             );
-            findings.violated("services_start_after_what_they_need", detail);
+            findings.violated(START_ORDER, detail);
         }
         let before = self.services.get(name).filter(|service| service.starts > 0);
         let cause = before.and_then(|service| {
@@ -434,7 +449,7 @@ impl Boot {
         if dependent != expected {
             let detail =
                 format!("dependent restart reported as {dependent:?}, expected {expected:?}");
-            findings.violated("dependents_are_named", detail);
+            findings.violated(RESTART_ATTRIBUTED, detail);
         }
         self.begin(name);
         let service = self.services.entry(name.clone()).or_default();
@@ -473,7 +488,7 @@ impl Boot {
             let reported = service.reported;
             let health = service.health;
             let detail = format!("{name} is reported as {reported:?}, expected {health:?}");
-            findings.violated("health_is_what_checks_say", detail);
+            findings.violated(HEALTH_MATCHES_CHECKS, detail);
         }
         if result == HealthStatus::Unhealthy {
             service.successes = 0;
@@ -516,7 +531,7 @@ impl Boot {
             }
         }
         if let Some(wrong) = wrong {
-            findings.violated("a_status_is_what_happened", wrong);
+            findings.violated(STATUS_MATCHES_EVENTS, wrong);
         }
     }
 }
@@ -527,7 +542,7 @@ impl Checker for Boots {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         match note_text(record).and_then(BootNote::parse) {
             Some(Ok(note)) => self.note(record, note, findings),
-            Some(Err(error)) => findings.violated("a_note_can_be_read", error),
+            Some(Err(error)) => findings.violated(VALID_NOTES, error),
             None => {}
         }
         let boot = record.node.and_then(|node| self.boots.get_mut(&node));
@@ -554,7 +569,7 @@ impl Checker for Boots {
             expected_event.filter(|expected_event| Some(expected_event) != actual)
         {
             let detail = format!("{expected_event:?} must follow, not {event:?}");
-            findings.violated("a_boot_tells_what_happens", detail);
+            findings.violated(EVENTS_EMITTED, detail);
         }
         match event {
             Event::Boot(event) => boot.boot(record.index, event, findings),

@@ -7,9 +7,17 @@ use steadfast::failure::{FailureId, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::ShutdownPolicy;
 
-use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    RESTART_REPORTED = "a_restart_is_a_warning": "a restart is reported as a warning";
+    ABANDONMENT_REPORTED = "a_child_given_up_is_an_error":
+        "an abandoned child is reported as an error";
+    FAILURE_DELIVERED = "a_failed_child_is_a_failure":
+        "a supervisor receives a failure for each failed child";
+}
 
 /// Checks that each child failure is delivered to its supervisor, which must settle it.
 ///
@@ -130,13 +138,13 @@ impl Supervisor {
             E::RestartScheduled { child, .. } => {
                 if self.failed.as_ref() == Some(child) && self.severity != Some(Severity::Warning) {
                     let detail = format!("{id}: {child} failed, reported as {:?}", self.severity);
-                    findings.violated("a_restart_is_a_warning", detail);
+                    findings.violated(RESTART_REPORTED, detail);
                 }
             }
             E::ChildLimitExceeded { child, .. } | E::IntensityExceeded { child, .. } => {
                 if self.severity != Some(Severity::Error) {
                     let detail = format!("{id}: {child} is reported as {:?}", self.severity);
-                    findings.violated("a_child_given_up_is_an_error", detail);
+                    findings.violated(ABANDONMENT_REPORTED, detail);
                 }
             }
             E::SupervisorStopped { .. } => {
@@ -145,7 +153,7 @@ impl Supervisor {
                     let delivered = self.delivered;
                     let detail =
                         format!("{id} observed {observed} child failures but received {delivered}");
-                    findings.violated("a_failed_child_is_a_failure", detail);
+                    findings.violated(FAILURE_DELIVERED, detail);
                 }
             }
             E::SupervisorStarted { .. }

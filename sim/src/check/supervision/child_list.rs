@@ -1,9 +1,19 @@
 //! A model of a supervisor's ordered child list.
 
+use crate::check::framework::invariants;
 use steadfast::Label;
 use steadfast::collections::SortedSet;
 use steadfast::process::ProcessId;
 use steadfast::supervision::{Restart, Strategy};
+
+invariants! {
+    START_ORDER = "children_start_in_order": "children start in order";
+    STOP_ORDER = "children_stop_in_reverse_order": "children stop in reverse order";
+    WHOLE_GROUP_RESTARTS = "a_group_restarts_as_a_whole":
+        "a restart includes every child that the strategy requires";
+    ONLY_GROUP_RESTARTS = "bystanders_are_left_alone":
+        "a restart stops no child outside the strategy's group";
+}
 
 /// The ordered children of a static supervisor, and its latest scheduled restart.
 pub(super) struct ChildList {
@@ -130,7 +140,7 @@ impl ChildList {
             earlier.find(|earlier| earlier.is_initial && earlier.attempted_at == 0),
         ) {
             let detail = format!("{id} was started before {}", skipped.id);
-            report("children_start_in_order", detail);
+            report(START_ORDER, detail);
         }
     }
 
@@ -175,7 +185,7 @@ impl ChildList {
             let before = self.position(last);
             if before.is_some_and(|before| before > position) {
                 let detail = format!("{id} was started again after {last}");
-                report("children_start_in_order", detail);
+                report(START_ORDER, detail);
             }
             *last = id.clone();
         }
@@ -240,7 +250,7 @@ impl ChildList {
             let mut later = self.children[position..].iter().skip(1);
             if let Some(later) = later.find(|later| later.process.is_some()) {
                 let detail = format!("{id} was asked to stop while {} ran", later.id);
-                report("children_stop_in_reverse_order", detail);
+                report(STOP_ORDER, detail);
             }
         }
         self.stop_in_group(position, report);
@@ -273,10 +283,10 @@ impl ChildList {
         if let Some(running) = later.find(|child| whole && child.process.is_some()) {
             let (invariant, detail) = if running.started > group.scheduled_at {
                 let detail = format!("{} was started again before {failed}", running.id);
-                ("children_start_in_order", detail)
+                (START_ORDER, detail)
             } else {
                 let detail = format!("{failed} was restarted while {} kept running", running.id);
-                ("a_group_restarts_as_a_whole", detail)
+                (WHOLE_GROUP_RESTARTS, detail)
             };
             report(invariant, detail);
         }
@@ -288,15 +298,15 @@ impl ChildList {
             let runs = child.process.is_some();
             if runs && child.started < group.scheduled_at {
                 let detail = format!("{failed} was restarted while {} kept running", child.id);
-                report("a_group_restarts_as_a_whole", detail);
+                report(WHOLE_GROUP_RESTARTS, detail);
             } else if !child.temporary && child.attempted_at < group.scheduled_at {
                 let detail = format!("{failed} was started again before {}", child.id);
-                report("children_start_in_order", detail);
+                report(START_ORDER, detail);
             } else if let Some(before) =
                 latest.filter(|before| runs && before.started > child.started)
             {
                 let detail = format!("{} was started again before {}", child.id, before.id);
-                report("children_start_in_order", detail);
+                report(START_ORDER, detail);
             }
             latest = Some(child).filter(|_| runs).or(latest);
         }
@@ -348,7 +358,7 @@ impl ChildList {
         if is_unaffected {
             if group.start_follows {
                 let detail = format!("{id} was stopped for the restart of {}", group.failed);
-                report("bystanders_are_left_alone", detail);
+                report(ONLY_GROUP_RESTARTS, detail);
             }
             return;
         }
@@ -360,7 +370,7 @@ impl ChildList {
                     .is_some_and(|before| before < position)
         }) {
             let detail = format!("{id} was asked to stop after {before}");
-            report("children_stop_in_reverse_order", detail);
+            report(STOP_ORDER, detail);
         }
         if let Some(group) = &mut self.restart {
             group.stopped = Some(id);

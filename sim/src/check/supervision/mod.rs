@@ -11,9 +11,9 @@ mod boots;
 mod child_failures;
 mod child_list;
 mod child_order;
-mod restart;
+pub(super) mod restart;
 mod shutdown;
-mod spec;
+pub(super) mod spec;
 #[cfg(test)]
 mod tests;
 
@@ -28,3 +28,16 @@ pub use spec::{
     BackoffRules, ChildRules, LimitRules, Significance, SupervisorAnswer, SupervisorCall,
     SupervisorNote, SupervisorRefusal, SupervisorRules, Supervisors,
 };
+
+use crate::check::framework::Names;
+
+pub(super) const NAMES: &[Names] = &[
+    Names::new("child_order", "child order", &[child_list::INVARIANTS]),
+    Names::new("shutdown", "shutdown", &[shutdown::INVARIANTS]),
+    Names::new(
+        "child_failures",
+        "child failures",
+        &[child_failures::INVARIANTS],
+    ),
+    Names::new("boots", "service startup", &[boots::INVARIANTS]),
+];

@@ -9,8 +9,21 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::ShutdownPolicy;
 
-use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings, checker_metadata};
+use crate::check::framework::{
+    Checker, ClockTolerance, Deadlines, Findings, checker_metadata, invariants,
+};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+invariants! {
+    NO_EARLY_KILL = "only_a_late_child_is_killed":
+        "a child is killed only after its shutdown timeout";
+    KILLED_AFTER_TIMEOUT = "a_late_child_is_killed":
+        "a child that exceeds its shutdown timeout is killed";
+    EXITS_AFTER_KILL = "a_killed_child_ends": "a killed child exits promptly";
+    NO_CHILDREN_AFTER_STOP = "a_stopped_supervisor_has_no_children":
+        "a stopped supervisor has no live children";
+    NODE_STOPS_IN_TIME = "a_node_stops_in_time": "a node shuts down gracefully within its timeout";
+}
 
 /// Checks the graceful shutdown of children, supervisors and nodes.
 ///
@@ -173,7 +186,7 @@ impl Shutdown {
         };
         if let Some(cause) = cause {
             let detail = format!("{process} {path} was killed {cause}");
-            findings.violated("only_a_late_child_is_killed", detail);
+            findings.violated(NO_EARLY_KILL, detail);
         }
         let stop = Stop {
             requested_at: time,
@@ -203,7 +216,7 @@ impl Shutdown {
             format!(", such as {child} {}", live.path)
         });
         let detail = format!("{supervisor} {path} stopped with {count} children alive{child}");
-        findings.violated("a_stopped_supervisor_has_no_children", detail);
+        findings.violated(NO_CHILDREN_AFTER_STOP, detail);
     }
 
     /// Returns the latest time by which the process must have exited or been killed.
@@ -232,13 +245,13 @@ impl Shutdown {
             let path = &live.path;
             if stop.killed.is_some() {
                 let detail = format!("{process} {path} is alive after it was killed");
-                findings.violated("a_killed_child_ends", detail);
+                findings.violated(EXITS_AFTER_KILL, detail);
             } else {
                 let detail = format!(
                     "{process} {path} is alive, was not killed: {:?}",
                     stop.shutdown
                 );
-                findings.violated("a_late_child_is_killed", detail);
+                findings.violated(KILLED_AFTER_TIMEOUT, detail);
             }
             self.stops.remove(&process);
         }
@@ -257,7 +270,7 @@ impl Shutdown {
                 if !orderly && !self.clocks.is_disturbed(node, since, time) {
                     let after = Duration::from_nanos(time.saturating_sub(since));
                     let detail = format!("{node} stopped after {after:?}, but not gracefully");
-                    findings.violated("a_node_stops_in_time", detail);
+                    findings.violated(NODE_STOPS_IN_TIME, detail);
                 }
                 self.remove_incarnation(node, *incarnation);
             }
@@ -320,7 +333,7 @@ impl Checker for Shutdown {
         // Nodes are stopped only in a run that reached the stop phase.
         if let Some((node, _)) = self.nodes.first_key_value().filter(|_| self.stopping) {
             let detail = format!("{node} never finished stopping");
-            findings.violated("a_node_stops_in_time", detail);
+            findings.violated(NODE_STOPS_IN_TIME, detail);
         }
     }
 }

@@ -2,11 +2,10 @@
 //!
 //! Traces, capsules and JSON store keys, which never change. Reports print these names instead.
 
-/// The table of names. Its first lines describe the format.
-const TABLE: &str = include_str!("invariants.txt");
+use crate::check::{self, ANY_CHECKER, Invariant};
 
-/// The table's key for linearizability checkers, which are named after their history.
-const ANY_CHECKER: &str = "*";
+/// The names that higher layers use. Its first lines describe the format.
+const TABLE: &str = include_str!("invariants.txt");
 
 /// The checker whose invariants are defined by workloads, so that the table cannot list all.
 const CLAIMS: &str = "claims";
@@ -35,27 +34,68 @@ pub fn describe_key(key: &str) -> Option<String> {
     Some(format!("{checker}: {invariant}"))
 }
 
+/// Returns the key, the name and the invariants of every built-in checker.
+fn checkers() -> impl Iterator<Item = (&'static str, &'static str, Vec<Invariant>)> {
+    let declared = check::names().map(|names| (names.key, names.name, names.invariants()));
+    let listed = TABLE.split("\n[").skip(1).filter_map(|section| {
+        let mut lines = section.lines();
+        let (key, name) = lines.next()?.split_once("] ")?;
+        let invariants = lines.filter_map(|line| line.split_once(" | "));
+        Some((key, name, invariants.collect()))
+    });
+    declared.chain(listed)
+}
+
 fn checker_name(checker: &str) -> Option<&'static str> {
-    let heading = format!("[{checker}] ");
-    TABLE
-        .lines()
-        .find_map(|line| line.strip_prefix(heading.as_str()))
+    let (_, name, _) = checkers().find(|(key, ..)| *key == checker)?;
+    Some(name)
 }
 
 fn invariant_name(checker: &str, invariant: &str) -> Option<&'static str> {
-    let heading = format!("[{checker}] ");
-    let row = format!("{invariant} | ");
-    TABLE
-        .lines()
-        .skip_while(|line| !line.starts_with(heading.as_str()))
-        .skip(1)
-        .take_while(|line| !line.starts_with('['))
-        .find_map(|line| line.strip_prefix(row.as_str()))
+    let (.., invariants) = checkers().find(|(key, ..)| *key == checker)?;
+    let (_, name) = invariants.into_iter().find(|(key, _)| *key == invariant)?;
+    Some(name)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+    use std::{env, fs};
+
     use super::*;
+
+    const UPDATE: &str = "UPDATE_INVARIANTS";
+
+    /// The line of the page after which the generated text begins.
+    const MARKER: &str = "<!-- The rest of this page is generated. See CONTRIBUTING.md. -->\n";
+
+    #[test]
+    fn manual_lists_every_invariant() {
+        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+        // The published package does not contain the manual.
+        if package.join("Cargo.toml.orig").exists() {
+            return;
+        }
+        let path = package.join("../docs/invariants.md");
+        let page = fs::read_to_string(&path).unwrap();
+        let (introduction, _) = page.split_once(MARKER).unwrap();
+        let mut expected = format!("{introduction}{MARKER}");
+        for (key, name, invariants) in checkers() {
+            let title = name[..1].to_uppercase() + &name[1..];
+            expected += &format!("\n## {title}\n\n| Standard name | Stored key |\n|---|---|\n");
+            expected += &format!("| **{name}** | `{key}` |\n");
+            for (key, name) in invariants {
+                expected += &format!("| {name} | `{key}` |\n");
+            }
+        }
+        if env::var_os(UPDATE).is_some() {
+            return fs::write(&path, expected).unwrap();
+        }
+        assert!(
+            page == expected,
+            "docs/invariants.md is outdated: run this test with {UPDATE}=1"
+        );
+    }
 
     #[test]
     fn built_in_keys_have_standard_names() {

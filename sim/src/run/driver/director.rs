@@ -14,6 +14,7 @@ use steadfast::runtime::NodeId;
 
 use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
+use crate::check::CONVERGENCE_CHECK;
 use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
 use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
@@ -249,7 +250,7 @@ impl<'a> Director<'a> {
         let limit = self.after(self.shared.plan.limits.liveness);
         self.wait(limit, |state| state.workload.is_some()).await?;
         workload.abort();
-        if self.take_workload_result("liveness", "the healed core converges")? {
+        if self.take_workload_result("liveness", CONVERGENCE_CHECK)? {
             return Ok(());
         }
         self.stall("liveness")

@@ -14,7 +14,7 @@ use super::nodes::{ExitCause, Nodes};
 use super::process::NodeMessage;
 use super::protocol::NodeCommand;
 use super::proxy::Proxy;
-use crate::check::REAL_TIME;
+use crate::check::{CONVERGENCE_CHECK, REAL_TIME};
 use crate::plan::{Plan, PlanError};
 use crate::record::{Outcome, PlannedRun};
 use crate::run::injector::{Injector, Transition};
@@ -375,7 +375,7 @@ impl Controller<'_> {
             }
             Report::Settled(result) => {
                 state.is_settled = true;
-                self.check_result(result, "liveness", "the healed core converges");
+                self.check_result(result, "liveness", CONVERGENCE_CHECK);
             }
             Report::DiskFaultHit(fault) => self.on_disk_fault_hit(node, fault),
             Report::Ended(outcome) => self.end(outcome),

@@ -9,9 +9,18 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 
-use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, invariants, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    RESTARTS_COUNTED = "restarts_are_counted": "a supervisor counts each restart within its window";
+    WITHIN_INTENSITY = "the_intensity_is_kept": "restarts stay within the restart intensity";
+    NO_EARLY_ESCALATION = "the_intensity_is_used_up_first":
+        "a supervisor escalates only above its restart intensity";
+    STOPS_ABOVE_INTENSITY = "an_exceeded_intensity_ends_the_supervisor":
+        "a supervisor stops when its restart intensity is exceeded";
+}
 
 /// Counts restarts independently and checks them against each supervisor's intensity.
 pub(super) struct RestartCounts {
@@ -132,7 +141,7 @@ impl RestartCounts {
                 continue;
             }
             let detail = format!("{id} exceeded its intensity and did not begin to stop");
-            findings.violated("an_exceeded_intensity_ends_the_supervisor", detail);
+            findings.violated(STOPS_ABOVE_INTENSITY, detail);
         }
     }
 }
@@ -159,7 +168,7 @@ impl Window {
     ) {
         if self.exceeded.is_some() {
             let detail = format!("{supervisor} restarts {child} after its intensity was exceeded");
-            findings.violated("an_exceeded_intensity_ends_the_supervisor", detail);
+            findings.violated(STOPS_ABOVE_INTENSITY, detail);
         }
         let before = self.count(clocks, supervisor.node, time);
         if before.min >= self.intensity as usize {
@@ -167,7 +176,7 @@ impl Window {
                 "{supervisor} restarts {child} after {} restarts in {:?}, of {} allowed",
                 before.min, self.period, self.intensity
             );
-            findings.violated("the_intensity_is_kept", detail);
+            findings.violated(WITHIN_INTENSITY, detail);
         }
         before.check(supervisor, reported, findings);
         let may_be_expired = false;
@@ -193,7 +202,7 @@ impl Window {
                 "{supervisor} ends after {} restarts in {:?}, of {} allowed",
                 before.max, self.period, self.intensity
             );
-            findings.violated("the_intensity_is_used_up_first", detail);
+            findings.violated(NO_EARLY_ESCALATION, detail);
         }
         before.check(supervisor, reported, findings);
     }
@@ -227,7 +236,7 @@ impl Count {
             let detail = format!(
                 "{supervisor} counts {reported} restarts in its window, but there are {min}"
             );
-            findings.violated("restarts_are_counted", detail);
+            findings.violated(RESTARTS_COUNTED, detail);
         }
     }
 }

@@ -7,3 +7,11 @@ mod rules;
 
 pub use budget::RestartBudget;
 pub(super) use rules::requires_restart;
+
+use crate::check::framework::Names;
+
+pub(in crate::check) const NAMES: &[Names] = &[Names::new(
+    "restart_budget",
+    "restart limits",
+    &[pending::INVARIANTS, rules::INVARIANTS, counts::INVARIANTS],
+)];

@@ -9,9 +9,13 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{Restart, Strategy};
 
 use super::rules::requires_restart;
-use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, invariants, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    NO_LOST_RESTART = "no_restart_is_lost": "every required restart takes place";
+}
 
 /// Detects lost restarts.
 ///
@@ -139,7 +143,7 @@ impl PendingRestarts {
             supervisor.pending.remove(&child);
             let late = Duration::from_nanos(now.saturating_sub(since));
             let detail = format!("{id} has not restarted {child} after {late:?}");
-            findings.violated("no_restart_is_lost", detail);
+            findings.violated(NO_LOST_RESTART, detail);
         }
     }
 }

@@ -6,9 +6,15 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::Restart;
 
-use crate::check::framework::{Findings, remove_terminated};
+use crate::check::framework::{Findings, invariants, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    RESTART_POLICY = "only_failures_are_restarted":
+        "a child is restarted only if its restart policy requires it";
+    ABANDONED_STAYS_DOWN = "a_child_given_up_stays_down": "an abandoned child is not restarted";
+}
 
 /// Checks that supervisors restart only children that require it.
 #[derive(Default)]
@@ -120,10 +126,10 @@ impl Child {
     fn check(&self, supervisor: ProcessId, id: &Label, findings: &mut Findings) {
         if self.given_up {
             let detail = format!("{supervisor} restarts {id}, which was given up");
-            findings.violated("a_child_given_up_stays_down", detail);
+            findings.violated(ABANDONED_STAYS_DOWN, detail);
         } else if let Some(reason) = self.no_restart_reason {
             let detail = format!("{supervisor} restarts {id}, which {reason}");
-            findings.violated("only_failures_are_restarted", detail);
+            findings.violated(RESTART_POLICY, detail);
         }
     }
 }

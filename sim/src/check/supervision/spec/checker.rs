@@ -16,10 +16,26 @@ use super::note::{
 };
 use super::responses::{CompletedCall, Step};
 use super::view::View;
-use crate::check::framework::{Checker, ClockTolerance, Findings, checker_metadata, note_text};
+use crate::check::framework::{
+    Checker, ClockTolerance, Findings, checker_metadata, invariants, note_text,
+};
 use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
+
+invariants! {
+    CORRECT_RESPONSE = "an_answer_is_right":
+        "a response matches the supervisor's state during the call";
+    NO_EARLY_TIMEOUT = "an_answer_comes_in_time": "no call times out early, and no read times out";
+    STOPS_WITH_PEER = "peers_end_together": "a child stops when its peer exits permanently";
+    STOP_HAS_CAUSE = "a_supervisor_ends_for_a_reason":
+        "a supervisor stops only on a request, a limit or a child exit";
+    STOPS_WITH_LAST_CHILD = "it_stops_when_all_have_ended":
+        "a supervisor stops with its last child if so configured";
+    CHILD_LIMIT = "no_more_children_than_allowed":
+        "a dynamic supervisor stays within its child limit";
+    VALID_NOTES = "a_note_can_be_read": "the checker's notes are well-formed";
+}
 
 /// Checks supervisors against the specs, calls and responses that the workload records as
 /// [`SupervisorNote`]s.
@@ -215,7 +231,7 @@ impl Checker for Supervisors {
                 self.clocks.observe(record);
                 match note_text(record).and_then(SupervisorNote::parse) {
                     Some(Ok(note)) => self.note(record, note, findings),
-                    Some(Err(error)) => findings.violated("a_note_can_be_read", error),
+                    Some(Err(error)) => findings.violated(VALID_NOTES, error),
                     None => {}
                 }
             }
@@ -304,7 +320,7 @@ impl Supervisor {
             let path = &self.path;
             let asked = &call.asked;
             let detail = format!("{path}: {asked:?} returned {answer:?}, but {reason}");
-            findings.violated("an_answer_is_right", detail);
+            findings.violated(CORRECT_RESPONSE, detail);
         }
         if let SupervisorAnswer::Refused(
             SupervisorRefusal::TimedOut(limit) | SupervisorRefusal::Killed(limit),
@@ -325,7 +341,7 @@ impl Supervisor {
             if *limit != call.limit || record.time < earliest || reads {
                 let after = Duration::from_nanos(record.time.saturating_sub(call.time));
                 let detail = format!("{:?} timed out after {after:?}: {answer:?}", call.asked);
-                findings.violated("an_answer_comes_in_time", detail);
+                findings.violated(NO_EARLY_TIMEOUT, detail);
             }
         }
         if self.calls.is_empty() {
@@ -448,7 +464,7 @@ impl Supervisor {
             .find(|(_, since)| record.time > clocks.latest(id.node, **since, record.time, WITHIN));
         if let Some((process, _)) = late {
             let detail = format!("{}: {process} keeps running without its peer", self.path);
-            findings.violated("peers_end_together", detail);
+            findings.violated(STOPS_WITH_PEER, detail);
         }
         let SupervisionEvent::ChildExited {
             child: ended,
@@ -494,7 +510,7 @@ impl Supervisor {
                     && self.view.has_no_process();
                 if !self.may_stop && !node_stops && !all_exited {
                     let detail = format!("{path} stops by itself: {reason}");
-                    findings.violated("a_supervisor_ends_for_a_reason", detail);
+                    findings.violated(STOP_HAS_CAUSE, detail);
                 }
                 self.last_exited = None;
             }
@@ -521,7 +537,7 @@ impl Supervisor {
             | E::SupervisorStopped { .. } => {
                 if let Some(last) = self.last_exited.take() {
                     let detail = format!("{path} keeps running after {last} exited: {event:?}");
-                    findings.violated("it_stops_when_all_have_ended", detail);
+                    findings.violated(STOPS_WITH_LAST_CHILD, detail);
                 }
             }
         }
@@ -533,7 +549,7 @@ impl Supervisor {
             && self.view.children.len() > max
         {
             let detail = format!("{}: {child} is one more than {max}", self.path);
-            findings.violated("no_more_children_than_allowed", detail);
+            findings.violated(CHILD_LIMIT, detail);
         }
         if let E::SupervisorReconfigured {
             intensity, period, ..

@@ -11,7 +11,26 @@ use steadfast::supervision::{ShutdownPolicy, Strategy};
 use super::note::{BackoffRules, ChildRules, LimitRules, SupervisorRules};
 use super::responses::{has_name, restart_group};
 use super::view::View;
-use crate::check::framework::{ClockTolerance, Findings};
+use crate::check::framework::{ClockTolerance, Findings, invariants};
+
+invariants! {
+    DEPENDENCIES_FIRST = "a_child_waits_for_what_it_needs": "a child starts after its dependencies";
+    DEPENDENTS_RESTART = "dependents_are_restarted": "dependents restart with their dependency";
+    ONLY_DEPENDENTS_RESTART = "only_dependents_are_restarted":
+        "only dependents are stopped for a restart";
+    RESTART_AFTER_BACKOFF = "a_restart_waits_for_its_delay":
+        "a restart occurs after its backoff delay";
+    BACKOFF_MATCHES_SPEC = "a_delay_is_what_the_spec_says": "the backoff delay matches the spec";
+    WITHIN_OWN_LIMIT = "a_child_keeps_its_own_limit":
+        "a child's restarts stay within its own limit";
+    NO_EARLY_ABANDONMENT = "a_child_uses_its_own_limit":
+        "a child is abandoned only at its own restart limit";
+    START_ACKNOWLEDGED = "a_child_starts_when_it_says_so":
+        "a child counts as started only after its acknowledgement";
+    START_TIMEOUT = "a_start_keeps_to_its_limit": "the start timeout is enforced";
+    NO_EARLY_START_TIMEOUT = "a_start_has_its_time":
+        "a starting child is not killed before its start timeout";
+}
 
 /// Allowed difference between the time of a decision and that of its event, in nanoseconds.
 const TIME_SLACK: u64 = 100_000;
@@ -105,7 +124,7 @@ impl Compliance {
             })
         {
             let detail = format!("{id} starts before {needed}, whose restart is pending");
-            findings.violated("a_child_waits_for_what_it_needs", detail);
+            findings.violated(DEPENDENCIES_FIRST, detail);
         }
         let history = self.children.entry(id.clone()).or_default();
         history.spawned = context.time;
@@ -118,7 +137,7 @@ impl Compliance {
             if context.time.saturating_add(TIME_SLACK) < earliest {
                 let after = Duration::from_nanos(context.time.saturating_sub(since));
                 let detail = format!("{id} is restarted after {after:?}, not {delay:?}");
-                findings.violated("a_restart_waits_for_its_delay", detail);
+                findings.violated(RESTART_AFTER_BACKOFF, detail);
             }
         }
     }
@@ -154,7 +173,7 @@ impl Compliance {
                 let max = limit.map(|limit| history.count(context, limit).1);
                 if max.is_none_or(|max| max < limit.map_or(0, |limit| limit.intensity)) {
                     let detail = format!("{child} is given up after {max:?} of {limit:?}");
-                    findings.violated("a_child_uses_its_own_limit", detail);
+                    findings.violated(NO_EARLY_ABANDONMENT, detail);
                 }
             }
             E::ChildStopping {
@@ -205,10 +224,10 @@ impl Compliance {
             let node = context.supervisor.node;
             if !self.ready.contains(&process) {
                 let detail = format!("{id} counts as started without an acknowledgement");
-                findings.violated("a_child_starts_when_it_says_so", detail);
+                findings.violated(START_ACKNOWLEDGED, detail);
             } else if context.time > context.clocks.latest(node, since, context.time, limit) {
                 let detail = format!("{id} had {limit:?} to start and took longer");
-                findings.violated("a_start_keeps_to_its_limit", detail);
+                findings.violated(START_TIMEOUT, detail);
             }
         }
         let scheduled = self.scheduled.take_if(|last| last.failed == *id);
@@ -223,7 +242,7 @@ impl Compliance {
             if let Some(running) = group.iter().find(kept_running) {
                 let detail =
                     format!("{id} was restarted while its dependent {running} kept running");
-                findings.violated("dependents_are_restarted", detail);
+                findings.violated(DEPENDENTS_RESTART, detail);
             }
         }
         let history = self.children.entry(id.clone()).or_default();
@@ -252,14 +271,14 @@ impl Compliance {
             let (min, _) = history.count(context, limit);
             if min >= limit.intensity {
                 let detail = format!("{id} is restarted after {min} restarts: {limit:?}");
-                findings.violated("a_child_keeps_its_own_limit", detail);
+                findings.violated(WITHIN_OWN_LIMIT, detail);
             }
         }
         history.restarts.push(context.time);
         let expected = history.check_delay(context, backoff, delay);
         if !expected.is_empty() {
             let detail = format!("the restart of {id} waits for {delay:?}, not {expected}");
-            findings.violated("a_delay_is_what_the_spec_says", detail);
+            findings.violated(BACKOFF_MATCHES_SPEC, detail);
         }
         let at_least = if is_in_other_group {
             Duration::ZERO
@@ -300,7 +319,7 @@ impl Compliance {
             if earliest.is_none_or(|earliest| context.time.saturating_add(TIME_SLACK) < earliest) {
                 let after = Duration::from_nanos(context.time.saturating_sub(since));
                 let detail = format!("{id} was killed {after:?} after it began to start");
-                findings.violated("a_start_has_its_time", detail);
+                findings.violated(NO_EARLY_START_TIMEOUT, detail);
             }
         }
         if let Some(scheduled) = &self.scheduled
@@ -315,7 +334,7 @@ impl Compliance {
                 "{id} is stopped for {}, which it does not depend on",
                 scheduled.failed
             );
-            findings.violated("only_dependents_are_restarted", detail);
+            findings.violated(ONLY_DEPENDENTS_RESTART, detail);
         }
     }
 }

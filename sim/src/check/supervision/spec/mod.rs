@@ -18,3 +18,18 @@ pub use note::{
     SupervisorRefusal, SupervisorRules,
 };
 pub use significance::Significance;
+
+use crate::check::framework::Names;
+
+pub(in crate::check) const NAMES: &[Names] = &[
+    Names::new(
+        "supervisors",
+        "supervisor specs",
+        &[checker::INVARIANTS, compliance::INVARIANTS],
+    ),
+    Names::new(
+        "significance",
+        "significant children",
+        &[significance::INVARIANTS],
+    ),
+];

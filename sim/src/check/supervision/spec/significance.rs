@@ -7,10 +7,17 @@ use steadfast::process::ProcessId;
 use steadfast::supervision::AutoShutdown;
 
 use super::view::{Outlook, View};
-use crate::check::framework::{Checker, Findings, checker_metadata, remove_terminated};
+use crate::check::framework::{Checker, Findings, checker_metadata, invariants, remove_terminated};
 use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
+
+invariants! {
+    AUTO_SHUTDOWN = "significant_children_end_their_supervisor":
+        "a supervisor shuts down after its significant children exit";
+    AUTO_SHUTDOWN_HAS_CAUSE = "only_significant_children_end_their_supervisor":
+        "only significant children trigger an automatic shutdown";
+}
 
 /// Checks that supervisors follow their auto-shutdown policy.
 ///
@@ -84,11 +91,11 @@ impl Supervisor {
                 .is_some_and(|child| child.process.is_some());
             if !is_justified || is_alive || self.view.auto_shutdown == AutoShutdown::Never {
                 let detail = format!("{id} shuts down because of {child}: {last_exit:?}");
-                findings.violated("only_significant_children_end_their_supervisor", detail);
+                findings.violated(AUTO_SHUTDOWN_HAS_CAUSE, detail);
             }
         } else if let Some((exited, true)) = last_exit {
             let detail = format!("{id} keeps running after {exited} exited: {event:?}");
-            findings.violated("significant_children_end_their_supervisor", detail);
+            findings.violated(AUTO_SHUTDOWN, detail);
         }
     }
 
