@@ -19,6 +19,9 @@ pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
 
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
+/// The time by which a lease may outlast its TTL.
+pub(crate) const SLACK: Duration = Duration::from_millis(500);
+
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -114,11 +117,12 @@ pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Returns a test of nodes that run [`boot`], with a safety limit of one minute.
+/// Returns a test of nodes that run [`boot`], with a safety limit of one minute. By default, it
+/// runs only the first few of `seeds`.
 #[track_caller]
 pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
     test(name)
-        .seeds(seeds)
+        .seeds(steadfast_tests::seeds(seeds))
         .watchdog(WATCHDOG)
         .boot(boot)
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
@@ -188,17 +192,24 @@ pub(crate) struct Cluster<R: Runtime> {
     pub(crate) replicas: Arc<Replicas<R>>,
     clock: R,
     ttl: Duration,
+    slack: Duration,
     next_node: AtomicUsize,
 }
 
 pub(crate) type SimCluster = Cluster<SimRuntime>;
 
 impl<R: Runtime> Cluster<R> {
-    pub(crate) fn new(replicas: Arc<Replicas<R>>, clock: R, ttl: Duration) -> Self {
+    pub(crate) fn new(
+        replicas: Arc<Replicas<R>>,
+        clock: R,
+        ttl: Duration,
+        slack: Duration,
+    ) -> Self {
         Self {
             replicas,
             clock,
             ttl,
+            slack,
             next_node: AtomicUsize::new(0),
         }
     }
@@ -214,7 +225,7 @@ impl Cluster<SimRuntime> {
             }
             world.sleep(Duration::from_millis(1)).await;
         };
-        Self::new(replicas, clock, Duration::from_secs(2))
+        Self::new(replicas, clock, Duration::from_secs(2), SLACK)
     }
 }
 
@@ -261,7 +272,7 @@ impl<R: Runtime> Harness for Cluster<R> {
     }
 
     fn slack(&self) -> Duration {
-        Duration::from_millis(500)
+        self.slack
     }
 }
 

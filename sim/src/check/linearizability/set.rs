@@ -6,9 +6,18 @@ use steadfast::Label;
 use steadfast::collections::SortedMap;
 
 use super::recorded::Recorded;
-use crate::check::framework::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, invariants};
 use crate::history::{Invocation, Operation, Outcome, Value, Vocabulary};
 use crate::trace::Record;
+
+invariants! {
+    NO_LOST_VALUE = "every acknowledged value is in the final read":
+        "every acknowledged value is in the final read";
+    NO_EXTRA_VALUE = "no value is read more often than it was added":
+        "no value is read more often than it was added";
+    FINAL_READ = "a read follows the last acknowledged addition":
+        "a read follows the last acknowledged addition";
+}
 
 /// The number of values, and of operations, that a violation lists.
 const VALUES_MAX: usize = 10;
@@ -151,7 +160,7 @@ fn judge(operations: &[&SetOperation], reader: &str) -> Result<(), Violation> {
     if let Some((_, addition)) = unread {
         let text = "no final read starts after this addition, so its loss would go unnoticed";
         return Err(Violation {
-            invariant: "a read follows the last acknowledged addition",
+            invariant: FINAL_READ,
             detail: describe(text, [*addition].into_iter(), None),
         });
     }
@@ -174,7 +183,7 @@ fn judge(operations: &[&SetOperation], reader: &str) -> Result<(), Violation> {
             );
             let of_first = additions.iter().filter(|(value, _)| value == first);
             return Err(Violation {
-                invariant: "no value is read more often than it was added",
+                invariant: NO_EXTRA_VALUE,
                 detail: describe(&text, of_first.map(|(_, addition)| *addition), Some(read)),
             });
         }
@@ -202,7 +211,7 @@ fn check_losses(
         list(lost.iter().map(|(value, _)| *value))
     );
     Err(Violation {
-        invariant: "every acknowledged value is in the final read",
+        invariant: NO_LOST_VALUE,
         detail: describe(&text, [*first].into_iter(), Some(read)),
     })
 }
