@@ -1,6 +1,5 @@
 //! The store contract in real time: three nodes over loopback, with real files.
 
-use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,7 +17,7 @@ use crate::fixture::{Cluster, NODES, Replica, Replicas, SLACK, block_on, options
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Number of concurrent clusters. Cases mostly wait.
-const CONCURRENCY: usize = 6;
+const CONCURRENCY: usize = 16;
 
 /// Timeout for stopping a node.
 const STOP: Duration = Duration::from_secs(10);
@@ -36,11 +35,11 @@ struct Nodes {
 }
 
 impl Nodes {
-    /// Starts three connected nodes, with timeouts that are multiplied by `factor`.
-    async fn start(factor: u32) -> Self {
+    /// Starts three connected nodes.
+    async fn start() -> Self {
         let mut options = options();
-        options.heartbeat *= factor;
-        options.election *= factor;
+        options.heartbeat *= BUSY;
+        options.election *= BUSY;
         let files = TempDir::new().expect("failed to create a directory");
         let mut networks = Vec::new();
         for _ in NODES {
@@ -66,7 +65,7 @@ impl Nodes {
         }
         let clock = clock.expect("no nodes");
         Self {
-            cluster: Arc::new(Cluster::new(replicas, clock, TTL * factor, SLACK * factor)),
+            cluster: Arc::new(Cluster::new(replicas, clock, TTL * BUSY, SLACK * BUSY)),
             files,
         }
     }
@@ -93,23 +92,13 @@ impl Nodes {
 type Running<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
 
 /// Runs a case and returns its failure, if any.
-async fn run_once(case: &Case<Cluster<TokioRuntime>>, factor: u32) -> Option<String> {
-    let nodes = Nodes::start(factor).await;
-    let verdict = case.run(nodes.cluster.clone()).await;
-    nodes.stop().await;
-    let broken = verdict.err()?;
-    Some(format!("{}: {} But: {broken}", case.id(), case.claim()))
-}
-
-/// Runs a case with short timeouts, and after a failure with long ones. The contract assumes that
-/// there are no faults, and a busy machine pauses the nodes for longer than a short timeout.
 fn run(case: &Case<Cluster<TokioRuntime>>) -> Running<'_> {
     Box::pin(async move {
-        let failure = run_once(case, 1).await?;
-        // Output of `eprintln!` would be shown only for failed tests.
-        let notice = format!("\nrepeating with longer timeouts: {failure}\n");
-        drop(std::io::stderr().write_all(notice.as_bytes()));
-        run_once(case, BUSY).await
+        let nodes = Nodes::start().await;
+        let verdict = case.run(nodes.cluster.clone()).await;
+        nodes.stop().await;
+        let broken = verdict.err()?;
+        Some(format!("{}: {} But: {broken}", case.id(), case.claim()))
     })
 }
 
@@ -154,7 +143,7 @@ fn contract_holds_over_loopback() {
 #[test]
 fn acknowledged_write_survives_a_restart_of_the_leader() {
     block_on(async {
-        let nodes = Nodes::start(BUSY).await;
+        let nodes = Nodes::start().await;
         let store = nodes.cluster.store().await;
         let put = store.put("a", "1").await.expect("the request failed");
         nodes.cluster.depose().await;
@@ -170,7 +159,7 @@ fn acknowledged_write_survives_a_restart_of_the_leader() {
 #[test]
 fn another_node_is_elected_after_the_leader_stops() {
     block_on(async {
-        let nodes = Nodes::start(BUSY).await;
+        let nodes = Nodes::start().await;
         let first = nodes.cluster.store().await.put("a", "1").await;
         let first = first.expect("the request failed");
         let leader = nodes.cluster.replicas.leader().expect("no leader");

@@ -76,6 +76,11 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         })
     }
 
+    /// Starts the timeouts of its address.
+    pub(super) fn set_node(&self, node: &Node) {
+        self.local.node.set(node.clone());
+    }
+
     fn address(&self) -> ActorRef<A> {
         ActorRef::local(self.mailbox.address(), self.local.clone())
     }
@@ -168,7 +173,7 @@ async fn run<A: Actor>(
     mut served: Option<Served>,
 ) -> Result<ExitReason, ExitReason> {
     let mut runner = {
-        shared.local.node.set(context.node().clone());
+        shared.set_node(context.node());
         let mut mailbox = shared.mailbox.lend(&context)?;
         if !shared.admit(context.id(), mailbox.len()) {
             mailbox.close();

@@ -57,6 +57,8 @@ impl Spawned {
         new: impl Fn() -> A + Send + Sync + 'static,
     ) -> (ChildSpec, ActorRef<A>) {
         let shared = Shared::new(new);
+        // A call may precede the first poll of its process, and needs a deadline.
+        shared.set_node(node);
         let actor = Arc::downgrade(&shared);
         let position = self.register(TypeId::of::<A>(), actor);
         let (_, number) = position;

@@ -94,6 +94,7 @@ impl ClusterActor for Clerk {
 
 fn clerks(name: &'static str, seconds: u32) -> Test {
     let test = short(name, seconds).seeds(0..1).end_early();
+    let test = test.allow_site(std::any::type_name::<Clerk>());
     test.system(|builder| builder.actors::<Clerk>())
 }
 
