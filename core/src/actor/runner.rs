@@ -364,6 +364,7 @@ impl<A: Actor> Runner<A> {
         });
         overload.reviewed(now, &forecast);
         runtime.sometimes("steadfast.actor.call_is_shed", !late.is_empty());
+        self.repeats = self.repeats.saturating_sub(late.len());
         for envelope in late {
             if let Envelope::Call(_, reply, _) = envelope {
                 overload.rejected(now);

@@ -16,10 +16,11 @@ use super::saver::{Outcome, Put, Save, Saver};
 use crate::cluster::{Deployment, Directory, Fence};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::runtime::{Clock as _, Observer as _};
+use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::{
     self, Entry, Operation, ReadError, Reserve, Revision, TransactError, Transaction, Value,
 };
+use crate::sync::Semaphore;
 use crate::types::FencingToken;
 
 /// A first byte that is no version of the state format.
@@ -141,18 +142,20 @@ impl Slot {
 
     /// Fails if a later instance may have started. It may then have changed the state.
     pub(super) async fn confirm(&mut self) -> Result<(), SlotError> {
-        let record = self.read(self.fence.key.clone()).await;
+        let runtime = self.directory.runtime();
+        let read = self.read(&self.directory.confirmations, self.fence.key.clone());
+        let record = timeout(runtime, LIMIT, read).await;
+        let record = record.map_err(|elapsed| SlotError::Save(elapsed.to_string().into()))?;
         let record = record.map_err(SlotError::Confirm)?;
         let holds = self.fence.refresh(record.as_ref());
-        let runtime = self.directory.runtime();
         runtime.sometimes("steadfast.actor.checkpoint_is_unchanged", holds);
         holds.then_some(()).ok_or(SlotError::Fenced)
     }
 
     /// Reads a key linearizably, and retries while the store is unavailable.
-    async fn read(&self, key: store::Key) -> Result<Option<Entry>, ReadError> {
+    async fn read(&self, permits: &Semaphore, key: store::Key) -> Result<Option<Entry>, ReadError> {
         let runtime = self.directory.runtime();
-        let _permit = self.directory.loads.acquire().await;
+        let _permit = permits.acquire().await;
         let deadline = runtime.now() + LIMIT;
         loop {
             match self.directory.store().get(&key).await {
@@ -165,7 +168,9 @@ impl Slot {
     }
 
     async fn read_key(&mut self) -> Result<Option<Value>, ReadError> {
-        let entry = self.read(self.saver.store_key(&self.key)).await?;
+        let entry = self
+            .read(&self.directory.loads, self.saver.store_key(&self.key))
+            .await?;
         self.revision = entry
             .as_ref()
             .map_or(Revision::NONE, |entry| entry.mod_revision);

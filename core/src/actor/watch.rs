@@ -144,7 +144,7 @@ impl Entry {
         ) {
             warnings.push(Warning::Stuck(self.name.clone()));
         }
-        let is_full = mailbox.is_some_and(|mailbox| mailbox.is_full);
+        let is_full = mailbox.is_some_and(|mailbox| mailbox.is_full && !mailbox.is_held);
         if lasts(&mut self.full, is_full, interval, FULL_AFTER) {
             warnings.push(Warning::Full(self.name.clone()));
         }

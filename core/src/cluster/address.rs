@@ -107,11 +107,22 @@ impl<M: Message> ClusterAddress<M> {
     /// implies that.
     pub(crate) fn explain(&self, error: RemoteError) -> RemoteError {
         match (error, &self.name.cluster.0.directory) {
+            (RemoteError::NotDelivered(Rejection::Full), _) if self.is_loading_here() => {
+                let cause = "it is still loading its state".into();
+                RemoteError::NotDelivered(Rejection::CannotStart(self.key().clone(), cause))
+            }
             (RemoteError::NotDelivered(cause), Some(directory)) => {
                 RemoteError::NotDelivered(directory.explain(self.key(), cause))
             }
             (error, _) => error,
         }
+    }
+
+    fn is_loading_here(&self) -> bool {
+        let holder = Holder::Child(self.runtime().node());
+        let envelope = Envelope::new(&*self.name, holder, Mode::Locate, (M::NAME, M::VERSION));
+        let endpoint = self.name.cluster.0.hub.endpoints.find(&envelope);
+        endpoint.is_ok_and(|endpoint| endpoint.inlet.status().is_held)
     }
 
     pub(crate) fn key(&self) -> &Key {

@@ -150,10 +150,7 @@ impl<T: IntoExit, E: Into<ExitReason>> IntoExit for Result<T, E> {
 
 impl From<Box<dyn Error + Send + Sync>> for ExitReason {
     fn from(error: Box<dyn Error + Send + Sync>) -> Self {
-        match error.downcast() {
-            Ok(reason) => *reason,
-            Err(error) => Self::error(&*error),
-        }
+        Self::error(&*error)
     }
 }
 

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{ChildError, ChildLocation, ReceiverError, Rejection};
 use steadfast::prelude::*;
+use steadfast::runtime::timeout;
 use steadfast::store::KeyRange;
 use steadfast_sim::{Test, TestError, World};
 use tracing::span::{Attributes, Id};
@@ -40,6 +41,8 @@ enum Job {
     ConfirmStale,
     /// Awaits a checkpoint, and fails after another change.
     StoreAndFail,
+    /// Abandons the checkpoint of a change, undoes the change, and requests a checkpoint.
+    StoreAndUndo,
     Grow(usize),
     Fail,
     Panic,
@@ -51,8 +54,11 @@ impl Actor for Clerk {
     type Message = Job;
     type Reply = u64;
 
-    async fn start(&mut self, _: &mut ActorContext<Self>) -> ActorResult {
+    async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
         if shared::<Broken>().0.lock().unwrap().contains(&this_node()) {
+            if context.key().starts_with("slow") {
+                context.sleep(SECOND * 6).await;
+            }
             return Err("the printer is offline".into());
         }
         Ok(())
@@ -76,6 +82,15 @@ impl Actor for Clerk {
                 context.checkpoint_now(self).await?;
                 self.jobs += 1;
                 return Err("the clerk has failed".into());
+            }
+            Job::StoreAndUndo => {
+                self.jobs += 1;
+                let runtime = context.runtime().clone();
+                let store = context.checkpoint_now(self);
+                timeout(&runtime, PACE / 100, store).await.unwrap_err();
+                context.sleep(TENTH).await;
+                self.jobs -= 1;
+                context.checkpoint();
             }
             Job::Grow(len) => {
                 self.notes.resize(self.notes.len() + len, 1);
@@ -189,6 +204,24 @@ fn expired_call_is_skipped_but_one_whose_future_was_dropped_is_handled() {
 }
 
 #[test]
+fn calls_expire_while_they_wait_for_room_on_another_node() {
+    clerks("backlog", 30).run(async |world| {
+        let [_, nearby, remote] = every_route(&world).await?;
+        nearby.send(Job::Work(SECOND)).await?;
+        for _ in 0..1_024 {
+            nearby.send(QUICK).await?;
+        }
+        // The first call waits at the mailbox, and the others behind it.
+        let hurried = remote.within(SECOND / 2);
+        let results = paced(&world, &hurried, (3, PACE), Job::Work(PACE)).await;
+        assert!(results.iter().all(Result::is_err), "{results:?}");
+        remote.call(QUICK).await?;
+        assert!(!handled(&world).contains(&PACE));
+        Ok(())
+    });
+}
+
+#[test]
 fn repeated_bad_message_does_not_delay_other_callers() {
     clerks("poison", 120).run(async |world| {
         for clerk in every_route(&world).await? {
@@ -233,7 +266,7 @@ fn drain_fails_if_it_drops_the_messages_that_wait_for_a_restart() {
         for job in [Job::Work(TENTH), Job::Fail, QUICK] {
             clerk.send(job).await?;
         }
-        world.sleep(SECOND).await;
+        clerk.within(SECOND).call(QUICK).await.unwrap_err();
         let system = world.system(NodeId(1)).await;
         let drained = system.cluster()?.drain(NodeId(2), LIMIT).await;
         assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
@@ -272,6 +305,17 @@ fn awaited_checkpoint_survives_a_failure_of_its_handler() {
 }
 
 #[test]
+fn checkpoint_after_a_cancelled_one_is_written_although_the_state_is_as_before() {
+    clerks("cancelled", 20).run(async |world| {
+        let [.., clerk] = every_route(&world).await?;
+        clerk.call(Job::StoreAndUndo).await?;
+        clerk.call(Job::Fail).await.unwrap_err();
+        assert_eq!(clerk.call(Job::Confirm).await?, 0);
+        Ok(())
+    });
+}
+
+#[test]
 fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
     clerks("unstartable", 60).run(async |world| {
         let system = systems(&world).await.remove(0);
@@ -293,6 +337,47 @@ fn actor_that_cannot_start_on_some_nodes_runs_on_another_and_stays_there() {
             "{children:?}"
         );
         assert_eq!(count_incidents(&world, "printer"), failures);
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_whose_start_fails_slowly_leaves_the_node_despite_queued_messages() {
+    clerks("slow_failure", 90).run(async |world| {
+        let system = systems(&world).await.remove(0);
+        *world.shared_state::<Broken>().0.lock().unwrap() = vec![1];
+        let clerk = |number| system.actor::<Clerk>(format!("slow{number}")).unwrap();
+        let clerks = Vec::from_iter((0..8).map(clerk));
+        let first = join_all(clerks.iter().map(|clerk| clerk.call(QUICK))).await;
+        assert!(first.iter().any(Result::is_err), "none has tried node 1");
+        for clerk in clerks {
+            clerk.within(SECOND * 5).call(QUICK).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn actor_that_was_given_up_for_bad_messages_serves_others_although_they_continue() {
+    clerks("lockout", 120).run(async |world| {
+        let [.., clerk] = every_route(&world).await?;
+        let is_given_up = |result: &Result<u64, ActorError>| {
+            matches!(result, Err(ActorError::NotDelivered(Rejection::GivenUp(_))))
+        };
+        while !is_given_up(&clerk.call(Job::Fail).await) {}
+        let bad = async {
+            loop {
+                clerk.call(Job::Fail).await.unwrap_err();
+                world.sleep(PACE).await;
+            }
+        };
+        let good = async {
+            world.sleep(SECOND * 7).await;
+            paced(&world, &clerk, (10, SECOND), QUICK).await
+        };
+        let results =
+            tokio::select! { biased; results = good => results, () = bad => unreachable!() };
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
         Ok(())
     });
 }
@@ -413,10 +498,10 @@ fn span_of_a_handler_is_connected_to_that_of_its_call() {
 }
 
 #[test]
-fn worker_can_return_any_error_of_the_library_as_an_actor_result() {
-    fn stop() -> ActorResult {
-        Err(ExitReason::SHUTDOWN)?
+fn exit_reason_that_is_returned_as_an_error_is_a_failure() {
+    fn work() -> ActorResult {
+        Err(ExitReason::Normal)?
     }
 
-    assert_eq!(ExitReason::from(stop().unwrap_err()), ExitReason::SHUTDOWN);
+    assert!(ExitReason::from(work().unwrap_err()).is_abnormal());
 }

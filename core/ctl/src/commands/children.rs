@@ -121,7 +121,8 @@ fn explain_empty_list(remote: &Remote<'_>) -> String {
 pub(super) fn state(child: &Child) -> String {
     match (&child.given_up, &child.problem, child.node) {
         (Some(failure), ..) => format!("given up: {}", sanitize(failure)),
-        (None, Some(problem), _) => format!("cannot start: {}", sanitize(problem)),
+        (None, Some(problem), Some(_)) => format!("last start failed: {}", sanitize(problem)),
+        (None, Some(problem), None) => format!("cannot start: {}", sanitize(problem)),
         (None, None, Some(_)) => "running".to_owned(),
         (None, None, None) => "pending".to_owned(),
     }

@@ -55,6 +55,8 @@ pub(crate) struct Directory {
     pub(super) activations: Activations,
     /// Bounds the reads of actors' states.
     pub(crate) loads: Semaphore,
+    /// Bounds the reads that confirm unchanged checkpoints, which must not delay those.
+    pub(crate) confirmations: Semaphore,
 }
 
 impl Directory {
@@ -69,6 +71,7 @@ impl Directory {
             changed: Notify::default(),
             activations: Activations::default(),
             loads: Semaphore::new(LOADS_MAX),
+            confirmations: Semaphore::new(LOADS_MAX),
         })
     }
 

@@ -577,6 +577,11 @@ impl<'a> Host<'a> {
             self.mark_loss(key, &candidates);
         }
         match step {
+            // An actor that is slow to start becomes stable later.
+            Step::Wait if stored.record.is_on_probation() && self.has_lasted(now, key) => {
+                let period = child_type.policy.period.max(CONTACT_INTERVAL);
+                self.timers.insert((now + period, key.clone()));
+            }
             Step::Wait => {}
             Step::Start => self.start(now, child_type, key, stored),
             Step::Stop => self.stop(now, key.clone(), false),
@@ -602,6 +607,12 @@ impl<'a> Host<'a> {
                 self.writes.write(key, revision, None, true);
             }
         }
+    }
+
+    /// Returns `true` if an instance has been running for its restart period.
+    fn has_lasted(&self, now: Timestamp, key: &Key) -> bool {
+        let instance = self.instances.by_key.get(key);
+        instance.is_some_and(|instance| instance.termination.is_none() && now >= instance.stable_at)
     }
 
     /// Lets the node that has requested a drain or a suspension know if a child has lost work.
@@ -649,7 +660,8 @@ impl<'a> Host<'a> {
             run: instance.map(Instance::run).unwrap_or_default(),
             has_leftover: self.instances.leftovers.contains_key(key),
             candidates: &candidates,
-            is_stable: instance.is_some_and(|instance| now >= instance.stable_at),
+            is_stable: instance
+                .is_some_and(|instance| now >= instance.stable_at && instance.run().has_run),
             termination: instance.and_then(|instance| instance.termination.as_ref()),
         };
         (plan::step(record, &conditions), candidates)

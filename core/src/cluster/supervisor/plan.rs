@@ -184,6 +184,10 @@ pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
             } else {
                 Phase::Active
             };
+            // If an actor can start, one more bad message must not give it up again at once.
+            if conditions.is_on_demand && has_run && record.extension.problem.is_none() {
+                record.restarts = 0;
+            }
             record.lost_node = false;
             record.extension.retries = record.extension.retries.saturating_add(1);
             Step::Claim(assigned(record, Some(conditions.own)))
@@ -272,7 +276,8 @@ fn avoid_host(record: &mut Record, conditions: &Conditions<'_>) -> bool {
         // The hosts take turns.
         avoided.remove(0);
     }
-    let keeps_messages = conditions.has_leftover && record.restarts <= STAYS_MAX;
+    let stays_max = STAYS_MAX.min(conditions.policy.intensity.saturating_sub(1));
+    let keeps_messages = conditions.has_leftover && record.restarts <= stays_max;
     conditions.candidates.len() > 1 && record.extension.pinned.is_none() && !keeps_messages
 }
 

@@ -29,6 +29,8 @@ use crate::types::{FencingToken, Key};
 pub(crate) enum RetireError {
     #[error("{0} still has this type: deploy a release without it first")]
     InUse(NodeId),
+    #[error("{0} is handing over its children, and may have this type: try again afterwards")]
+    Leaving(NodeId),
     #[error("a node has a later release, and may have this type: use that node")]
     UnknownHost,
     #[error("{0} is not an actor, and its record is its state: use `child stop`")]
@@ -182,10 +184,9 @@ impl Directory {
         let view = self.view.lock();
         for lease in view.hosts.leases() {
             let host = view.hosts.record(lease).ok_or(RetireError::UnknownHost)?;
-            // A host that is stopping offers no types.
-            let in_store = host.extension.without_database.iter().flatten();
-            let mut types = host.child_types.iter().chain(in_store);
-            if types.any(|name| name == actor_type) {
+            if host.child_types.is_empty() {
+                return Err(RetireError::Leaving(host.node));
+            } else if host.child_types.contains(actor_type) {
                 return Err(RetireError::InUse(host.node));
             }
         }

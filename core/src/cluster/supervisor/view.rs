@@ -143,7 +143,7 @@ impl View {
             self.revision.is_some() && self.hosts.candidates(&key.scope, &[]).is_empty();
         match (cause, problem) {
             (Rejection::NotFound(_), _) if has_no_host => Rejection::NoHost(key.scope.clone()),
-            (Rejection::NotFound(_) | Rejection::NoReceiver, Some(problem)) => {
+            (Rejection::NotFound(_) | Rejection::NoReceiver | Rejection::Full, Some(problem)) => {
                 Rejection::CannotStart(key.clone(), problem)
             }
             (Rejection::NotFound(_), None) => Rejection::NotAssigned(key.clone()),

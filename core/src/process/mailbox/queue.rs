@@ -79,6 +79,8 @@ pub(crate) struct QueueStatus {
     pub(crate) len: usize,
     /// Whether it has reached its capacity, or senders wait for room.
     pub(crate) is_full: bool,
+    /// Whether senders wait, because the receiver has yet to start.
+    pub(crate) is_held: bool,
     /// The number of messages that were dropped with the receiver.
     pub(crate) dropped: usize,
     /// Whether the queue was closed for a handover, and not by the receiver.
@@ -546,6 +548,7 @@ impl<M> Queue<M> {
         QueueStatus {
             len: state.messages.len(),
             is_full: state.messages.len() >= state.capacity || !state.waiting.is_empty(),
+            is_held: state.is_held,
             dropped: state.dropped,
             is_handed_over: state.handover == Handover::Closed,
         }
