@@ -1,28 +1,16 @@
 //! The settings of a type of cluster actors.
-//!
-//! A cluster actor is a cluster child whose record the sender's node creates, and which exists only
-//! while the actor is active. Its state has its own key outside the watched prefix, so neither
-//! checkpoints nor inactive actors affect the nodes' views. There are no fixed shards, because a
-//! shard that moves makes unrelated actors wait for each other, and cannot leave one undecodable
-//! state to another node.
 
 use std::fmt;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use super::checkpoint::{CheckpointStore, Database};
-use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::ClusterActor;
 use super::instance::{self, Shared};
 use super::local::BACKOFF;
 use super::saver::Saver;
-use super::{format, survey};
+use super::survey;
 use crate::cluster::{ChildType, ClusterSpec};
-use crate::label::Label;
-use crate::store::Revision;
-use crate::types::FencingToken;
 
 pub(super) type Prepare<A> = Arc<dyn Fn(&mut A) + Send + Sync>;
 
@@ -127,36 +115,4 @@ impl<A> fmt::Debug for ActorType<A> {
             .field("idle_limit", &self.idle_limit)
             .finish_non_exhaustive()
     }
-}
-
-/// Decodes a state that [`replay`] has returned.
-pub fn replayed<A: ClusterActor>(state: &[u8]) -> Option<A> {
-    format::decode(state).ok().map(|(actor, _)| actor)
-}
-
-/// Runs a handler outside any process, as the sequential model of a simulated test. Takes and
-/// returns an encoded state, which is `None` for a new actor. Returns `None` if the handler fails.
-///
-/// # Panics
-///
-/// Panics if the handler waits or uses its process.
-pub fn replay<A: ClusterActor>(
-    key: Label,
-    state: Option<&[u8]>,
-    message: A::Message,
-) -> Option<(Option<Vec<u8>>, A::Reply)> {
-    let mut actor = state.map_or_else(|| Some(A::default()), replayed)?;
-    let identity = Identity {
-        key,
-        token: FencingToken(Revision::NONE),
-        resumed: Resumed::New,
-        storage: None,
-    };
-    let mut context = ActorContext::new(None, Some(identity));
-    let mut task = task::Context::from_waker(Waker::noop());
-    let Poll::Ready(reply) = pin!(actor.handle(message, &mut context)).poll(&mut task) else {
-        panic!("an actor that waits cannot be its own model: use `Clients` instead");
-    };
-    let state = format::encode(&actor).ok()?.to_vec();
-    Some(((context.save != Save::Delete).then_some(state), reply.ok()?))
 }

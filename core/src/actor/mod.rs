@@ -34,6 +34,14 @@
 //! | change the type of a state | [`ClusterActor::migrate_state`], [`Cluster::convert_states`](crate::cluster::Cluster::convert_states) |
 //! | keep states in your own database | [`CheckpointStore`] |
 //!
+//! # Design
+//!
+//! A cluster actor is a cluster child whose record the sender's node creates, and which exists only
+//! while the actor is active. Its state has its own key outside the watched prefix, so neither
+//! checkpoints nor inactive actors affect the nodes' views. There are no fixed shards, because a
+//! shard that moves makes unrelated actors wait for each other, and cannot leave one undecodable
+//! state to another node.
+//!
 //! # Source layout
 //!
 //! | file | contents |
@@ -46,7 +54,7 @@
 //! | `format/` | the encoding of a state |
 //! | `storage.rs`, `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
 //! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
-//! | `evidence.rs` | the facts that the simulator checks and reports |
+//! | `evidence.rs`, `model.rs` | the facts that the simulator checks and reports, and an actor as its own sequential model |
 
 mod address;
 mod checkpoint;
@@ -57,6 +65,7 @@ mod evidence;
 mod format;
 mod instance;
 mod local;
+mod model;
 mod overload;
 #[cfg(all(unix, feature = "control"))]
 mod repair;
@@ -72,13 +81,13 @@ pub use address::{ActorError, ActorRef};
 pub use checkpoint::{Checkpoint, CheckpointStore};
 pub use cluster::ActorType;
 pub(crate) use cluster::AddActorType;
-#[doc(hidden)]
-pub use cluster::{replay, replayed};
 pub use context::{ActorContext, Resumed, TimerId, TooManyTimers};
 pub use definition::{Actor, ActorResult, ClusterActor, MailboxLimit};
 pub use format::StoredState;
 pub use local::child_spec;
 pub(crate) use local::supervisor_spec;
+#[doc(hidden)]
+pub use model::{replay, replayed};
 pub(crate) use spawned::Spawned;
 pub(crate) use watch::Watch;
 pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};
