@@ -7,6 +7,7 @@ mod cluster;
 mod journal;
 mod peer;
 mod processes;
+mod queries;
 mod recording_runtime;
 mod runners;
 mod shared_log;
