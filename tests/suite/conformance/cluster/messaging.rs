@@ -1,0 +1,225 @@
+//! Messages, monitors and tasks between nodes.
+
+use std::future::pending;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::cluster::{
+    Down, Interruption, Message, ReceiverError, Rejection, RemoteError, Task,
+};
+use steadfast::process::{ExitReason, FullPolicy};
+use steadfast::runtime::NodeId;
+use steadfast::{Context, System, SystemBuilder, SystemError};
+use steadfast_sim::test;
+
+use super::{
+    FAULT_START, LIMIT, LONG_TIMEOUT, Request, connected_cluster, handle, increment,
+    increment_with_padding, isolate_third, rejection, three_nodes,
+};
+use crate::conformance::harness::{SECOND, has_incident};
+
+/// The number of unconfirmed messages that a node may send to one receiver.
+const CREDIT: usize = 2_048;
+/// The documented 3.5 seconds within which a monitor reports an unreachable node, plus a margin.
+const DETECTION_LIMIT: Duration = Duration::from_millis(3_600);
+
+/// A value that claims to be version `V` of [`Request`].
+#[derive(Serialize, Deserialize)]
+struct Foreign<const V: u32>(u8);
+
+impl<const V: u32> Message for Foreign<V> {
+    const NAME: &str = "request";
+    const VERSION: u32 = V;
+}
+
+#[derive(Serialize, Deserialize)]
+struct Forever;
+
+impl Message for Forever {
+    const NAME: &str = "forever";
+}
+
+impl Task for Forever {
+    type Output = ();
+}
+
+async fn server(context: Context, name: &str, policy: FullPolicy) -> Result<(), ExitReason> {
+    let (address, mut mailbox) = context.mailbox(2, policy);
+    let name = format!("{name}-{}", context.id().node.0);
+    context.serve("names", name, &address).await?;
+    let mut count = 0;
+    while let Some(request) = mailbox.receive().await {
+        handle(request, &mut count).await?;
+    }
+    Ok(())
+}
+
+async fn member(context: Context) -> Result<(), SystemError> {
+    let (address, mut mailbox) = context.mailbox::<()>(2, FullPolicy::Wait);
+    context.serve("groups", "all", &address).await?;
+    while mailbox.receive().await.is_some() {}
+    Ok(())
+}
+
+fn messaging(builder: SystemBuilder) -> SystemBuilder {
+    builder
+        .names("names")
+        .groups("groups")
+        .task(|_, Forever| pending::<Result<(), ExitReason>>())
+        .worker("waits", |context| {
+            server(context, "waits", FullPolicy::Wait)
+        })
+        .worker("rejects", |context| {
+            server(context, "rejects", FullPolicy::Reject)
+        })
+        .worker("member", member)
+}
+
+#[test]
+fn invalid_messages_are_rejected_and_the_receiver_keeps_running() {
+    three_nodes("invalid_messages", messaging).run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        let to = cluster.address("names", "waits-2");
+        to.send(LIMIT, increment_with_padding(1_000_000)).await?;
+        let large = rejection(to.send(LIMIT, increment_with_padding(1 << 20)).await);
+        assert!(matches!(large, Rejection::TooLarge { .. }));
+        let other = cluster.address("names", "waits-2").send(LIMIT, ()).await;
+        assert_eq!(rejection(other), Rejection::UnknownType("()".into()));
+        let newer = cluster.address("names", "waits-2");
+        let sent = 2;
+        let accepted = 1;
+        let newer = rejection(newer.send(LIMIT, Foreign::<2>(4)).await);
+        assert_eq!(newer, Rejection::Version { sent, accepted });
+        let foreign = cluster.address("names", "waits-2");
+        // An unknown variant, a truncated one, and a call that is not sent as one.
+        for variant in [9, 0, 1] {
+            let cause = rejection(foreign.send(LIMIT, Foreign::<1>(variant)).await);
+            assert!(matches!(cause, Rejection::Undecodable(_)), "{cause}");
+        }
+        foreign.cast(LIMIT, Foreign(9)).await?;
+        let result = to.call(LIMIT, |reply| Request::Text(1 << 20, reply)).await;
+        let Err(RemoteError::Failed(ReceiverError::InvalidResult(_))) = result else {
+            panic!("an oversized reply was not rejected");
+        };
+        assert_eq!(to.call(LIMIT, Request::Count).await?, 1);
+        let sender = world.system(NodeId(1)).await;
+        assert!(has_incident(&sender, "1 cast messages to n2 failed").await);
+        Ok(())
+    });
+}
+
+#[test]
+fn local_and_remote_receivers_give_the_same_results() {
+    three_nodes("same_results", messaging).run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        for node in [1, 2] {
+            let to = cluster.address("names", format!("rejects-{node}"));
+            let no_reply = RemoteError::Failed(ReceiverError::NoReply);
+            assert_eq!(to.call(LIMIT, Request::Ignore).await, Err(no_reply));
+            let process = to.process(LIMIT).await?;
+            let monitor = cluster.monitor(process);
+            to.cast(LIMIT, Request::Fail).await?;
+            assert_eq!(monitor.await, Down::Exited("requested failure".into()));
+            let again = cluster.monitor(process).await;
+            assert_eq!(again, Down::Exited(ExitReason::NoProcess));
+            world.sleep(SECOND).await;
+            to.send(LIMIT, Request::Hang).await?;
+            let timed_out = RemoteError::Unknown(Interruption::TimedOut(SECOND));
+            assert_eq!(to.call(SECOND, Request::Count).await, Err(timed_out));
+            to.send(LIMIT, increment()).await?;
+            assert_eq!(
+                rejection(to.send(LIMIT, increment()).await),
+                Rejection::Full
+            );
+        }
+        let absent = cluster.address("names", "absent").send(SECOND, ()).await;
+        assert!(matches!(rejection(absent), Rejection::NotFound(_)));
+        let results = cluster.address("groups", "all").dispatch(LIMIT, ()).await?;
+        let nodes = results
+            .into_iter()
+            .map(|(process, sent)| (process.node.0, sent));
+        assert_eq!(Vec::from_iter(nodes), [1, 2, 3].map(|node| (node, Ok(()))));
+        Ok(())
+    });
+}
+
+#[test]
+fn stalled_receiver_exhausts_only_its_own_credit() {
+    three_nodes("stalled_receiver", messaging).run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        let stalled = cluster.address("names", "waits-2");
+        stalled.send(LIMIT, Request::Hang).await?;
+        let mut queued = 0;
+        while queued < 10_000 && stalled.cast(SECOND, increment()).await.is_ok() {
+            queued += 1;
+        }
+        assert_eq!(queued, 2 + CREDIT);
+        assert_eq!(
+            rejection(stalled.cast(SECOND, increment()).await),
+            Rejection::Full
+        );
+        let neighbour = cluster.address("names", "rejects-2");
+        assert_eq!(neighbour.call(SECOND, Request::Count).await?, 0);
+        let status = world.system(NodeId(1)).await.status().await;
+        assert_eq!(status.messaging.unwrap().links[0].unconfirmed, CREDIT);
+        Ok(())
+    });
+}
+
+#[test]
+fn partition_fires_monitors_and_kills_tasks() {
+    let test = three_nodes("partitioned_task", messaging).faults(isolate_third);
+    test.run(async |world| {
+        let cluster = connected_cluster(&world).await?;
+        let third = world.system(NodeId(3)).await;
+        let process = cluster.address::<Request>("names", "waits-3");
+        let monitor = cluster.monitor(process.process(LIMIT).await?);
+        let before = third.node().process_count();
+        let lost = RemoteError::Unknown(Interruption::Disconnected(NodeId(3)));
+        assert_eq!(
+            cluster.run(NodeId(3), LONG_TIMEOUT * 2, Forever).await,
+            Err(lost)
+        );
+        assert_eq!(monitor.await, Down::Unreachable);
+        assert!(world.time() < FAULT_START + DETECTION_LIMIT);
+        world.sleep(SECOND).await;
+        assert_eq!(third.node().process_count(), before);
+        Ok(())
+    });
+}
+
+#[test]
+fn node_without_messaging_is_reported_as_unreachable() {
+    let boot = async |node: steadfast::Node<steadfast_sim::SimRuntime>| {
+        let old = System::builder().nodes([1, 2]).names("names");
+        if steadfast::runtime::Identity::node(node.runtime()) == NodeId(2) {
+            old.start_on(&node).await?;
+            return Ok(());
+        }
+        let system = old.messaging().start_on(&node).await?;
+        let error = system.cluster()?.run(NodeId(2), LIMIT, Forever).await;
+        assert_eq!(rejection(error), Rejection::Unreachable(NodeId(2)));
+        Ok(())
+    };
+    let test = test("without_messaging").nodes(2).seeds(0..1).boot(boot);
+    test.run(async |world| {
+        world.sleep(LIMIT + SECOND).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn cast_just_before_a_graceful_stop_is_not_reported_as_failed() {
+    three_nodes("cast_before_stop", messaging).run(async |world| {
+        let to = connected_cluster(&world).await?.address("names", "waits-2");
+        to.send(LIMIT, increment()).await?;
+        to.cast(LIMIT, increment()).await?;
+        let sender = world.system(NodeId(1)).await;
+        sender.stop().await;
+        let third = world.system(NodeId(3)).await;
+        let to = third.cluster()?.address("names", "waits-2");
+        assert_eq!(to.call(LIMIT, Request::Count).await?, 2);
+        assert!(!has_incident(&sender, "cast messages").await);
+        Ok(())
+    });
+}
