@@ -356,7 +356,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     fn fingerprint(&self) -> Option<u128> {
-        Draft::of(&self.actor).fingerprint
+        Draft::new(&self.actor).fingerprint
     }
 
     fn is_stored(&mut self) -> bool {
@@ -392,7 +392,7 @@ impl<A: ClusterActor> Instance<A> {
         match std::mem::replace(&mut self.runner.context.save, Save::Nothing) {
             Save::Nothing => {}
             Save::Checkpoint => {
-                let draft = Draft::of(&self.actor);
+                let draft = Draft::new(&self.actor);
                 Box::pin(self.save(Some(draft), Urgency::Checkpoint)).await?;
             }
             Save::Delete => {
@@ -405,7 +405,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
-        let draft = Draft::of(&self.actor);
+        let draft = Draft::new(&self.actor);
         if !self.storage().is_stored(draft.fingerprint) {
             return self.save(Some(draft), urgency).await;
         }

@@ -76,7 +76,7 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         })
     }
 
-    /// Starts the timeouts of its address.
+    /// Sets the node whose clock the address uses. Timeouts do not run before that.
     pub(super) fn set_node(&self, node: &Node) {
         self.local.node.set(node.clone());
     }
@@ -91,14 +91,17 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         registration: Option<Registration>,
     ) -> (ChildSpec, ActorRef<A>) {
         let address = self.address();
-        // One client's bad messages must not delay the others for ever longer.
-        let served = registration.as_ref().map(|_| Served::default());
-        let flag = served.clone();
+        // A spawned actor's backoff is reset once it has handled a message. Otherwise, one client's
+        // bad messages would cause growing delays for all the others.
+        let is_spawned = registration.is_some();
+        let backoff_reset = is_spawned.then(Served::default);
+        let served = backoff_reset.clone();
         let spec = ChildSpec::worker(id, move |context| {
+            // The closure owns the guard, so the actor is registered until its spec is dropped.
             let _registration = &registration;
-            run(self.clone(), context, flag.clone())
+            run(self.clone(), context, served.clone())
         });
-        let spec = spec.reset_backoff_by(served);
+        let spec = spec.reset_backoff_by(backoff_reset);
         (spec.restart(Restart::Transient).trap_exit(true), address)
     }
 
@@ -110,13 +113,22 @@ impl<A: Actor, F: Fn() -> A + Send + Sync + 'static> Shared<A, F> {
         instances.unstarted = failed_starts.saturating_add(1);
         let is_closed = self.mailbox.address().is_closed();
         let stops = self.local.stop_requests.load(Ordering::Relaxed);
-        let has_nothing_left = if is_closed {
-            queued == 0 && !is_first
-        } else {
-            queued <= stops && failed_starts > 0
-        };
-        let may_end = has_nothing_left || failed_starts >= FAILED_STARTS_MAX;
-        !(instances.is_killed || may_end && (is_closed || stops > 0))
+        if instances.is_killed {
+            return false;
+        }
+        // An actor restarts indefinitely unless it has been requested to stop.
+        if !is_closed && stops == 0 {
+            return true;
+        }
+        if failed_starts >= FAILED_STARTS_MAX {
+            return false;
+        }
+        if is_closed {
+            // The first instance always runs. Later ones only drain the mailbox.
+            return is_first || queued > 0;
+        }
+        // After a failed start, retry only if the mailbox holds more than the stop requests.
+        failed_starts == 0 || queued > stops
     }
 }
 
@@ -125,7 +137,7 @@ pub(super) trait Stoppable: Send + Sync {
     /// Makes it stop after the messages that it has accepted.
     fn close(&self);
 
-    /// Ends it for good, because it has exceeded `limit`.
+    /// Kills the actor and prevents its restart, because it has not stopped within `limit`.
     fn kill(&self, node: &Node, limit: Duration);
 }
 

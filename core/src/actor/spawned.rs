@@ -40,6 +40,7 @@ pub(crate) struct Spawned {
 pub(super) struct Registration {
     spawned: Arc<Spawned>,
     position: Position,
+    /// Emits [`ActorEvidence::Stopped`] when dropped, in an audited run.
     _stopped: Owner,
 }
 
@@ -63,11 +64,12 @@ impl Spawned {
         let position = self.register(TypeId::of::<A>(), actor);
         let (_, number) = position;
         let runtime = node.runtime();
-        let marker = |evidence| Owner::attesting(runtime, Evidence::Actor(evidence));
+        // Creates a guard that emits the evidence when it is dropped.
+        let audit_guard = |evidence| Owner::attesting(runtime, Evidence::Actor(evidence));
         let registration = Registration {
             spawned: self.clone(),
             position,
-            _stopped: marker(ActorEvidence::Stopped(number)),
+            _stopped: audit_guard(ActorEvidence::Stopped(number)),
         };
         let name = short_name::<A>();
         let (spec, mut address) = shared.into_spec(name.into(), Some(registration));
@@ -80,7 +82,7 @@ impl Spawned {
                 number,
                 by,
             }));
-            address.owner = Some(Arc::new(marker(ActorEvidence::Unreferenced(number))));
+            address.owner = Some(Arc::new(audit_guard(ActorEvidence::Unreferenced(number))));
         }
         (spec, address)
     }

@@ -112,7 +112,7 @@ impl<A: ClusterActor> ActorContext<A> {
         state: &A,
     ) -> impl Future<Output = ActorResult> + Send + use<'a, A> {
         let has_storage = self.has_storage();
-        let write = has_storage.then(|| self.prepare_write(state, Draft::of(state)));
+        let write = has_storage.then(|| self.prepare_write(state, Draft::new(state)));
         async move {
             match write {
                 Some(write) => Box::pin(self.write(write?, Urgency::Checkpoint)).await,

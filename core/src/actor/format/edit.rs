@@ -37,7 +37,7 @@ pub(in crate::actor) fn stored_names(value: &[u8]) -> Result<Option<Named>, Labe
 /// Returns the names that a type gives to a stored state, unless that would lose a part of it.
 pub(in crate::actor) fn typed_names<A: ClusterActor>(value: &[u8]) -> Result<Named, Label> {
     let (actor, _) = decode::<A>(value)?;
-    Draft::of(&actor).named_body::<A>()?;
+    Draft::new(&actor).named_body::<A>()?;
     Ok((A::STATE_VERSION, to_named(&actor)?))
 }
 
@@ -72,7 +72,7 @@ pub(in crate::actor) fn accept<A: ClusterActor>(
         value.extend_from_slice(bytes);
         decode(&value)?.0
     };
-    Draft::of(&actor).encode(&actor, prefers_legacy)
+    Draft::new(&actor).encode(&actor, prefers_legacy)
 }
 
 fn tree(mut bytes: &[u8]) -> Result<Tree, Label> {

@@ -19,8 +19,7 @@ use crate::label::Label;
 
 /// A MessagePack extension value.
 const POISON: &[u8] = &[0xd4, 0x7f, 0];
-/// The number of places at which one field of one kind of struct is tried, and of further places
-/// with a new tag. Without a bound, an alias in a long list would take quadratic time.
+/// The limit of a [`ProbeBudget`]. Without one, an alias in a long list would take quadratic time.
 const PROBES_MAX: usize = 32;
 
 /// The position of a value.
@@ -28,7 +27,8 @@ const PROBES_MAX: usize = 32;
 struct Place {
     /// A hash of the keys and indices that lead to it.
     path: u64,
-    /// A hash of the first values of the enclosing maps that are strings, as the tag of an enum is.
+    /// A hash of the possible enum tags around it. A map's first value counts as a tag if it is a
+    /// string.
     tag: u64,
 }
 
@@ -44,32 +44,65 @@ struct Field<'a> {
     name: &'a str,
     value: Range<usize>,
     place: Place,
-    /// The path of its map, and a hash of all names in that.
+    /// The [`Place::path`] of the enclosing map.
     parent: u64,
-    siblings: u64,
+    /// A hash of all keys of the enclosing map, which identifies the kind of struct.
+    field_names_hash: u64,
+}
+
+/// The probes of one field of one kind of struct. A probe decodes the state with [`POISON`] in
+/// place of the field's value.
+#[derive(Default)]
+struct ProbeBudget {
+    occurrences: usize,
+    tags: SortedSet<u64>,
+}
+
+impl ProbeBudget {
+    /// Counts an occurrence of the field, and returns whether to probe it: the first [`PROBES_MAX`]
+    /// occurrences are probed, and so is the first one under each of that many tags.
+    fn allows(&mut self, tag: u64) -> bool {
+        self.occurrences += 1;
+        let is_new_tag = self.tags.len() < PROBES_MAX && self.tags.insert(tag);
+        self.occurrences <= PROBES_MAX || is_new_tag
+    }
 }
 
 /// A reader of MessagePack. The depth is bounded, because the bytes were decoded or encoded before.
 struct Reader<'a> {
     bytes: &'a [u8],
     offset: usize,
-    /// `None` if only the summary is needed.
+    /// `None` if only the structure hash is needed.
     fields: Option<Vec<Field<'a>>>,
 }
 
 impl<'a> Reader<'a> {
-    /// Returns the summary of a whole value, and its fields if they are requested.
-    fn read(bytes: &'a [u8], collects: bool) -> Result<(u64, Vec<Field<'a>>), Label> {
-        let mut reader = Self {
+    /// Returns a hash of the structure and the strings of a value, which ignores their order.
+    fn structure_hash(bytes: &'a [u8]) -> Result<u64, Label> {
+        Self::new(bytes, None).read_to_end()
+    }
+
+    /// Returns the fields of a value at any depth. An outer field follows those inside it.
+    fn fields(bytes: &'a [u8]) -> Result<Vec<Field<'a>>, Label> {
+        let mut reader = Self::new(bytes, Some(Vec::new()));
+        reader.read_to_end()?;
+        Ok(reader.fields.unwrap_or_default())
+    }
+
+    const fn new(bytes: &'a [u8], fields: Option<Vec<Field<'a>>>) -> Self {
+        Self {
             bytes,
             offset: 0,
-            fields: collects.then(Vec::new),
-        };
-        let summary = reader
-            .value(Place::default())
-            .filter(|_| reader.offset == bytes.len());
-        let summary = summary.ok_or("other bytes follow the value")?;
-        Ok((summary, reader.fields.unwrap_or_default()))
+            fields,
+        }
+    }
+
+    /// Reads a value that must span all bytes, and returns its structure hash.
+    fn read_to_end(&mut self) -> Result<u64, Label> {
+        match self.value(Place::default()) {
+            Some(hash) if self.offset == self.bytes.len() => Ok(hash),
+            Some(_) | None => Err("other bytes follow the value".into()),
+        }
     }
 
     fn take<T, E>(&mut self, read: impl FnOnce(&mut &'a [u8]) -> Result<T, E>) -> Option<T> {
@@ -84,7 +117,7 @@ impl<'a> Reader<'a> {
         Some(text)
     }
 
-    /// Reads a value, and returns a hash of its structure and strings that ignores their order.
+    /// Reads a value, and returns its [structure hash](Self::structure_hash).
     fn value(&mut self, place: Place) -> Option<u64> {
         if let Some(text) = self.peek_string() {
             self.take(read_str_len)?;
@@ -104,10 +137,14 @@ impl<'a> Reader<'a> {
 
     fn map(&mut self, len: u32, mut place: Place) -> Option<u64> {
         let mut sum = 0_u64;
-        let mut siblings = 0;
+        let mut field_names_hash = 0;
         let mut entries = Vec::new();
         for index in 0..len {
-            let name = self.peek_string().filter(|_| self.fields.is_some());
+            let name = if self.fields.is_some() {
+                self.peek_string()
+            } else {
+                None
+            };
             let key_start = self.offset;
             let key = self.value(place.at(&index.to_le_bytes()))?;
             let start = self.offset;
@@ -119,7 +156,7 @@ impl<'a> Reader<'a> {
             let inner = place.at(&self.bytes[key_start..start]);
             let value = self.value(inner)?;
             sum = sum.wrapping_add(xxh3_64_with_seed(&value.to_le_bytes(), key));
-            siblings ^= key;
+            field_names_hash ^= key;
             entries.extend(name.map(|name| (name, start..self.offset, inner)));
         }
         if let Some(fields) = &mut self.fields {
@@ -129,11 +166,23 @@ impl<'a> Reader<'a> {
                 value,
                 place,
                 parent,
-                siblings,
+                field_names_hash,
             }));
         }
         Some(xxh3_64(&sum.to_le_bytes()))
     }
+}
+
+/// Returns the number of fields that each kind of struct has lost, which is negative for a gain.
+fn lost_field_counts(before: &[Field<'_>], after: &[Field<'_>]) -> SortedMap<u64, isize> {
+    let mut lost = SortedMap::<u64, isize>::new();
+    for field in before {
+        *lost.entry(field.field_names_hash).or_default() += 1;
+    }
+    for field in after {
+        *lost.entry(field.field_names_hash).or_default() -= 1;
+    }
+    lost
 }
 
 /// Compares a stored state with its encoding after it was decoded. `decodes_alike` returns whether
@@ -144,33 +193,29 @@ pub(super) fn compare(
     decodes_alike: &dyn Fn(&[u8]) -> bool,
     describe: fn(&str) -> String,
 ) -> Result<Layout, Label> {
-    if stored == encoded || Reader::read(stored, false)?.0 == Reader::read(encoded, false)?.0 {
+    if stored == encoded || Reader::structure_hash(stored)? == Reader::structure_hash(encoded)? {
         return Ok(Layout::Current);
     }
-    let (_, before) = Reader::read(stored, true)?;
-    let (_, after) = Reader::read(encoded, true)?;
+    let before = Reader::fields(stored)?;
+    let after = Reader::fields(encoded)?;
     let paths = SortedSet::from_iter(
         after
             .iter()
             .flat_map(|field| [field.parent, field.place.path]),
     );
-    // For each set of names, the number of fields that are gone.
-    let mut sets = SortedMap::<u64, isize>::new();
-    for (fields, step) in [(&before, 1), (&after, -1)] {
-        for field in fields {
-            *sets.entry(field.siblings).or_default() += step;
-        }
-    }
-    let mut probed = SortedMap::<_, (usize, SortedSet<u64>)>::new();
+    let lost = lost_field_counts(&before, &after);
+    // If a map has moved and no struct of its kind has lost a field, an enclosing key is an alias.
+    let is_under_alias =
+        |field: &Field<'_>| !paths.contains(&field.parent) && lost[&field.field_names_hash] <= 0;
+    let mut budgets = SortedMap::<_, ProbeBudget>::new();
     // An outer field comes after those inside it, and is the better one to name.
     for field in before.iter().rev() {
-        let is_under_alias = !paths.contains(&field.parent) && sets[&field.siblings] <= 0;
-        if paths.contains(&field.place.path) || is_under_alias {
+        if paths.contains(&field.place.path) || is_under_alias(field) {
             continue;
         }
-        let (count, tags) = probed.entry((field.name, field.siblings)).or_default();
-        *count += 1;
-        let has_new_tag = tags.len() < PROBES_MAX && tags.insert(field.place.tag);
+        let budget = budgets
+            .entry((field.name, field.field_names_hash))
+            .or_default();
         let poisoned = || {
             [
                 &stored[..field.value.start],
@@ -179,7 +224,7 @@ pub(super) fn compare(
             ]
             .concat()
         };
-        if (*count <= PROBES_MAX || has_new_tag) && decodes_alike(&poisoned()) {
+        if budget.allows(field.place.tag) && decodes_alike(&poisoned()) {
             return Err(describe(&truncated(field.name)).into());
         }
     }

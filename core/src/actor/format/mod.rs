@@ -33,6 +33,10 @@ use crate::process::remote_reply;
 use crate::store::Value;
 use crate::types::ErrorCause;
 
+/// The first byte of a value in version 1 of the format, which is unrelated to the state version.
+const FORMAT_V1: u8 = 1;
+/// The first byte of a value in version 2 of the format.
+const FORMAT_V2: u8 = 2;
 /// The maximum length of a body, which is just below that of a value in the store.
 const BODY_LEN_MAX: usize = 255 << 10;
 /// The maximum length of a body before it is compressed.
@@ -64,11 +68,11 @@ enum Body {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
     Current,
-    /// It is current, but has no names.
+    /// The current format, but without field names.
     Positional,
-    /// It is in version 1 of the format.
+    /// Version 1 of the format.
     Legacy,
-    /// It has other fields, or another state version.
+    /// Other fields, or another state version.
     Other,
 }
 
@@ -91,7 +95,7 @@ impl<'a> StoredState<'a> {
     ///
     /// # Errors
     ///
-    /// Fails if it is not a `T`, or has a field that `T` lacks.
+    /// Fails if the state is not a `T`, or has a field that `T` lacks.
     pub fn decode<T: Serialize + DeserializeOwned>(&self) -> ActorResult<T> {
         let (state, _) = self.read().map_err(|problem| problem.to_string())?;
         Ok(state)
@@ -99,14 +103,14 @@ impl<'a> StoredState<'a> {
 
     fn parse(value: &'a [u8]) -> Option<Self> {
         let (header, body) = match value {
-            [1, body @ ..] => (
+            [FORMAT_V1, body @ ..] => (
                 Header {
                     state_version: 1,
                     body: Body::Positional(None),
                 },
                 body,
             ),
-            [2, rest @ ..] => postcard::take_from_bytes(rest).ok()?,
+            [FORMAT_V2, rest @ ..] => postcard::take_from_bytes(rest).ok()?,
             _ => return None,
         };
         Some(Self { header, body })
@@ -218,14 +222,16 @@ pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label
 
 /// A state's contents at one moment, from which its stored value is derived.
 pub(super) struct Draft {
+    /// The number of values such as `Some(None)`, which MessagePack encodes like `None`.
     nested_nulls: usize,
+    /// The state as MessagePack with field names.
     named: Result<Vec<u8>, Label>,
     /// A hash that changes with the state, if there is one.
     pub(super) fingerprint: Option<u128>,
 }
 
 impl Draft {
-    pub(super) fn of(actor: &impl ClusterActor) -> Self {
+    pub(super) fn new(actor: &impl ClusterActor) -> Self {
         let named = to_named(actor);
         let may_have_null = named
             .as_ref()
@@ -235,10 +241,7 @@ impl Draft {
         } else {
             0
         };
-        let fingerprint = match &named {
-            Ok(bytes) if nested_nulls == 0 => Some(xxh3_128(bytes)),
-            Ok(_) | Err(_) => encode_loadable(actor).ok().map(|bytes| !xxh3_128(&bytes)),
-        };
+        let fingerprint = fingerprint(actor, named.as_deref().ok(), nested_nulls);
         Self {
             nested_nulls,
             named,
@@ -246,13 +249,15 @@ impl Draft {
         }
     }
 
-    /// Returns the length that counts against the limit, if it exceeds `least`.
+    /// Returns the length of the shorter encoding, which counts against the limit. Returns `None` if
+    /// that is at most `least` or above the limit, or if the state cannot be encoded.
     pub(super) fn len_above(&self, actor: &impl ClusterActor, least: usize) -> Option<usize> {
-        let named = self.named.as_ref().map_or(usize::MAX, Vec::len);
-        if named <= least {
-            return None;
-        }
-        let len = encode_state(actor).map_or(named, |bytes| named.min(bytes.len()));
+        let positional_len = || encode_state(actor).ok().map(|bytes| bytes.len());
+        let len = match self.named.as_ref().map(Vec::len) {
+            Ok(named) if named <= least => return None,
+            Ok(named) => positional_len().map_or(named, |positional| positional.min(named)),
+            Err(_) => positional_len()?,
+        };
         (least < len && len <= STATE_LEN_MAX).then_some(len)
     }
 
@@ -266,7 +271,7 @@ impl Draft {
             && A::STATE_VERSION == 1
             && let Ok(body) = encode_loadable(actor)
         {
-            return Ok([&[1], &*body].concat().into());
+            return Ok([&[FORMAT_V1], &*body].concat().into());
         }
         // The limit applies to the shorter encoding, so that names do not count.
         if let Ok(named) = &self.named
@@ -288,7 +293,7 @@ impl Draft {
             state_version: A::STATE_VERSION,
             body,
         };
-        let mut value = catch_errors(|| postcard::to_extend(&header, vec![2]))?;
+        let mut value = catch_errors(|| postcard::to_extend(&header, vec![FORMAT_V2]))?;
         value.extend(bytes);
         Ok(value.into())
     }
@@ -305,6 +310,20 @@ impl Draft {
         let len = named.len();
         compress(named)
             .ok_or_else(|| format!("it has {len} bytes with the names of its fields").into())
+    }
+}
+
+/// Returns a hash of the named encoding, or of the positional one if the named one has failed or
+/// is ambiguous. Returns `None` if neither is usable.
+fn fingerprint(
+    actor: &impl ClusterActor,
+    named: Option<&[u8]>,
+    nested_nulls: usize,
+) -> Option<u128> {
+    match named {
+        Some(bytes) if nested_nulls == 0 => Some(xxh3_128(bytes)),
+        // The hash is inverted because the same bytes mean different states in the two encodings.
+        Some(_) | None => encode_loadable(actor).ok().map(|bytes| !xxh3_128(&bytes)),
     }
 }
 
@@ -331,5 +350,5 @@ fn positional_body<A: ClusterActor>(actor: &A) -> Option<(Body, Vec<u8>)> {
 
 /// Encodes a state in the current format.
 pub(super) fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
-    Draft::of(actor).encode(actor, false)
+    Draft::new(actor).encode(actor, false)
 }

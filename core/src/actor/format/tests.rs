@@ -88,7 +88,7 @@ fn both_versions_have_a_fixed_encoding() {
         *encode(&state).unwrap(),
         *b"\x02\x01\x00\x82\xa6credit\xcd\x03\xe8\xa4debt\x07"
     );
-    let legacy = Draft::of(&state).encode(&state, true).unwrap();
+    let legacy = Draft::new(&state).encode(&state, true).unwrap();
     assert_eq!(*legacy, [1, 0xe8, 7, 7]);
     let (copy, layout) = decode::<State<First>>(&legacy).unwrap();
     assert_eq!((copy.0, layout), (FIRST, Layout::Legacy));
@@ -255,7 +255,7 @@ fn state_with_a_renamed_variant_is_outdated() {
 fn positions_of_variants_and_nested_options_are_distinguished() {
     let doors = (vec![Door::Open, Door::Shut], Some(()));
     assert_refused(reread::<(Vec<Gate>, Option<()>)>(doors), "by position");
-    let fingerprint = |options| Draft::of(&State(options)).fingerprint;
+    let fingerprint = |options| Draft::new(&State(options)).fingerprint;
     assert_ne!(
         fingerprint(vec![Some(()), None]),
         fingerprint(vec![None, Some(())])
