@@ -59,6 +59,7 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
     assert_eq!(report()["outdated"], 60);
     run("actor check").expect(0, "60 states have no field names");
     run("actor show wallet/w21").expect(0, "\"balance\": 1021");
+    // Exit code 4 means that the command was refused, and 1 that it failed.
     run("actor convert").expect(4, "earlier releases");
     run("actor convert wallets -y").expect(1, "[\"wallet\"]");
     run("actor convert wallet -y").expect(0, "none is outdated");
@@ -68,6 +69,7 @@ async fn released_states_are_converted_and_an_unreadable_one_is_named() -> Actor
             .actor::<Wallet>(format!("w{number}"))?
             .call(())
             .await?;
+        // The backup has 1,000 + `number` in each wallet, less 7 in the first 20.
         assert_eq!(balance, if number < 20 { 993 } else { 1_000 } + number);
     }
 

@@ -203,7 +203,8 @@ struct Repaired {
 
 /// Replaces or deletes a state. The previous one is printed even if the command then fails.
 fn repair(remote: &Remote<'_>, change: Change) -> Result<(), Failure> {
-    // A plan is not logged, and the reason for a rejection may contain values.
+    // Validate the change as a plan first. Unlike a change, a plan is not logged, so a rejection
+    // that quotes values of the state stays out of the log.
     let change = remote.plan(change)?;
     let mut responses = remote.client.send(Command::Apply(change))?;
     let mut response = responses.next()?;

@@ -155,7 +155,7 @@ impl Replicated {
             life: runtime.now().0,
         };
         let registry = host.registry().clone();
-        let codec = Codec::of(&registry);
+        let codec = Codec::new(&registry);
         let stream = format!("registry {registry} replicated");
         let (readers, table) = Readers::new(runtime, &stream, &config.indexes);
         let len_max = runtime.payload_len_max().min(Self::MESSAGE_LEN);

@@ -46,6 +46,7 @@ pub(super) enum Body {
     /// Requests the changes of `of` after the given life and step, or its full state.
     Pull {
         of: Member,
+        /// The life and the last step that the sender has applied. `None` requests the full state.
         from: Option<(u64, u64)>,
     },
     /// Requests parts of a snapshot.
@@ -79,7 +80,7 @@ pub(super) enum Body {
 pub(super) struct Codec(Envelope);
 
 impl Codec {
-    pub(super) fn of(registry: &str) -> Self {
+    pub(super) fn new(registry: &str) -> Self {
         Self(Envelope::new(VERSION, registry))
     }
 
@@ -131,12 +132,12 @@ mod tests {
 
     #[test]
     fn packet_round_trips() {
-        let codec = Codec::of("names");
+        let codec = Codec::new("names");
         let decoded = codec
             .decode(&codec.encode(&delta()))
             .expect("the packet is valid");
         assert_eq!(format!("{decoded:?}"), format!("{:?}", delta()));
-        let foreign = Codec::of("other").decode(&codec.encode(&delta()));
+        let foreign = Codec::new("other").decode(&codec.encode(&delta()));
         assert_eq!(foreign.err(), Some(OpenError::OtherGroup));
     }
 
@@ -149,13 +150,13 @@ mod tests {
             parts: u32::MAX,
             records: Vec::new(),
         });
-        assert!(Codec::of("names").encode(&longest).len() <= PACKET_LEN);
+        assert!(Codec::new("names").encode(&longest).len() <= PACKET_LEN);
     }
 
     proptest! {
         #[test]
         fn garbage_with_a_valid_checksum_does_not_panic(garbage: Vec<u8>) {
-            let codec = Codec::of("names");
+            let codec = Codec::new("names");
             prop_assert!(codec.decode(&garbage).is_err());
             let message = codec.0.seal(&garbage);
             // The bytes may happen to be a valid packet, but decoding must not panic.

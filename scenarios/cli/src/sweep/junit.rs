@@ -152,12 +152,8 @@ fn suite(name: &str, count: Count, cases: &str) -> String {
 }
 
 fn failed_case(failure: &Failure) -> String {
-    let (word, _) = failure
-        .outcome
-        .split_once('/')
-        .unwrap_or((&failure.outcome, ""));
     let message = failure.headline();
-    let attributes = [("type", word), ("message", &*message)];
+    let attributes = [("type", failure.kind()), ("message", &*message)];
     let report = failure.report.as_deref().unwrap_or_default();
     case(
         &failure.scenario,

@@ -148,6 +148,13 @@ impl Failure {
         })
     }
 
+    /// Returns the kind of the outcome, such as `violated`. It is the first segment of the key,
+    /// which is all that the journal of a sweep stores for every failed run.
+    pub(crate) fn kind(&self) -> &str {
+        let key = self.outcome.as_str();
+        key.split_once('/').map_or(key, |(kind, _)| kind)
+    }
+
     /// Returns one line with the scenario, the outcome and the number of failed runs.
     pub(crate) fn headline(&self) -> String {
         format!(

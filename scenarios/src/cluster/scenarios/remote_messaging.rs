@@ -64,14 +64,15 @@ async fn work(context: Context, Work(duration, number): Work) -> Result<u64, Str
     }
 }
 
-/// Fails the run unless the condition holds.
+/// Fails the run unless the condition holds. Does nothing unless the runtime is a [`SimRuntime`].
 fn ensure(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce() -> String) {
     if !holds && let Some(runtime) = context.runtime().downcast_ref::<SimRuntime>() {
         fail(runtime, invariant, detail());
     }
 }
 
-/// Checks order and duplicates without evidence, so also on real processes.
+/// Checks that a sender's messages arrive in order and at most once. It uses only their stamps, and
+/// needs no audit evidence.
 fn check_order(context: &Context, last: &mut SortedMap<ProcessId, u64>, (sender, number): Stamp) {
     let last = last.insert(sender, number);
     ensure(context, last < Some(number), "once and in order", || {

@@ -20,7 +20,7 @@ use crate::common::{specimen, violation};
 use crate::registry::scenarios::local::{GROUPS, HANDOVER, MIGRATION, RACE};
 use crate::registry::scenarios::replicated::{CLUSTER, SPLIT};
 use crate::registry::workload::{
-    BrokenRegistry, Constructor, NAMES, Opened, RegistryScenario, Setup, replicated_with,
+    BrokenRegistry, Constructor, NAMES, OpenedRegistry, RegistryScenario, Setup, replicated_with,
 };
 use crate::{CaughtBy, Specimen};
 use broken_backend::BrokenBackend;
@@ -30,7 +30,7 @@ use bug::RegistryBug;
 const STALE_ROW_CHECKERS: &[&str] = &["registry_agreement", "registry_reports", "registry_holders"];
 
 impl BrokenRegistry for RegistryBug {
-    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
+    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<OpenedRegistry, String> {
         if matches!(
             self,
             Self::Resurrection | Self::ZombieRow | Self::LostDelete

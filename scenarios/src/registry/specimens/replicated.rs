@@ -13,7 +13,7 @@ use steadfast_sim::SimRuntime;
 use super::broken_backend::BrokenBackend;
 use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
-use crate::registry::workload::{Opened, Setup, replicated_wrapped};
+use crate::registry::workload::{OpenedRegistry, Setup, replicated_wrapped};
 
 /// Interval at which a node re-registers the losers of conflicts.
 const INTERVAL: Duration = Duration::from_millis(300);
@@ -23,7 +23,7 @@ pub(super) fn open(
     node: &Node<SimRuntime>,
     setup: &Setup,
     bug: RegistryBug,
-) -> Result<Opened, String> {
+) -> Result<OpenedRegistry, String> {
     let mut parts = None;
     // The loser of a conflict must stay alive to regain the name.
     let keeps_losers = setup.keeps_losers || bug == RegistryBug::Resurrection;

@@ -14,7 +14,7 @@ use steadfast::runtime::Clock as _;
 use super::client::{Client, private_name};
 use super::command::{Command, Recipient, Request, Target};
 use super::fixture::Fixture;
-use super::setup::{GROUPS, SERVICES, TEST, TESTS};
+use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
 
 impl Client {
     /// Registers a name.
@@ -215,20 +215,24 @@ impl Client {
                 .filter(|entry| !is_replicated || entry.process.node == self.id().node);
             Ok::<_, RegistryError>(certain.count())
         };
-        let before = (count(TEST), count(TESTS), count(SERVICES));
-        let cleared = self.registry().close_scope(TEST).await;
+        let before = (count(CLEARED_SCOPE), count(PREFIXED_SCOPE), count(SERVICES));
+        let cleared = self.registry().close_scope(CLEARED_SCOPE).await;
         if let (Ok(held), Ok(gone)) = (&before.0, &cleared)
             && (gone < held || gone > held && !is_replicated)
         {
             let detail = format!("the scope had {held} entries, but {gone} were removed");
             self.fail("a clear takes everything", detail);
         }
-        let after = (count(TESTS), count(SERVICES));
+        let after = (count(PREFIXED_SCOPE), count(SERVICES));
         if after != (before.1.clone(), before.2.clone()) {
             let detail = format!("{before:?} before, {after:?} after");
             self.fail("no other scope is touched", detail);
         }
-        match self.registry().open_scope(TEST, Keys::Unique).await {
+        match self
+            .registry()
+            .open_scope(CLEARED_SCOPE, Keys::Unique)
+            .await
+        {
             Ok(()) => {}
             Err(error) => self.fail("a scope opens again", error),
         }

@@ -15,7 +15,7 @@ use steadfast_sim::SimRuntime;
 
 use super::fixture::Fixture;
 use super::replicated::replication;
-use super::setup::{Configured, Setup, Switches};
+use super::setup::{BackendSelector, LocalBackend, RegistryParts, Setup};
 use super::unhealthy_backend::UnhealthyBackend;
 
 /// The operation value that selects a local backend.
@@ -39,13 +39,13 @@ fn config(setup: &Setup) -> RegistryConfig {
 /// Configures a local backend that can be marked unhealthy, and a monitor that then
 /// replaces it. A switch selects either this backend again, healthy or not, or another
 /// local one.
-pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Configured, String> {
+pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<RegistryParts, String> {
     let id = node.runtime().node();
     let fixture = node.runtime().shared_state::<Fixture>();
     // The backend of the previous incarnation may have been marked unhealthy.
     fixture.set_unhealthy(id, false);
     let base = setup.clone();
-    let switches: Switches = Arc::new(move |value| {
+    let switches: BackendSelector = Arc::new(move |value| {
         let mut setup = base.clone();
         let fixture = fixture.clone();
         match value % 4 {
@@ -55,25 +55,25 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
                 fixture,
             }),
             _ => {
-                setup.partitions = 1 + value as usize % 5;
+                setup.local_backend = LocalBackend::with_partitions(1 + value as usize % 5);
                 BackendSpec::new(move |node, host| setup.backend(node, host))
             }
         }
     });
-    let to = match setup.partitions {
-        1 => BackendConfig::memory(),
-        partitions => BackendConfig::partitioned(partitions),
+    let to = match setup.local_backend {
+        LocalBackend::Memory => BackendConfig::memory(),
+        LocalBackend::Partitioned(count) => BackendConfig::partitioned(count),
     };
     let monitor = MonitorConfig::new()
         .interval_ms(100)
         .threshold(2)
         .fail_over(FailOver::to(to));
-    Ok(Configured {
+    Ok(RegistryParts {
         backend: switches(TO_LOCAL),
         config: config(setup).monitor(monitor),
         children: Vec::new(),
         switches,
-        shared: "replicated",
+        shared_backend_kind: "replicated",
     })
 }
 
@@ -82,14 +82,14 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
 pub(crate) fn switching_to_replicated(
     node: &Node<SimRuntime>,
     setup: &Setup,
-) -> Result<Configured, String> {
+) -> Result<RegistryParts, String> {
     let (membership, replicated) = replicated(node, setup)?;
     let base = setup.clone();
-    let switches: Switches = Arc::new(move |value| match value % 4 {
+    let switches: BackendSelector = Arc::new(move |value| match value % 4 {
         0 | 1 => local_backend(&base, 1 + value as usize % 2 * 3),
         _ => replicated(),
     });
-    Ok(Configured {
+    Ok(RegistryParts {
         backend: switches(if setup.keeps_losers {
             TO_SHARED
         } else {
@@ -98,7 +98,7 @@ pub(crate) fn switching_to_replicated(
         config: config(setup),
         children: vec![membership],
         switches,
-        shared: "replicated",
+        shared_backend_kind: "replicated",
     })
 }
 
@@ -107,7 +107,7 @@ pub(crate) fn switching_to_replicated(
 pub(crate) fn switching_to_consistent(
     node: &Node<SimRuntime>,
     setup: &Setup,
-) -> Result<Configured, String> {
+) -> Result<RegistryParts, String> {
     let voters = (1..=setup.nodes).map(NodeId);
     let (store, raft) = RaftStore::child_spec(node.runtime(), "store", RaftOptions::new(voters));
     let (membership, replicated) = replicated(node, setup)?;
@@ -116,24 +116,24 @@ pub(crate) fn switching_to_consistent(
     session.indexes = setup.indexed.iter().map(|field| (*field).into()).collect();
     session.validate().map_err(|e| e.to_string())?;
     let base = setup.clone();
-    let switches: Switches = Arc::new(move |value| match value % 4 {
+    let switches: BackendSelector = Arc::new(move |value| match value % 4 {
         0 => local_backend(&base, 1 + value as usize / 4 % 2 * 3),
         1 => replicated(),
         _ => Consistent::spec(session.clone(), raft.store()).expect("it was validated"),
     });
-    Ok(Configured {
+    Ok(RegistryParts {
         backend: switches(TO_LOCAL),
         config: config(setup),
         children: vec![store, membership],
         switches,
-        shared: CONSISTENT,
+        shared_backend_kind: CONSISTENT,
     })
 }
 
 /// Returns a node-local backend.
 fn local_backend(setup: &Setup, partitions: usize) -> BackendSpec<SimRuntime> {
     let setup = Setup {
-        partitions,
+        local_backend: LocalBackend::with_partitions(partitions),
         ..setup.clone()
     };
     BackendSpec::new(move |node, host| setup.backend(node, host))

@@ -14,7 +14,7 @@ use super::client::private_name;
 use super::fixture::Fixture;
 use super::process_tree::switch;
 use super::reader::Reader;
-use super::setup::{GROUPS, SERVICES, TEST, TESTS};
+use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
 use super::unhealthy_backend::UnhealthyBackend;
 use crate::common::tree;
 
@@ -178,7 +178,7 @@ async fn await_removal(world: &World, node: NodeId, invariant: &str, is_gone: im
 
 /// Returns whether a registry contains an entry of a process on `node`.
 fn has_entries_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
-    let scopes = [SERVICES, GROUPS, TEST, TESTS].into_iter();
+    let scopes = [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE].into_iter();
     let mut entries = scopes.flat_map(|scope| registry.list(scope).unwrap_or_default());
     entries.any(|entry| entry.process.node == node)
 }
@@ -251,7 +251,7 @@ fn view(world: &World, node: NodeId) -> Option<View> {
     let registry = world.shared_state::<Fixture>().registry(node)?;
     let quorum = world.core();
     let mut seen = Vec::new();
-    for scope in [SERVICES, GROUPS, TEST, TESTS] {
+    for scope in [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE] {
         for entry in registry.list(scope).ok()? {
             let owner = entry.process.node;
             if !world.is_up(owner) || world.incarnation(owner) != Some(entry.process.incarnation) {

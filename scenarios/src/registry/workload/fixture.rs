@@ -12,7 +12,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_sim::SimRuntime;
 
 use super::command::Request;
-use super::setup::Switches;
+use super::setup::BackendSelector;
 use crate::common::Mutex;
 
 /// The process ID and address of a client.
@@ -25,7 +25,7 @@ pub(crate) struct Fixture {
     clients: Mutex<SortedMap<(NodeId, u64), ClientHandle>>,
     watches: AtomicU64,
     /// The backends that each registry can switch to, and the kind of its shared backend.
-    switches: Mutex<SortedMap<NodeId, (Switches, &'static str)>>,
+    switches: Mutex<SortedMap<NodeId, (BackendSelector, &'static str)>>,
     /// The nodes whose backend reports itself unhealthy.
     unhealthy: Mutex<BTreeSet<NodeId>>,
     /// The critical sections that are currently occupied.
@@ -79,7 +79,12 @@ impl Fixture {
 
     /// Records the backends that a node's registry can switch to, and the kind of its
     /// shared backend.
-    pub(super) fn set_switches(&self, node: NodeId, switches: Switches, shared: &'static str) {
+    pub(super) fn set_switches(
+        &self,
+        node: NodeId,
+        switches: BackendSelector,
+        shared: &'static str,
+    ) {
         self.switches.lock().insert(node, (switches, shared));
     }
 

@@ -29,4 +29,4 @@ pub(crate) use operation::{Action, VALUES};
 pub(crate) use process_tree::ProcessTree;
 pub(crate) use replicated::{replicated, replicated_with, replicated_wrapped};
 pub(crate) use scenario::RegistryScenario;
-pub(crate) use setup::{BrokenRegistry, Constructor, GROUPS, NAMES, Opened, Setup, local};
+pub(crate) use setup::{BrokenRegistry, Constructor, GROUPS, NAMES, OpenedRegistry, Setup, local};

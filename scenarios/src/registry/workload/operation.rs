@@ -7,7 +7,7 @@ use steadfast::registry::Metadata;
 use steadfast_sim::Operation;
 
 use super::command::{Command, InvalidInput, Recipient, Request, Target};
-use super::setup::{SERVICES, TEST, TESTS};
+use super::setup::{CLEARED_SCOPE, PREFIXED_SCOPE, SERVICES};
 use crate::common::{PlanAction, actions};
 
 /// Number of contended names.
@@ -200,8 +200,8 @@ impl Arguments {
     /// Returns a scope of unique names, most often the one that is never cleared.
     const fn scope(&self) -> &'static str {
         match self.variant / 3 % 4 {
-            0 => TEST,
-            1 => TESTS,
+            0 => CLEARED_SCOPE,
+            1 => PREFIXED_SCOPE,
             _ => SERVICES,
         }
     }

@@ -18,7 +18,9 @@ use super::fixture::Fixture;
 use super::operation::Step;
 use super::query;
 use super::reader::Reader;
-use super::setup::{Constructor, GROUPS, Opened, SERVICES, Setup, TEST, open_scopes};
+use super::setup::{
+    CLEARED_SCOPE, Constructor, GROUPS, LocalBackend, OpenedRegistry, SERVICES, Setup, open_scopes,
+};
 use super::watcher::watch;
 use crate::common::Rng;
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
@@ -86,7 +88,7 @@ impl ProcessTree {
             runtime.sleep(shape.delay).await;
         }
         let setup = Setup::generate(seed, plan.topology.nodes);
-        let Opened { registry, children } = open.registry(node, &setup).await?;
+        let OpenedRegistry { registry, children } = open.registry(node, &setup).await?;
         open_scopes(&registry).await.map_err(|e| e.to_string())?;
         let spec = || one_for_one(10_000);
         let mut clients = spec();
@@ -124,7 +126,7 @@ impl ProcessTree {
     /// Generates a watcher's scope, filter and sleep time.
     fn generate_watcher(self, seed: u64, watcher: u64) -> (&'static str, Asked, Duration) {
         let mut rng = Rng::new(seed, &format!("watcher{watcher}"));
-        let scope = rng.one_of(&[SERVICES, SERVICES, GROUPS, TEST]);
+        let scope = rng.one_of(&[SERVICES, SERVICES, GROUPS, CLEARED_SCOPE]);
         let mut filter = query::generate(rng.between(0, 1_000), &[]);
         filter.limit = None;
         let sleep_max = if rng.chance(0.5) {
@@ -170,16 +172,20 @@ async fn clear_scope(world: &World, node: NodeId) {
     let Some(registry) = world.shared_state::<Fixture>().registry(node) else {
         return;
     };
-    let cleared = registry.clear_scope(TEST, POLL_INTERVAL * 2);
+    let cleared = registry.clear_scope(CLEARED_SCOPE, POLL_INTERVAL * 2);
     let Some(cleared) = world.within(POLL_INTERVAL * 20, cleared).await else {
         return;
     };
-    let left = registry.scopes().iter().any(|(scope, _)| &**scope == TEST);
+    let left = registry
+        .scopes()
+        .iter()
+        .any(|(scope, _)| &**scope == CLEARED_SCOPE);
     if cleared.is_ok() && left {
-        let detail = format!("clearing returned {cleared:?}, but scope {TEST} still exists");
+        let detail =
+            format!("clearing returned {cleared:?}, but scope {CLEARED_SCOPE} still exists");
         Reader::new(registry.clone()).fail("clearing a scope removes it", detail);
     }
-    let opened = registry.open_scope(TEST, Keys::Unique);
+    let opened = registry.open_scope(CLEARED_SCOPE, Keys::Unique);
     // Ignore the result, because the node may be down.
     world.within(POLL_INTERVAL * 20, opened).await;
 }
@@ -202,7 +208,7 @@ pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Durat
         return;
     };
     let mut setup = Setup::generate(world.plan().seed, world.plan().topology.nodes);
-    setup.partitions = 1 + value as usize % 5;
+    setup.local_backend = LocalBackend::with_partitions(1 + value as usize % 5);
     let switch_target = world.shared_state::<Fixture>().switch_target(node, value);
     let backend = switch_target
         .unwrap_or_else(|| BackendSpec::new(move |node, host| setup.backend(node, host)));

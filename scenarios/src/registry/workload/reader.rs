@@ -6,7 +6,7 @@ use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Asked, Reading, Row};
 
 use super::query::{generate, query};
-use super::setup::{GROUPS, SERVICES, TEST, TESTS};
+use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
 use crate::common::fail;
 
 /// A wrapper that records the reads of one registry.
@@ -85,7 +85,7 @@ impl Reader {
     /// Runs the query that `number` selects on the scope that it selects.
     pub(crate) fn read_random(&self, number: u64, processes: &[ProcessId]) {
         let asked = generate(number, processes);
-        let scopes = [SERVICES, GROUPS, TEST, TESTS];
+        let scopes = [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE];
         let scope = scopes[(number % scopes.len() as u64) as usize];
         self.run_query(scope, asked);
         if let Some(process) = processes.get((number % 8) as usize) {
@@ -98,7 +98,7 @@ impl Reader {
 
     /// Reads all scopes, the keys of `processes` and the statistics, and runs an audit.
     pub(crate) fn read_all(&self, processes: &[ProcessId]) {
-        for scope in [SERVICES, GROUPS, TEST, TESTS] {
+        for scope in [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE] {
             self.run_query(scope, Asked::default());
         }
         for process in processes {

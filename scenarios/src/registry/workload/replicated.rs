@@ -9,10 +9,10 @@ use steadfast::registry::{Backend, Registry, SharedHost};
 use steadfast::runtime::NodeId;
 use steadfast_sim::SimRuntime;
 
-use super::setup::{NAMES, Opened, Setup};
+use super::setup::{NAMES, OpenedRegistry, Setup};
 
 /// Opens a registry with the `replicated` backend over the cluster's members.
-pub(crate) fn replicated(node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
+pub(crate) fn replicated(node: &Node<SimRuntime>, setup: &Setup) -> Result<OpenedRegistry, String> {
     replicated_with(node, setup, None)
 }
 
@@ -21,7 +21,7 @@ pub(crate) fn replicated_with(
     node: &Node<SimRuntime>,
     setup: &Setup,
     resolver: Option<Resolver>,
-) -> Result<Opened, String> {
+) -> Result<OpenedRegistry, String> {
     replicated_wrapped(node, setup, setup.keeps_losers, resolver, |host, make| {
         make(host)
     })
@@ -55,7 +55,7 @@ pub(crate) fn replicated_wrapped<B: Backend + 'static>(
     keeps_losers: bool,
     resolver: Option<Resolver>,
     wrap: impl FnOnce(SharedHost, &mut dyn FnMut(SharedHost) -> Replicated) -> B,
-) -> Result<Opened, String> {
+) -> Result<OpenedRegistry, String> {
     let runtime = node.runtime();
     let seeds = (1..=setup.nodes.min(3)).map(NodeId);
     let config = MembershipConfig::fast("stories").seeds(seeds);
@@ -77,5 +77,5 @@ pub(crate) fn replicated_wrapped<B: Backend + 'static>(
     let children = std::iter::once(membership.child_spec("membership"))
         .chain(driver)
         .collect();
-    Ok(Opened { registry, children })
+    Ok(OpenedRegistry { registry, children })
 }

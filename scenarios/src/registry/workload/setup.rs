@@ -20,16 +20,16 @@ pub(crate) const SERVICES: &str = "services";
 /// A scope of groups that is never cleared.
 pub(crate) const GROUPS: &str = "groups";
 /// A scope of unique names that is cleared occasionally.
-pub(crate) const TEST: &str = "test";
+pub(crate) const CLEARED_SCOPE: &str = "test";
 /// A scope whose name has the cleared scope's name as a prefix.
-pub(crate) const TESTS: &str = "test/other";
+pub(crate) const PREFIXED_SCOPE: &str = "test/other";
 
 /// A function that creates the registry of a node.
-pub(crate) type OpenFn = fn(&Node<SimRuntime>, &Setup) -> Result<Opened, String>;
+pub(crate) type OpenFn = fn(&Node<SimRuntime>, &Setup) -> Result<OpenedRegistry, String>;
 
 /// A registry with a planted bug.
 pub(crate) trait BrokenRegistry: Sync {
-    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String>;
+    fn open(&self, node: &Node<SimRuntime>, setup: &Setup) -> Result<OpenedRegistry, String>;
 }
 
 /// The constructor of a node's registry.
@@ -40,23 +40,23 @@ pub(crate) enum Constructor {
     /// Like `Bare`, but with a planted bug.
     Broken(&'static dyn BrokenRegistry),
     /// A configured registry, with the processes that it needs.
-    Configured(fn(&Node<SimRuntime>, &Setup) -> Result<Configured, String>),
+    Configured(fn(&Node<SimRuntime>, &Setup) -> Result<RegistryParts, String>),
 }
 
 /// The parts of a registry that has processes of its own.
-pub(crate) struct Configured {
+pub(crate) struct RegistryParts {
     pub(crate) backend: BackendSpec<SimRuntime>,
     pub(crate) config: RegistryConfig,
     /// Children to start before the registry.
     pub(crate) children: Vec<ChildSpec<SimRuntime>>,
     /// The backends that operations can switch to.
-    pub(crate) switches: Switches,
+    pub(crate) switches: BackendSelector,
     /// The kind of the shared backend.
-    pub(crate) shared: &'static str,
+    pub(crate) shared_backend_kind: &'static str,
 }
 
 /// A function that maps an operation's value to the backend to switch to.
-pub(crate) type Switches = Arc<dyn Fn(u64) -> BackendSpec<SimRuntime> + Send + Sync>;
+pub(crate) type BackendSelector = Arc<dyn Fn(u64) -> BackendSpec<SimRuntime> + Send + Sync>;
 
 impl Constructor {
     /// Creates the registry and records its switch targets for the workload.
@@ -64,34 +64,52 @@ impl Constructor {
         self,
         node: &Node<SimRuntime>,
         setup: &Setup,
-    ) -> Result<Opened, String> {
-        let make = match self {
-            Self::Bare(make) => return make(node, setup),
+    ) -> Result<OpenedRegistry, String> {
+        let configure = match self {
+            Self::Bare(open) => return open(node, setup),
             Self::Broken(bug) => return bug.open(node, setup),
-            Self::Configured(make) => make,
+            Self::Configured(configure) => configure,
         };
-        let made = make(node, setup)?;
+        let parts = configure(node, setup)?;
         let runtime = node.runtime();
         let fixture = runtime.shared_state::<Fixture>();
-        fixture.set_switches(runtime.node(), made.switches, made.shared);
-        let registry = Registry::new_on(node, NAMES, made.backend, made.config);
+        fixture.set_switches(runtime.node(), parts.switches, parts.shared_backend_kind);
+        let registry = Registry::new_on(node, NAMES, parts.backend, parts.config);
         let registry = registry.await.map_err(|e| e.to_string())?;
-        let mut children = made.children;
+        let mut children = parts.children;
         children.push(registry.child_spec());
-        Ok(Opened { registry, children })
+        Ok(OpenedRegistry { registry, children })
     }
 }
 
 /// A registry and the children that it needs, which must start before all others.
-pub(crate) struct Opened {
+pub(crate) struct OpenedRegistry {
     pub(crate) registry: Registry<SimRuntime>,
     pub(crate) children: Vec<ChildSpec<SimRuntime>>,
 }
 
-impl From<Registry<SimRuntime>> for Opened {
+impl From<Registry<SimRuntime>> for OpenedRegistry {
     fn from(registry: Registry<SimRuntime>) -> Self {
         let children = Vec::new();
         Self { registry, children }
+    }
+}
+
+/// The kind of a node-local backend.
+#[derive(Clone, Copy)]
+pub(crate) enum LocalBackend {
+    Memory,
+    /// Contains the number of partitions.
+    Partitioned(usize),
+}
+
+impl LocalBackend {
+    /// Returns the simplest backend that has `count` partitions.
+    pub(crate) const fn with_partitions(count: usize) -> Self {
+        match count {
+            1 => Self::Memory,
+            _ => Self::Partitioned(count),
+        }
     }
 }
 
@@ -103,8 +121,8 @@ pub(crate) struct Setup {
     pub(crate) nodes: u32,
     /// Whether the loser of a conflict keeps running without the name.
     pub(crate) keeps_losers: bool,
-    /// Number of partitions. One selects the `memory` backend.
-    pub(crate) partitions: usize,
+    /// The node-local backend.
+    pub(crate) local_backend: LocalBackend,
     /// Whether only the holder may modify an entry.
     pub(crate) owner_only: bool,
     /// The indexed metadata fields.
@@ -121,7 +139,7 @@ impl Setup {
         let mut rng = Rng::new(seed, "registry");
         let indexes: [&[&str]; 3] = [&[], &["tier"], &["roles", "tier"]];
         Self {
-            partitions: rng.one_of(&[1, 1, 2, 3, 8]),
+            local_backend: LocalBackend::with_partitions(rng.one_of(&[1, 1, 2, 3, 8])),
             owner_only: rng.chance(0.3),
             indexed: rng.one_of(&indexes).to_vec(),
             nodes,
@@ -135,9 +153,9 @@ impl Setup {
     pub(crate) fn backend(&self, node: &Node<SimRuntime>, host: SharedHost) -> Local {
         let runtime = node.runtime();
         let options = self.options();
-        match self.partitions {
-            1 => Local::memory(host, runtime, options),
-            partitions => Local::partitioned(host, runtime, options, partitions),
+        match self.local_backend {
+            LocalBackend::Memory => Local::memory(host, runtime, options),
+            LocalBackend::Partitioned(count) => Local::partitioned(host, runtime, options, count),
         }
     }
 
@@ -155,14 +173,14 @@ impl Setup {
 }
 
 /// Opens a registry with the local backend that the setup selects.
-pub(crate) fn local(node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
+pub(crate) fn local(node: &Node<SimRuntime>, setup: &Setup) -> Result<OpenedRegistry, String> {
     let backend = |host| setup.backend(node, host);
     Ok(Registry::with_backend(node, NAMES, backend).into())
 }
 
 /// Opens the scopes that the scenarios use.
 pub(crate) async fn open_scopes(registry: &Registry<SimRuntime>) -> Result<(), RegistryError> {
-    for scope in [SERVICES, TEST, TESTS] {
+    for scope in [SERVICES, CLEARED_SCOPE, PREFIXED_SCOPE] {
         registry.open_scope(scope, Keys::Unique).await?;
     }
     registry.open_scope(GROUPS, Keys::Duplicate).await

@@ -99,15 +99,19 @@ fn inbox(rng: &mut Rng) -> Checked {
 fn task(rng: &mut Rng) -> Checked {
     let (task, handle) = supervised_task(pending());
     let mut task = Polled::start(task);
-    let is_seen = handle.end_is_seen();
+    let check_seen = handle.end_is_seen();
     let watcher = rng.chance(0.3).then(|| Polled::start(handle.ended()));
-    expect_eq!("a task that runs", (handle.end(), is_seen()), (None, false))?;
+    expect_eq!(
+        "a task that runs",
+        (handle.end(), check_seen()),
+        (None, false)
+    )?;
     if rng.chance(0.5) {
         handle.abort();
         expect_eq!("an aborted task", task.output(), Some(TaskEnd::Aborted))?;
     }
     drop(task);
-    expect_eq!("the end is seen", is_seen(), watcher.is_some())?;
+    expect_eq!("the end is seen", check_seen(), watcher.is_some())?;
     let end = match watcher {
         Some(mut watcher) => watcher.output(),
         None if rng.chance(0.5) => Polled::start(handle.ended()).output(),
@@ -115,7 +119,7 @@ fn task(rng: &mut Rng) -> Checked {
     };
     expect_eq!(
         "an ended task",
-        (end, is_seen()),
+        (end, check_seen()),
         (Some(TaskEnd::Aborted), true),
     )
 }
@@ -124,10 +128,11 @@ fn file_name(rng: &mut Rng) -> Checked {
     let long = "x".repeat(FileName::LEN_MAX - 2);
     let good = ["a", "A9", "._-", "...", &long];
     let bad = ["", ".", "..", "a b", "é"];
-    let segments = [0.8, 0.8].map(|chance| {
-        let choice = if rng.chance(chance) { &good } else { &bad };
+    let mut segment = || {
+        let choice = if rng.chance(0.8) { &good } else { &bad };
         rng.one_of(choice)
-    });
+    };
+    let segments = [segment(), segment()];
     let name = segments.join("/");
     let is_valid =
         name.len() <= FileName::LEN_MAX && segments.iter().all(|segment| good.contains(segment));

@@ -22,6 +22,20 @@ const COMMON: [&str; 40] = [
     "with",
 ];
 
+/// The relevance of each kind of subject that a failure mentions.
+mod weight {
+    /// A process that the checker named.
+    pub(super) const EXACT_PROCESS: u32 = 200;
+    /// A subject that identifies one thing, such as a task, a session or a log entry.
+    pub(super) const SPECIFIC: u32 = 100;
+    /// A node, a process that is only found in the message, or a key without its scope.
+    pub(super) const BROAD: u32 = 50;
+    /// A registry scope.
+    pub(super) const SCOPE: u32 = 40;
+    /// A word of free text, which may match by coincidence.
+    pub(super) const FREE_TEXT: u32 = 30;
+}
+
 /// The names, numbers and records that a failure mentions.
 #[derive(Debug, Default)]
 pub(super) struct Mentions {
@@ -96,24 +110,24 @@ impl Mentions {
                 // failure.
                 Some(_) if line.contains("  => ") => {}
                 Some(records) => self.records.extend(records),
-                None => self.line(line),
+                None => self.read_line(line),
             }
         }
     }
 
-    fn line(&mut self, line: &str) {
+    fn read_line(&mut self, line: &str) {
         if let Some((_, rest)) = line.split_once("since record ") {
             let since = words(rest).next().and_then(|index| index.parse().ok());
             self.since = self.since.or(since);
         }
         let mut before = "";
         for word in words(line) {
-            self.word(before, word);
+            self.read_word(before, word);
             before = word;
         }
     }
 
-    fn word(&mut self, before: &str, word: &str) {
+    fn read_word(&mut self, before: &str, word: &str) {
         self.words.insert(word.to_owned());
         let (shape, numbers) = shape(word);
         match (shape.as_str(), numbers.as_slice()) {
@@ -172,47 +186,57 @@ impl Mentions {
         }
     }
 
-    /// Returns how strongly the failure refers to `subject`, in percent.
-    pub(super) fn share(&self, subject: &Subject<'_>) -> u32 {
-        let word = |word: &str| self.words.contains(word);
-        let (has, share) = match subject {
-            Subject::Node(node) => (self.nodes.contains(node), 50),
+    /// Returns the [`weight`] of `subject`, or 0 if the failure does not mention it.
+    pub(super) fn relevance(&self, subject: &Subject<'_>) -> u32 {
+        let has_word = |word: &str| self.words.contains(word);
+        let (is_mentioned, relevance) = match subject {
+            Subject::Node(node) => (self.nodes.contains(node), weight::BROAD),
             Subject::View(node, member) => (
                 self.nodes.contains(node) && self.nodes.contains(member),
-                100,
+                weight::SPECIFIC,
             ),
-            Subject::Process(process) if self.are_exact => (self.processes.contains(process), 200),
-            Subject::Process(process) => (self.processes.contains(process), 50),
-            Subject::Task(task) => (self.tasks.contains(task), 100),
-            Subject::Failure(failure) => (self.failures.contains(failure), 100),
-            Subject::Session(session) => (self.sessions.contains(session), 100),
+            Subject::Process(process) if self.are_exact => {
+                (self.processes.contains(process), weight::EXACT_PROCESS)
+            }
+            Subject::Process(process) => (self.processes.contains(process), weight::BROAD),
+            Subject::Task(task) => (self.tasks.contains(task), weight::SPECIFIC),
+            Subject::Failure(failure) => (self.failures.contains(failure), weight::SPECIFIC),
+            Subject::Session(session) => (self.sessions.contains(session), weight::SPECIFIC),
             // If specific operations are mentioned, other operations are irrelevant.
             Subject::Named(Kind::Text | Kind::History, _) if !self.records.is_empty() => (false, 0),
-            Subject::Named(Kind::Text, text) if self.are_exact => (word(text), 100),
-            Subject::Named(Kind::Text, text) => {
-                (COMMON.binary_search(text).is_err() && word(text), 30)
+            Subject::Named(Kind::Text, text) if self.are_exact => {
+                (has_word(text), weight::SPECIFIC)
             }
-            Subject::Named(_, name) => (self.names(name), 100),
-            Subject::Child(_, name) => (word(name), 100),
+            Subject::Named(Kind::Text, text) => (
+                COMMON.binary_search(text).is_err() && has_word(text),
+                weight::FREE_TEXT,
+            ),
+            Subject::Named(_, name) => (self.has_name(name), weight::SPECIFIC),
+            Subject::Child(_, name) => (has_word(name), weight::SPECIFIC),
             Subject::Token(name, token) => {
                 let tokens = match self.tokens.is_empty() {
                     true => &self.numbers,
                     false => &self.tokens,
                 };
-                (tokens.contains(token) && self.names(name), 100)
+                (
+                    tokens.contains(token) && self.has_name(name),
+                    weight::SPECIFIC,
+                )
             }
-            Subject::Generation(name, revision) => {
-                (self.revisions.contains(revision) && self.names(name), 100)
-            }
-            Subject::Observer(observer) => (self.numbers.contains(observer), 100),
-            Subject::Entry(entry) => (self.entries.contains(entry), 100),
-            Subject::Key(key) if word(&key.scope) || word(&key.to_string()) => {
-                (word(&key.name) || word(&key.to_string()), 100)
-            }
-            Subject::Key(key) => (word(&key.name), 50),
-            Subject::Scope(scope) => (word(scope), 40),
+            Subject::Generation(name, revision) => (
+                self.revisions.contains(revision) && self.has_name(name),
+                weight::SPECIFIC,
+            ),
+            Subject::Observer(observer) => (self.numbers.contains(observer), weight::SPECIFIC),
+            Subject::Entry(entry) => (self.entries.contains(entry), weight::SPECIFIC),
+            Subject::Key(key) if has_word(&key.scope) || has_word(&key.to_string()) => (
+                has_word(&key.name) || has_word(&key.to_string()),
+                weight::SPECIFIC,
+            ),
+            Subject::Key(key) => (has_word(&key.name), weight::BROAD),
+            Subject::Scope(scope) => (has_word(scope), weight::SCOPE),
         };
-        if has { share } else { 0 }
+        if is_mentioned { relevance } else { 0 }
     }
 
     /// Returns `true` if the failure mentions a process ID.
@@ -221,7 +245,7 @@ impl Mentions {
     }
 
     /// Returns `true` if the failure mentions `name`, which may consist of several words.
-    fn names(&self, name: &str) -> bool {
+    fn has_name(&self, name: &str) -> bool {
         self.words.contains(name)
             || (name.contains(' ') && words(name).all(|word| self.words.contains(word)))
     }

@@ -28,7 +28,7 @@ fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String
                 task,
                 owner: Some(owner),
                 ..
-            } if mentions.share(&Subject::Task(*task)) > 0 => owned.push((task, owner)),
+            } if mentions.relevance(&Subject::Task(*task)) > 0 => owned.push((task, owner)),
             TaskEvent::Ended { task, .. } => {
                 let owned = owned.iter().find(|(_, owner)| *owner == task);
                 ends.extend(owned.map(|(task, _)| (position, format!("the owner of {task}"))));

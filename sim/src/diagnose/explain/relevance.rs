@@ -19,7 +19,7 @@ use crate::trace::{
 };
 
 /// Weight of the other subjects of the most relevant records. Subjects that the failure
-/// mentions have a weight of up to 100.
+/// mentions have a weight of up to 200.
 const RELATED: u32 = 35;
 
 /// Number of top-ranked records from which related subjects are taken.
@@ -55,8 +55,8 @@ pub(super) struct Ranked {
 struct Subjects {
     /// Number of records per subject.
     counts: Vec<u32>,
-    /// The relevance of each subject to the failure, in percent.
-    shares: Vec<u32>,
+    /// The relevance of each subject to the failure.
+    relevances: Vec<u32>,
     /// Whether each subject is a word of a note or a path, which unrelated records share.
     are_vague: Vec<bool>,
     /// Pairs of record position and subject number, in trace order.
@@ -68,7 +68,7 @@ impl Subjects {
         let mut numbers: SortedMap<Subject<'_>, usize> = SortedMap::new();
         let mut found = Self {
             counts: Vec::new(),
-            shares: Vec::new(),
+            relevances: Vec::new(),
             are_vague: Vec::new(),
             links: Vec::new(),
         };
@@ -76,7 +76,7 @@ impl Subjects {
             subjects(record, |subject| {
                 let number = *numbers.entry(subject).or_insert_with(|| {
                     found.counts.push(0);
-                    found.shares.push(mentions.share(&subject));
+                    found.relevances.push(mentions.relevance(&subject));
                     let is_vague = matches!(subject, Subject::Named(Kind::Text | Kind::Path, _));
                     found.are_vague.push(is_vague);
                     found.counts.len() - 1
@@ -108,7 +108,7 @@ pub(super) fn rank(
     let records = &records[..records.len().min(end + 1)];
     let subjects = Subjects::of(records, mentions);
     let mut weights: Vec<u32> = (0..subjects.counts.len())
-        .map(|subject| subjects.shares[subject] * subjects.rarity(subject))
+        .map(|subject| subjects.relevances[subject] * subjects.rarity(subject))
         .collect();
     let stop = stop_phase(records, end);
     let mut direct = weigh(records, &subjects, &weights, stop);

@@ -66,7 +66,9 @@ pub(crate) fn busy_tasks(
             };
             let now = world.now();
             if now != last {
-                (last, stuck_since, cpu) = (now, Stopwatch::start(), cpu_time());
+                last = now;
+                stuck_since = Stopwatch::start();
+                cpu = cpu_time();
             }
             if stuck_since.elapsed() > STUCK_AFTER {
                 let used = cpu_time().zip(cpu).map(|(now, before)| now - before);

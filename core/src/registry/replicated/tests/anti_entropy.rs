@@ -10,7 +10,7 @@ use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
 use crate::runtime::NodeId;
 
 fn body(message: &Message) -> Body {
-    let packet = Codec::of("names").decode(&message.bytes);
+    let packet = Codec::new("names").decode(&message.bytes);
     packet.expect("the packet is valid").body
 }
 

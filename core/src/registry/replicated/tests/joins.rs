@@ -197,7 +197,7 @@ fn owner(names: usize) -> Replica {
 /// Exchanges messages until none remain, yielding to other threads in between.
 fn exchange(backend: &Replicated, owner: &mut Replica) {
     let shared = &backend.shared;
-    let codec = Codec::of("names");
+    let codec = Codec::new("names");
     let now = Timestamp(1);
     loop {
         let sent = std::mem::take(&mut shared.lock().outbox.sends);

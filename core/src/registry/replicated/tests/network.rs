@@ -292,7 +292,7 @@ impl Network {
             clock,
             body,
         };
-        let bytes = Codec::of("names").encode(&packet);
+        let bytes = Codec::new("names").encode(&packet);
         for to in to {
             self.sent = (self.sent.0 + 1, self.sent.1 + bytes.len());
             let bytes = bytes.clone();
@@ -319,7 +319,7 @@ impl Network {
         if lost || self.cut.contains(&link) || !self.is_up(message.to) {
             return None;
         }
-        let packet = Codec::of("names").decode(&message.bytes);
+        let packet = Codec::new("names").decode(&message.bytes);
         let packet = packet.expect("the packet is valid");
         let now = self.now;
         self.try_on(message.to, |replica| replica.receive(packet, now));

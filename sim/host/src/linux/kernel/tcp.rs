@@ -34,7 +34,7 @@ pub(super) struct Tcp {
     port: RefCell<Option<Rc<Port>>>,
     /// Whether the handshake is known to have completed.
     is_established: Cell<bool>,
-    /// Whether `connect` or `accept` has returned that to the program.
+    /// Whether `connect` or `accept` has reported the established connection to the program.
     is_reported: Cell<bool>,
     is_input_shut: Cell<bool>,
     /// The number of reads that the simulator cut short. On Linux, a short read means that the
@@ -144,7 +144,8 @@ impl Tcp {
         if connected.is_err() {
             self.state.take();
         }
-        Poll::Ready(Ok(connected.map(|()| 0)?))
+        connected?;
+        Poll::Ready(Ok(0))
     }
 
     /// Applies the options that have an effect on a stream.
@@ -155,6 +156,8 @@ impl Tcp {
         }
     }
 
+    /// Returns the socket's readiness, and registers the waker for changes to it. Also records a
+    /// handshake that has completed.
     pub(super) fn watch(&self, context: &mut Context<'_>) -> Events {
         let ready = match &*self.state.borrow() {
             State::Unconnected => return Events::new(0, 0).with(EPOLLOUT | EPOLLHUP, true),
@@ -162,14 +165,22 @@ impl Tcp {
             State::Stream(stream) => self.readiness(stream, context),
         };
         let is_shut = self.is_input_shut.get();
-        let changes = 1 + u64::from(ready.closed) + u64::from(is_shut);
-        let input = changes + ready.arrivals + self.short_reads.get();
-        Events::new(input, changes + self.filling_writes.get())
+        // `EPOLLET` reports an event whenever a counter changes. Leaving the unconnected state,
+        // closing and shutting down the input each happen once, and count in both directions.
+        let state_edges = 1 + u64::from(ready.closed) + u64::from(is_shut);
+        let read_edges = state_edges + ready.arrivals + self.short_reads.get();
+        let write_edges = state_edges + self.filling_writes.get();
+        Events::new(read_edges, write_edges)
             .with(EPOLLIN, ready.readable || is_shut)
             .with(EPOLLOUT, ready.writable)
             .with(EPOLLRDHUP, ready.read_closed || is_shut)
             .with(EPOLLHUP, ready.closed)
             .with(EPOLLERR, ready.has_error)
+    }
+
+    /// Records a handshake that has completed since the last poll, which writes to the trace.
+    fn update_established(&self) {
+        self.watch(&mut Context::from_waker(Waker::noop()));
     }
 
     fn readiness(&self, stream: &TcpStream, context: &mut Context<'_>) -> Readiness {
@@ -254,7 +265,10 @@ impl Tcp {
     }
 
     pub(super) fn take_error(&self) -> Option<std::io::Error> {
-        self.with_stream(TcpStream::take_error)?.ok()?
+        match self.with_stream(TcpStream::take_error) {
+            Some(Ok(error)) => error,
+            Some(Err(_)) | None => None,
+        }
     }
 
     pub(super) fn local(&self) -> Option<SocketAddr> {
@@ -265,10 +279,15 @@ impl Tcp {
         }
     }
 
+    /// Returns the peer's address if the handshake has completed.
     pub(super) fn peer(&self) -> Option<SocketAddr> {
-        self.watch(&mut Context::from_waker(Waker::noop()));
+        self.update_established();
         let peer = self.with_stream(TcpStream::peer_addr)?.ok();
-        peer.filter(|_| self.is_established.get())
+        if self.is_established.get() {
+            peer
+        } else {
+            None
+        }
     }
 
     fn with_stream<T>(&self, work: impl FnOnce(&TcpStream) -> T) -> Option<T> {

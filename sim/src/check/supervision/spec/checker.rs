@@ -120,7 +120,7 @@ impl Supervisors {
             }
             SupervisorNote::Ready(process) => {
                 for supervisor in self.supervisors.values_mut() {
-                    if supervisor.view.of_process(process).is_some() {
+                    if supervisor.view.child_by_process(process).is_some() {
                         supervisor.compliance.acknowledged(process);
                     }
                 }
@@ -165,8 +165,10 @@ impl Supervisors {
                     }
             );
         }
-        if let (Some(view), Some(supervisor)) = (View::begin(event), self.supervisors.get_mut(&id))
-        {
+        if let (Some(view), Some(supervisor)) = (
+            View::from_started_event(event),
+            self.supervisors.get_mut(&id),
+        ) {
             supervisor.view = view;
         }
         if let Some(supervisor) = self.supervisors.get_mut(&id) {
@@ -435,7 +437,7 @@ impl Supervisor {
         self.compliance = compliance;
         self.check_stop(event, node_stops, findings);
         self.peers(record, id, event, clocks, findings);
-        self.view.apply((record.index, record.time), event);
+        self.view.apply(record.index, record.time, event);
         self.check_child_count(event, findings);
         if !self.calls.is_empty() {
             self.step(Some(event));
@@ -477,7 +479,7 @@ impl Supervisor {
         };
         // While other children are starting or stopping, a group action may take
         // precedence.
-        let known = self.view.child(ended).filter(|known| known.runs());
+        let known = self.view.child(ended).filter(|known| known.is_running());
         if self.view.stopping
             || self.view.is_busy()
             || known.is_none_or(|known| requires_restart(known.restart, reason))
@@ -584,7 +586,7 @@ impl Supervisor {
             && self.rules.stops_when_all_ended
             && self.has_started
             && !self.view.stopping
-            && self.view.is_over()
+            && self.view.is_finished()
             && let Some(known) = self.view.child(child)
             && !requires_restart(known.restart, reason)
         {

@@ -59,9 +59,10 @@ impl CompletedCall<'_> {
                 })
             }
             Response::Count(count) => self.at_any_step(|view| self.count(view) == *count),
-            Response::Found(process) => {
-                self.at_any_step(|view| view.of_process(*process).is_some_and(Child::runs))
-            }
+            Response::Found(process) => self.at_any_step(|view| {
+                view.child_by_process(*process)
+                    .is_some_and(Child::is_running)
+            }),
             Response::Ended(reason) => self.exit_reason == Some(reason),
         };
         let last = self.steps.last().map(|step| &step.view.children);
@@ -147,7 +148,7 @@ impl CompletedCall<'_> {
                 self.at_any_step(|view| view.child(id).is_none_or(|child| child.process.is_none()))
             }
             Call::TerminateProcess(process) => {
-                self.at_any_step(|view| view.of_process(*process).is_none())
+                self.at_any_step(|view| view.child_by_process(*process).is_none())
             }
             Call::DeleteChild(id) => self.happened(|event| {
                 matches!(event, SupervisionEvent::ChildRemoved { child, .. } if child == id)
@@ -218,10 +219,10 @@ impl CompletedCall<'_> {
     fn may_be_missing(&self) -> bool {
         match self.request {
             Call::TerminateProcess(process) => {
-                self.at_any_step(|view| view.of_process(*process).is_none())
+                self.at_any_step(|view| view.child_by_process(*process).is_none())
             }
             Call::FindSupervisor(id) => {
-                self.at_any_step(|view| view.child(id).is_none_or(|child| !child.runs()))
+                self.at_any_step(|view| view.child(id).is_none_or(|child| !child.is_running()))
             }
             Call::StartChild { id, .. }
             | Call::RestartChild(id)
@@ -314,7 +315,7 @@ impl CompletedCall<'_> {
             // while its siblings are stopped for a group restart.
             CallError::Present | CallError::Restarting => at_any_step(&|view, id| {
                 let child = view.child(id);
-                child.is_some_and(|child| !child.runs() || view.is_busy())
+                child.is_some_and(|child| !child.is_running() || view.is_busy())
             }),
             CallError::Invalid => self.may_be_invalid(),
             CallError::Ignored => self.happened(|event| {

@@ -53,7 +53,7 @@ impl Significance {
 
     fn supervision(&mut self, record: &Record, event: &SupervisionEvent, findings: &mut Findings) {
         let (id, _) = subject(event);
-        if let Some(view) = View::begin(event).filter(|view| !view.dynamic) {
+        if let Some(view) = View::from_started_event(event).filter(|view| !view.dynamic) {
             let supervisor = Supervisor {
                 view,
                 busy: SortedSet::new(),
@@ -62,7 +62,7 @@ impl Significance {
             self.supervisors.insert(id, supervisor);
         } else if let Some(supervisor) = self.supervisors.get_mut(&id) {
             supervisor.check(id, event, findings);
-            supervisor.view.apply((record.index, record.time), event);
+            supervisor.view.apply(record.index, record.time, event);
             supervisor.apply(event);
         }
     }

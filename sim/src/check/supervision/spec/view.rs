@@ -60,7 +60,7 @@ impl Child {
     }
 
     /// Returns whether the child has started and has not been requested to stop.
-    pub(super) const fn runs(&self) -> bool {
+    pub(super) const fn is_running(&self) -> bool {
         self.process.is_some() && self.started.is_some() && !self.stopping
     }
 }
@@ -99,17 +99,17 @@ impl View {
     /// Returns `true` if a child is starting or stopping.
     pub(super) fn is_busy(&self) -> bool {
         let mut children = self.children.iter();
-        children.any(|child| child.process.is_some() && !child.runs())
+        children.any(|child| child.process.is_some() && !child.is_running())
     }
 
     /// Returns `true` if no child has a process or is about to get one.
-    pub(super) fn is_over(&self) -> bool {
-        let over = |child: &Child| matches!(child.outlook, Outlook::Stopped | Outlook::Over);
-        self.has_no_process() && self.children.iter().all(over)
+    pub(super) fn is_finished(&self) -> bool {
+        let is_final = |child: &Child| matches!(child.outlook, Outlook::Stopped | Outlook::Over);
+        self.has_no_process() && self.children.iter().all(is_final)
     }
 
     /// Creates a view from a `SupervisorStarted` event. Returns `None` for any other event.
-    pub(super) const fn begin(event: &SupervisionEvent) -> Option<Self> {
+    pub(super) const fn from_started_event(event: &SupervisionEvent) -> Option<Self> {
         if let SupervisionEvent::SupervisorStarted {
             strategy,
             auto_shutdown,
@@ -138,7 +138,7 @@ impl View {
     }
 
     /// Returns the child that runs as `process`.
-    pub(super) fn of_process(&self, process: ProcessId) -> Option<&Child> {
+    pub(super) fn child_by_process(&self, process: ProcessId) -> Option<&Child> {
         let mut children = self.children.iter();
         children.find(|child| child.process == Some(process))
     }
@@ -153,7 +153,7 @@ impl View {
     }
 
     /// Applies an event with the given record index and time.
-    pub(super) fn apply(&mut self, (index, time): (u64, u64), event: &SupervisionEvent) {
+    pub(super) fn apply(&mut self, index: u64, time: u64, event: &SupervisionEvent) {
         use SupervisionEvent as E;
         let restarts_alone = self.dynamic || self.strategy == Strategy::OneForOne;
         match event {
@@ -164,7 +164,7 @@ impl View {
             } => self.reconfigured(*strategy, *auto_shutdown),
             E::SupervisorStopping { .. } => {
                 self.stopping = true;
-                self.forget_delays();
+                self.mark_delays_undecided();
             }
             E::ChildAdded {
                 child,
@@ -173,7 +173,7 @@ impl View {
                 shutdown,
                 significant,
                 ..
-            } => self.added(child, *index, (*restart, *shutdown, *significant)),
+            } => self.added(child, *index, *restart, *shutdown, *significant),
             E::ChildRemoved { child, .. } => self.children.retain(|known| known.id != *child),
             E::ChildStarted {
                 child,
@@ -231,11 +231,11 @@ impl View {
     fn reconfigured(&mut self, strategy: Strategy, auto_shutdown: AutoShutdown) {
         self.strategy = strategy;
         self.auto_shutdown = auto_shutdown;
-        self.forget_delays();
+        self.mark_delays_undecided();
     }
 
     /// Marks delayed restarts as undecided, because they may be cancelled without an event.
-    fn forget_delays(&mut self) {
+    fn mark_delays_undecided(&mut self) {
         let waiting = self.children.iter_mut();
         for child in waiting.filter(|child| child.outlook == Outlook::Waits) {
             child.outlook = Outlook::Undecided;
@@ -246,7 +246,9 @@ impl View {
         &mut self,
         id: &Label,
         index: u32,
-        (restart, shutdown, significant): (Restart, ShutdownPolicy, bool),
+        restart: Restart,
+        shutdown: ShutdownPolicy,
+        significant: bool,
     ) {
         if let Some(child) = self.child_mut(id) {
             child.restart = restart;
