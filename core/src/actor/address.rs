@@ -14,6 +14,7 @@ use tracing::Instrument as _;
 
 use super::definition::{Actor, ClusterActor};
 use super::evidence::{check_encoding, request_failed};
+use super::watch::Watch;
 use crate::cluster::{
     Caller, Cluster, ClusterAddress, Interruption, Message, ReceiverError, Rejection, RemoteError,
     Timer,
@@ -96,10 +97,12 @@ trait Remote<A: Actor>: Send + Sync {
         &self,
         limit: Duration,
         message: A::Message,
-        trace: Option<Arc<CallTrace>>,
+        caller: Caller,
     ) -> Sending<'_, Response<A>>;
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()>;
+
+    fn now(&self) -> Timestamp;
 
     fn explain(&self, error: ActorError) -> ActorError;
 
@@ -121,10 +124,9 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
         &self,
         limit: Duration,
         message: A::Message,
-        trace: Option<Arc<CallTrace>>,
+        caller: Caller,
     ) -> Sending<'_, Response<A>> {
         check_encoding::<A, _>(self.runtime(), &message);
-        let caller = Caller::new(self.runtime().now(), limit, trace);
         Box::pin(self.call_as(Some(caller.clone()), limit, |reply| {
             Envelope::Call(message, reply, caller)
         }))
@@ -135,6 +137,10 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
             check_encoding::<A, _>(self.runtime(), message);
         }
         Box::pin(self.send(limit, envelope))
+    }
+
+    fn now(&self) -> Timestamp {
+        self.runtime().now()
     }
 
     fn explain(&self, error: ActorError) -> ActorError {
@@ -315,14 +321,18 @@ impl<A: Actor> ActorRef<A> {
         message: A::Message,
         trace: Option<Arc<CallTrace>>,
     ) -> Result<A::Reply, ActorError> {
+        let reply_by;
         let response = match &self.route {
             Route::Cluster(remote) => {
-                let response = remote.call(self.limit, message, trace).await;
+                let caller = Caller::new(remote.now(), self.limit, trace);
+                reply_by = caller.reply_by;
+                let response = remote.call(self.limit, message, caller).await;
                 response.map_err(|error| self.failure(error))?
             }
             Route::Local(address, local) => {
                 let mut timer = LazyTimer::new(local, self.limit);
                 let caller = timer.start(trace);
+                reply_by = caller.reply_by;
                 let (reply, mut response) = Reply::channel();
                 let envelope = Envelope::Call(message, reply, caller);
                 let sent = timer.send(address, envelope).await;
@@ -334,8 +344,15 @@ impl<A: Actor> ActorRef<A> {
                     .ok_or(RemoteError::Failed(ReceiverError::NoReply))?
             }
         };
+        let cause = match response {
+            Ok(reply) => return Ok(reply),
+            Err(cause) => cause,
+        };
+        if let (NoResult::Overloaded, Some(node)) = (&cause, self.target().node) {
+            Box::pin(throttle(node, reply_by)).await;
+        }
         let rejected = |cause| self.failure(RemoteError::NotDelivered(cause));
-        response.map_err(|cause| match cause {
+        Err(match cause {
             NoResult::Failed(reason) => RemoteError::Failed(ReceiverError::Exited(*reason)),
             NoResult::Unhandled => rejected(Rejection::NoReceiver),
             NoResult::Overloaded => rejected(Rejection::Overloaded),
@@ -407,6 +424,17 @@ impl<A: Actor> ActorRef<A> {
             request_failed::<A>(node.runtime(), target.key, &error);
         }
         error
+    }
+}
+
+/// Waits until the node may return another rejection, or until `latest`.
+async fn throttle(node: &Node, latest: Timestamp) {
+    if let Some(watch) = node.extension::<Watch>() {
+        let at = watch
+            .rejections
+            .lock()
+            .reserve(node.runtime().now(), latest);
+        node.runtime().sleep_until(at).await;
     }
 }
 

@@ -203,6 +203,7 @@ async fn run<A: Actor>(
     shared.instances.lock().unstarted = 0;
     drop(shared);
     runner.context.require_finish();
+    runner.backoff_reset.clone_from(&served);
     loop {
         let Some(mut request) = poll_fn(|task| runner.poll_next(task)).await? else {
             break;

@@ -74,6 +74,27 @@ impl Overload {
     }
 }
 
+/// Spaces out the rejections that a node returns to its callers. Callers that retry after a fixed
+/// delay could otherwise use up the processor time that the overloaded actor needs.
+#[derive(Default)]
+pub(super) struct Throttle {
+    next_at: Timestamp,
+}
+
+impl Throttle {
+    const INTERVAL: Duration = Duration::from_millis(4);
+
+    /// Returns the time at which a call may return, which is not after `latest` unless that is past.
+    pub(super) fn reserve(&mut self, now: Timestamp, latest: Timestamp) -> Timestamp {
+        let at = self.next_at.max(now);
+        if at > latest {
+            return latest;
+        }
+        self.next_at = at + Self::INTERVAL;
+        at
+    }
+}
+
 /// The predicted times of the replies to the messages of a mailbox.
 pub(super) struct Forecast {
     pace: Duration,
@@ -124,6 +145,13 @@ mod tests {
             kept(&[5_010, 5_020, 5_025, 5_030, 9_000]),
             [5_020, 5_030, 9_000]
         );
+    }
+
+    #[test]
+    fn rejections_are_spaced_out_within_their_deadlines() {
+        let mut throttle = Throttle::default();
+        let times = [100, 100, 6, 100].map(|latest| throttle.reserve(at(0), at(latest)));
+        assert_eq!(times, [0, 4, 6, 8].map(at));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Mailbox, Node, Reply, Signal};
 use crate::runtime::audit::{ActorEvidence, Evidence, error_in};
 use crate::runtime::{Clock as _, Observer as _, Timestamp, panic_text};
+use crate::supervision::Served;
 use crate::telemetry;
 
 /// The number of inputs after which an actor yields.
@@ -156,6 +157,8 @@ pub(super) struct Runner<A: Actor> {
     /// The number of messages that were already queued at the last failure that counted.
     pub(super) repeats: usize,
     watched: Option<Watched>,
+    /// The flag that resets the backoff of a spawned actor, once its `start` hook has succeeded.
+    pub(super) backoff_reset: Option<Served>,
 }
 
 impl<A: Actor> Runner<A> {
@@ -179,6 +182,7 @@ impl<A: Actor> Runner<A> {
             overload: None,
             repeats: 0,
             watched: None,
+            backoff_reset: None,
         }
     }
 
@@ -373,8 +377,17 @@ impl<A: Actor> Runner<A> {
         }
     }
 
+    /// Returns `true` if the mailbox has a call that has not expired.
+    fn has_waiting_caller(&self) -> bool {
+        let now = self.context.runtime().now();
+        self.mailbox
+            .any(|envelope| matches!(envelope, Envelope::Call(.., caller) if now < caller.deadline))
+    }
+
     /// Leaves the messages of a cluster actor's closed mailbox to its host.
     fn bequeath(&mut self, activity: &Activity) {
+        let is_awaited = self.has_waiting_caller();
+        activity.is_awaited.store(is_awaited, Ordering::Relaxed);
         let envelopes = Vec::from_iter(std::iter::from_fn(|| self.mailbox.try_receive()));
         if envelopes.is_empty() {
             return;
@@ -402,6 +415,12 @@ impl<A: Actor> Runner<A> {
 impl<A: Actor> Drop for Runner<A> {
     fn drop(&mut self) {
         let own = std::iter::from_fn(|| self.context.take_own_message()).count();
+        // Calls would expire during a growing backoff, and so never get to reset it.
+        if let Some(reset) = &self.backoff_reset
+            && self.has_waiting_caller()
+        {
+            reset.set();
+        }
         if self.owns_mailbox {
             self.mailbox.close();
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::overload::Throttle;
 use crate::collections::{CompactSort, SortedMap};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -178,6 +179,7 @@ pub(crate) struct Watch {
     is_started: AtomicBool,
     entries: Mutex<SortedMap<ProcessId, Entry>>,
     status: Mutex<ActorsStatus>,
+    pub(super) rejections: Mutex<Throttle>,
     /// Whether anything has happened since the last sample.
     is_awake: AtomicBool,
     woken: Notify,
@@ -191,6 +193,7 @@ impl Watch {
             is_started: AtomicBool::new(false),
             entries: Mutex::default(),
             status: Mutex::default(),
+            rejections: Mutex::default(),
             is_awake: AtomicBool::new(false),
             woken: Notify::default(),
         });

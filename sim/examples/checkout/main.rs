@@ -4,6 +4,8 @@
 //! `cargo run --example checkout` places two orders on one node. `cargo test --example checkout`
 //! runs the same actors on three simulated nodes, through a crash and a rolling upgrade.
 
+#![allow(clippy::print_stdout, reason = "examples print what happens")]
+
 mod account;
 mod order;
 #[cfg(test)]

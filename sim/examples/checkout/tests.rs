@@ -120,9 +120,12 @@ fn every_order_is_paid_or_refunded_through_an_upgrade() {
             let balance = call::<Account>(&world, "alice", || AccountMessage::Balance).await??;
             let mut paid = 0;
             for number in 0..ORDERS {
-                match call::<Order>(&world, &number.to_string(), || OrderMessage::Stage).await? {
-                    Stage::Confirmed => paid += PRICE,
-                    stage => assert_eq!(stage, Stage::Cancelled),
+                let stage = call::<Order>(&world, &number.to_string(), || OrderMessage::Stage);
+                let stage = stage.await?;
+                if stage == Stage::Confirmed {
+                    paid += PRICE;
+                } else {
+                    assert_eq!(stage, Stage::Cancelled);
                 }
             }
             assert!(paid > 0);

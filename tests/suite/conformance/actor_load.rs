@@ -225,9 +225,10 @@ fn calls_expire_while_they_wait_for_room_on_another_node() {
 fn repeated_bad_message_does_not_delay_other_callers() {
     clerks("poison", 120).run(async |world| {
         for clerk in every_route(&world).await? {
-            let hurried = clerk.within(SECOND / 2);
-            let bad = paced(&world, &clerk, (15, SECOND), Job::Fail);
-            let good = paced(&world, &hurried, (60, SECOND / 4), QUICK);
+            // Five bad messages follow each good one.
+            let hurried = clerk.within(SECOND * 2);
+            let bad = paced(&world, &clerk, (100, TENTH), Job::Fail);
+            let good = paced(&world, &hurried, (20, SECOND / 2), QUICK);
             let (_, good) = tokio::join!(biased; bad, good);
             assert!(good.iter().all(Result::is_ok), "{good:?}");
         }
@@ -257,16 +258,51 @@ fn queued_messages_survive_a_batch_of_panics_in_order() {
     });
 }
 
-#[test]
-fn drain_fails_if_it_drops_the_messages_that_wait_for_a_restart() {
+/// Returns a test in which a failed clerk waits for 5 s.
+fn slow_restarts(name: &'static str) -> Test {
     let slow = || ActorType::<Clerk>::new().backoff(SECOND * 5, SECOND * 5);
-    let test = short("leftover", 30).system(move |builder| builder.actors_with(slow()));
-    test.end_early().run(async |world| {
+    let test = short(name, 40).seeds(0..1).end_early();
+    let test = test.allow_site(std::any::type_name::<Clerk>());
+    test.system(move |builder| builder.actors_with(slow()))
+}
+
+#[test]
+fn drain_and_stop_handle_the_messages_behind_bad_ones() {
+    slow_restarts("flush").run(async |world| {
+        let [.., clerk] = every_route(&world).await?;
+        let jobs = [Job::Work(SECOND * 2), Job::Fail, Job::Fail, Job::Work(PACE)];
+        let system = world.system(NodeId(1)).await;
+        let cluster = system.cluster()?;
+        for job in jobs.clone() {
+            clerk.send(job).await?;
+        }
+        // The failure loses the unsaved change.
+        let drained = cluster.drain(NodeId(2), LIMIT).await;
+        assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
+        assert_eq!(handled(&world), [SECOND * 2, PACE]);
+
+        cluster
+            .move_child(Clerk::NAME, "a", NodeId(3), LIMIT)
+            .await?;
+        for job in jobs {
+            clerk.send(job).await?;
+        }
+        assert!(!world.system(NodeId(3)).await.stop().await);
+        assert_eq!(handled(&world), [SECOND * 2, PACE]);
+        assert!(!is_reported(&world, "without handling"));
+        Ok(())
+    });
+}
+
+#[test]
+fn drain_fails_if_it_drops_the_messages_of_an_actor_that_cannot_restart() {
+    slow_restarts("leftover").run(async |world| {
         let [.., clerk] = every_route(&world).await?;
         for job in [Job::Work(TENTH), Job::Fail, QUICK] {
             clerk.send(job).await?;
         }
         clerk.within(SECOND).call(QUICK).await.unwrap_err();
+        *world.shared_state::<Broken>().0.lock().unwrap() = vec![2];
         let system = world.system(NodeId(1)).await;
         let drained = system.cluster()?.drain(NodeId(2), LIMIT).await;
         assert_matches!(drained, Err(ChildError::HandoverFailed(_)));

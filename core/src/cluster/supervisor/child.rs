@@ -82,6 +82,8 @@ pub(crate) struct Activity {
     pub(crate) has_served: AtomicBool,
     /// Whether it is handling a message that was already queued at the last failure that counted.
     pub(crate) is_repeat: AtomicBool,
+    /// Whether it has exited with a queued call that had not expired.
+    pub(crate) is_awaited: AtomicBool,
     /// The messages from its predecessor until it takes them, and its own once it has exited.
     pub(crate) leftover: Mutex<Option<Leftover>>,
     /// Whether it may decline the host's request for a handover, by cancelling it in its mailbox.

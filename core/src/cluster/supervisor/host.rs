@@ -328,7 +328,16 @@ impl<'a> Host<'a> {
     fn has_handed_over(&self) -> bool {
         let is_idle = self.due.is_empty() && self.writes.is_idle() || !self.is_visible;
         let mut instances = self.instances.by_key.values();
-        is_idle && !self.instances.is_any_running() && instances.all(|instance| instance.is_settled)
+        let has_messages = self.can_flush() && !self.instances.leftovers.is_empty();
+        is_idle
+            && !has_messages
+            && !self.instances.is_any_running()
+            && instances.all(|instance| instance.is_settled)
+    }
+
+    /// Returns `true` if this host can expect to see the restart of a failed instance in its view.
+    const fn can_flush(&self) -> bool {
+        !matches!(self.leaving, Some(Cause::Lagging))
     }
 
     fn signal(&mut self, now: Timestamp, signal: Signal) {
@@ -584,6 +593,14 @@ impl<'a> Host<'a> {
             }
             Step::Wait => {}
             Step::Start => self.start(now, child_type, key, stored),
+            Step::Flush => {
+                if let Some(start_at) = self.backoffs.get_mut(key) {
+                    *start_at = now;
+                }
+                self.start(now, child_type, key, stored);
+                self.stop(now, key.clone(), false);
+                self.instances.close(key);
+            }
             Step::Stop => self.stop(now, key.clone(), false),
             Step::Move => self.moves.require(key.clone()),
             Step::Put(record) => self.put(now, child_type, (key, revision), &record),
@@ -658,7 +675,7 @@ impl<'a> Host<'a> {
             is_on_demand: child_type.state_type.is_none(),
             is_started: instance.is_some(),
             run: instance.map(Instance::run).unwrap_or_default(),
-            has_leftover: self.instances.leftovers.contains_key(key),
+            has_leftover: self.can_flush() && self.instances.leftovers.contains_key(key),
             candidates: &candidates,
             is_stable: instance
                 .is_some_and(|instance| now >= instance.stable_at && instance.run().has_run),
@@ -739,11 +756,8 @@ impl<'a> Host<'a> {
         if let Some(Termination::Failed(_)) = termination
             && !self.backoffs.contains_key(key)
         {
-            let delay = if instance.is_some_and(|instance| instance.run().is_repeat) {
-                Duration::ZERO
-            } else {
-                child_type.policy.restart_delay(key, record)
-            };
+            let run = instance.map(Instance::run).unwrap_or_default();
+            let delay = child_type.policy.delay_after(run, key, record);
             self.backoffs.insert(key.clone(), now + delay);
             if let Phase::GivenUp(_) = record.phase {
                 let reporter = self.context.node().reporter();

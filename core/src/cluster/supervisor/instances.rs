@@ -64,8 +64,10 @@ pub(super) struct Instance {
 
 impl Instance {
     pub(super) fn run(&self) -> Run {
+        let has_run = !self.activity.is_starting.load(Ordering::Relaxed);
         Run {
-            has_run: !self.activity.is_starting.load(Ordering::Relaxed),
+            has_run,
+            is_awaited: has_run && self.activity.is_awaited.load(Ordering::Relaxed),
             has_served: self.activity.has_served.load(Ordering::Relaxed),
             is_repeat: self.activity.is_repeat.load(Ordering::Relaxed),
         }
@@ -295,6 +297,14 @@ impl<'a> Instances<'a> {
             }
         }
         Some(stop.check_at)
+    }
+
+    /// Makes an instance reject further messages.
+    pub(super) fn close(&self, key: &Key) {
+        let instance = self.by_key.get(key);
+        if let Some(endpoint) = instance.and_then(|instance| instance.endpoint.as_ref()) {
+            endpoint.inlet.hand_over();
+        }
     }
 
     pub(super) fn kill(&self, key: &Key) {

@@ -1,7 +1,7 @@
 //! The decision of one host about one child. Performs no I/O.
 //!
 //! A child's own failures count against its restart limit, unless an actor has handled a message
-//! since. A batch of queued messages counts once, however many of them fail. Lost nodes are counted separately,
+//! since, or has another call to handle. A batch of queued messages counts once. Lost nodes are counted separately,
 //! because a child that crashes its node takes its neighbours with it. Children that have lost
 //! several nodes in a row are scattered over the nodes and over time, so that with each further
 //! crash fewer of them are suspected together with the culprit.
@@ -61,8 +61,19 @@ impl Policy {
     };
 
     /// Returns the delay before the restart that the record counts last.
-    pub(super) fn restart_delay(&self, key: &Key, record: &Record) -> Duration {
+    fn restart_delay(&self, key: &Key, record: &Record) -> Duration {
         self.backoff.delay(record.restarts, random(key, record))
+    }
+
+    /// Returns the delay between the failure of an instance and the next start on its host.
+    pub(super) fn delay_after(&self, run: Run, key: &Key, record: &Record) -> Duration {
+        if run.is_repeat {
+            Duration::ZERO
+        } else if run.is_awaited {
+            self.backoff.delay(1, random(key, record))
+        } else {
+            self.restart_delay(key, record)
+        }
     }
 
     /// Returns the time for which a child has no owner before `claimed` replaces `record`.
@@ -121,6 +132,8 @@ pub(super) struct Run {
     pub(super) has_served: bool,
     /// See [`Activity::is_repeat`](super::Activity::is_repeat).
     pub(super) is_repeat: bool,
+    /// Whether it has started, and has exited with a queued call that had not expired.
+    pub(super) is_awaited: bool,
 }
 
 /// The inputs of the decision, other than the child's record.
@@ -139,7 +152,7 @@ pub(super) struct Conditions<'a> {
     /// Whether this host has started an instance for the record's current start.
     pub(super) is_started: bool,
     pub(super) run: Run,
-    /// Whether that instance has left messages for the next one on this host.
+    /// Whether a failed instance has left messages that the next one on this host can handle.
     pub(super) has_leftover: bool,
     /// The nodes that should run the child.
     pub(super) candidates: &'a [NodeId],
@@ -153,6 +166,8 @@ pub(super) struct Conditions<'a> {
 pub(super) enum Step {
     Wait,
     Start,
+    /// Start an instance that only handles the messages of the failed one, and then hands over.
+    Flush,
     /// Stop the instance now.
     Stop,
     /// Stop the instance when its turn comes.
@@ -213,12 +228,15 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     if ends_probation {
         record.end_probation();
     }
+    // A recall may be an operator's repair, under which no instance must start.
+    let must_flush = conditions.has_leftover && !record.extension.is_recalled;
     let mut stays = false;
     match conditions.termination {
         None if conditions.is_started && must_move => return Step::Move,
         None if conditions.is_started && ends_probation => return Step::Put(record),
         None if conditions.is_started => return Step::Wait,
         None if !must_move => return Step::Start,
+        None if must_flush => return Step::Flush,
         None => {}
         Some(Termination::Finished) => return Step::Delete,
         Some(Termination::Stopped(state)) => {
@@ -236,7 +254,7 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
         Some(Termination::Failed(reason)) => {
             count_failure(&mut record, reason, conditions);
             let leaves = !conditions.run.has_run && avoid_host(&mut record, conditions);
-            stays = !must_move && !leaves;
+            stays = !leaves && (!must_move || must_flush && conditions.run.has_run);
         }
     }
     Step::Put(assigned(record, stays.then_some(conditions.own)))
@@ -252,7 +270,7 @@ fn count_failure(record: &mut Record, reason: &Label, conditions: &Conditions<'_
         record.restarts = 0;
         record.extension.retries = 0;
     }
-    if run.is_repeat {
+    if run.is_repeat || run.is_awaited {
         return;
     }
     if record.restarts >= conditions.policy.intensity {

@@ -554,6 +554,12 @@ impl<M> Queue<M> {
         }
     }
 
+    pub(super) fn any(&self, predicate: impl Fn(&M) -> bool) -> bool {
+        let state = self.0.lock();
+        let waiting = state.waiting.iter().map(|waiter| &waiter.message);
+        state.messages.iter().chain(waiting).any(predicate)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.0.lock().messages.len()
     }

@@ -116,6 +116,12 @@ impl<M> Mailbox<M> {
         self.queue.hold(is_held);
     }
 
+    /// Returns `true` if a message that is queued or waits for room matches. `predicate` runs under
+    /// the lock.
+    pub(crate) fn any(&self, predicate: impl Fn(&M) -> bool) -> bool {
+        self.queue.any(predicate)
+    }
+
     /// Removes the selected messages, including those that wait for room, which then count as
     /// accepted. `select` gets each in order, and whether it is the last. It runs under the lock.
     pub(crate) fn extract_if(&mut self, select: impl FnMut(&M, bool) -> bool) -> Vec<M> {
