@@ -231,7 +231,6 @@ impl<A: ClusterActor> Instance<A> {
                 hook.await?;
             }
         }
-        self.activity.is_starting.store(false, Ordering::Relaxed);
         let started = self.fingerprint();
         let layout = self.storage().layout;
         if started != self.storage().saved && layout.is_some() {
@@ -246,6 +245,7 @@ impl<A: ClusterActor> Instance<A> {
         let is_saved = self.storage().is_stored(started);
         self.activity.is_saved.store(is_saved, Ordering::Relaxed);
         self.save_as_requested().await?;
+        self.activity.is_starting.store(false, Ordering::Relaxed);
         self.runner.mailbox.hold(false);
         Ok(())
     }

@@ -156,8 +156,10 @@ pub(super) struct Runner<A: Actor> {
     overload: Option<Box<Overload>>,
     /// The number of messages that were already queued at the last failure that counted.
     pub(super) repeats: usize,
+    /// Whether it has begun to handle a message from its mailbox.
+    has_taken: bool,
     watched: Option<Watched>,
-    /// The flag that resets the backoff of a spawned actor, once its `start` hook has succeeded.
+    /// The flag that resets the backoff of a spawned actor.
     pub(super) backoff_reset: Option<Served>,
 }
 
@@ -181,6 +183,7 @@ impl<A: Actor> Runner<A> {
             emptied_at: None,
             overload: None,
             repeats: 0,
+            has_taken: false,
             watched: None,
             backoff_reset: None,
         }
@@ -312,6 +315,7 @@ impl<A: Actor> Runner<A> {
                     return self.context.poll_timers(task).map(Request::own).map(Some);
                 }
             };
+            self.has_taken = true;
             if let Some(overload) = &mut self.overload {
                 overload.taken(self.context.runtime().now());
             }
@@ -388,6 +392,7 @@ impl<A: Actor> Runner<A> {
     fn bequeath(&mut self, activity: &Activity) {
         let is_awaited = self.has_waiting_caller();
         activity.is_awaited.store(is_awaited, Ordering::Relaxed);
+        activity.has_taken.store(self.has_taken, Ordering::Relaxed);
         let envelopes = Vec::from_iter(std::iter::from_fn(|| self.mailbox.try_receive()));
         if envelopes.is_empty() {
             return;
@@ -417,6 +422,7 @@ impl<A: Actor> Drop for Runner<A> {
         let own = std::iter::from_fn(|| self.context.take_own_message()).count();
         // Calls would expire during a growing backoff, and so never get to reset it.
         if let Some(reset) = &self.backoff_reset
+            && self.has_taken
             && self.has_waiting_caller()
         {
             reset.set();

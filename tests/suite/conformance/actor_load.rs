@@ -55,6 +55,9 @@ impl Actor for Clerk {
     type Reply = u64;
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        if context.key() == "doomed" {
+            context.send_self(Job::Fail)?;
+        }
         if shared::<Broken>().0.lock().unwrap().contains(&this_node()) {
             if context.key().starts_with("slow") {
                 context.sleep(SECOND * 6).await;
@@ -258,9 +261,9 @@ fn queued_messages_survive_a_batch_of_panics_in_order() {
     });
 }
 
-/// Returns a test in which a failed clerk waits for 5 s.
+/// Returns a test in which a failed clerk waits for 2 s.
 fn slow_restarts(name: &'static str) -> Test {
-    let slow = || ActorType::<Clerk>::new().backoff(SECOND * 5, SECOND * 5);
+    let slow = || ActorType::<Clerk>::new().backoff(SECOND * 2, SECOND * 2);
     let test = short(name, 40).seeds(0..1).end_early();
     let test = test.allow_site(std::any::type_name::<Clerk>());
     test.system(move |builder| builder.actors_with(slow()))
@@ -277,7 +280,7 @@ fn drain_and_stop_handle_the_messages_behind_bad_ones() {
             clerk.send(job).await?;
         }
         // The failure loses the unsaved change.
-        let drained = cluster.drain(NodeId(2), LIMIT).await;
+        let drained = cluster.drain(NodeId(2), LIMIT * 2).await;
         assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
         assert_eq!(handled(&world), [SECOND * 2, PACE]);
 
@@ -295,6 +298,17 @@ fn drain_and_stop_handle_the_messages_behind_bad_ones() {
 }
 
 #[test]
+fn waiting_call_does_not_keep_an_actor_restarting_that_never_reaches_it() {
+    clerks("doomed", 90).run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let clerk = system.actor::<Clerk>("doomed")?.within(SECOND * 3_600);
+        assert_matches!(clerk.call(QUICK).await, Err(ActorError::NotDelivered(_)));
+        assert!(count_incidents(&world, "the clerk has failed") < 20);
+        Ok(())
+    });
+}
+
+#[test]
 fn drain_fails_if_it_drops_the_messages_of_an_actor_that_cannot_restart() {
     slow_restarts("leftover").run(async |world| {
         let [.., clerk] = every_route(&world).await?;
@@ -304,7 +318,7 @@ fn drain_fails_if_it_drops_the_messages_of_an_actor_that_cannot_restart() {
         clerk.within(SECOND).call(QUICK).await.unwrap_err();
         *world.shared_state::<Broken>().0.lock().unwrap() = vec![2];
         let system = world.system(NodeId(1)).await;
-        let drained = system.cluster()?.drain(NodeId(2), LIMIT).await;
+        let drained = system.cluster()?.drain(NodeId(2), LIMIT * 2).await;
         assert_matches!(drained, Err(ChildError::HandoverFailed(_)));
         let is_reported = || is_reported(&world, "without handling 1 messages");
         assert!(world.until(SECOND, is_reported).await);

@@ -68,7 +68,7 @@ pub(crate) struct StartArgs {
 /// The facts that a body which stores its own state shares with its host.
 #[derive(Default)]
 pub(crate) struct Activity {
-    /// Whether it has not yet run any code that can change its state.
+    /// Whether it has yet to complete its start.
     pub(crate) is_starting: AtomicBool,
     /// Whether its state is known to be stored.
     pub(crate) is_saved: AtomicBool,
@@ -82,6 +82,8 @@ pub(crate) struct Activity {
     pub(crate) has_served: AtomicBool,
     /// Whether it is handling a message that was already queued at the last failure that counted.
     pub(crate) is_repeat: AtomicBool,
+    /// Whether it has exited after it took a message from its mailbox.
+    pub(crate) has_taken: AtomicBool,
     /// Whether it has exited with a queued call that had not expired.
     pub(crate) is_awaited: AtomicBool,
     /// The messages from its predecessor until it takes them, and its own once it has exited.

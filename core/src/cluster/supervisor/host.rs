@@ -297,6 +297,7 @@ impl<'a> Host<'a> {
         let round = self.instances.round;
         let mut instances = self.instances.by_key.values();
         if self.is_in_round
+            && !self.has_leftovers()
             && instances.all(|instance| instance.round == round || instance.is_settled)
         {
             self.is_in_round = false;
@@ -328,11 +329,15 @@ impl<'a> Host<'a> {
     fn has_handed_over(&self) -> bool {
         let is_idle = self.due.is_empty() && self.writes.is_idle() || !self.is_visible;
         let mut instances = self.instances.by_key.values();
-        let has_messages = self.can_flush() && !self.instances.leftovers.is_empty();
         is_idle
-            && !has_messages
+            && !self.has_leftovers()
             && !self.instances.is_any_running()
             && instances.all(|instance| instance.is_settled)
+    }
+
+    /// Returns `true` if the messages of a failed instance wait for the next one on this host.
+    fn has_leftovers(&self) -> bool {
+        self.can_flush() && !self.instances.leftovers.is_empty()
     }
 
     /// Returns `true` if this host can expect to see the restart of a failed instance in its view.
@@ -594,8 +599,8 @@ impl<'a> Host<'a> {
             Step::Wait => {}
             Step::Start => self.start(now, child_type, key, stored),
             Step::Flush => {
-                if let Some(start_at) = self.backoffs.get_mut(key) {
-                    *start_at = now;
+                if self.leaving.is_some() {
+                    self.backoffs.remove(key);
                 }
                 self.start(now, child_type, key, stored);
                 self.stop(now, key.clone(), false);

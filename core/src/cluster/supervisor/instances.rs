@@ -64,10 +64,11 @@ pub(super) struct Instance {
 
 impl Instance {
     pub(super) fn run(&self) -> Run {
-        let has_run = !self.activity.is_starting.load(Ordering::Relaxed);
+        let has_taken = self.activity.has_taken.load(Ordering::Relaxed);
         Run {
-            has_run,
-            is_awaited: has_run && self.activity.is_awaited.load(Ordering::Relaxed),
+            has_run: !self.activity.is_starting.load(Ordering::Relaxed),
+            has_taken,
+            is_awaited: has_taken && self.activity.is_awaited.load(Ordering::Relaxed),
             has_served: self.activity.has_served.load(Ordering::Relaxed),
             is_repeat: self.activity.is_repeat.load(Ordering::Relaxed),
         }
@@ -299,11 +300,14 @@ impl<'a> Instances<'a> {
         Some(stop.check_at)
     }
 
-    /// Makes an instance reject further messages.
-    pub(super) fn close(&self, key: &Key) {
-        let instance = self.by_key.get(key);
-        if let Some(endpoint) = instance.and_then(|instance| instance.endpoint.as_ref()) {
+    /// Limits a new instance to the messages that it has inherited. A stopping node waits for it as
+    /// it would have for its predecessor.
+    pub(super) fn close(&mut self, key: &Key) {
+        if let Some(instance) = self.by_key.get_mut(key)
+            && let Some(endpoint) = &instance.endpoint
+        {
             endpoint.inlet.hand_over();
+            instance.round = instance.round.saturating_sub(1);
         }
     }
 

@@ -126,13 +126,15 @@ pub(super) enum Termination {
 /// How far an instance has got.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Run {
-    /// Whether it may have changed its state.
+    /// Whether it has completed its start.
     pub(super) has_run: bool,
     /// See [`Activity::has_served`](super::Activity::has_served).
     pub(super) has_served: bool,
     /// See [`Activity::is_repeat`](super::Activity::is_repeat).
     pub(super) is_repeat: bool,
-    /// Whether it has started, and has exited with a queued call that had not expired.
+    /// Whether it took a message from its mailbox. Only that bounds restarts which do not count.
+    pub(super) has_taken: bool,
+    /// Whether it took one, and has exited with a queued call that had not expired.
     pub(super) is_awaited: bool,
 }
 
@@ -254,7 +256,9 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
         Some(Termination::Failed(reason)) => {
             count_failure(&mut record, reason, conditions);
             let leaves = !conditions.run.has_run && avoid_host(&mut record, conditions);
-            stays = !leaves && (!must_move || must_flush && conditions.run.has_run);
+            // A node that is leaving has no time for a backoff.
+            let may_flush = conditions.run.has_taken || !conditions.is_leaving;
+            stays = !leaves && (!must_move || must_flush && may_flush);
         }
     }
     Step::Put(assigned(record, stays.then_some(conditions.own)))
@@ -296,7 +300,8 @@ fn avoid_host(record: &mut Record, conditions: &Conditions<'_>) -> bool {
     }
     let stays_max = STAYS_MAX.min(conditions.policy.intensity.saturating_sub(1));
     let keeps_messages = conditions.has_leftover && record.restarts <= stays_max;
-    conditions.candidates.len() > 1 && record.extension.pinned.is_none() && !keeps_messages
+    let has_choice = conditions.candidates.len() > 1 && record.extension.pinned.is_none();
+    (has_choice || conditions.is_misplaced) && !keeps_messages
 }
 
 /// Records that the child's host is gone, and gives the child up if it seems to be the cause.
