@@ -42,6 +42,7 @@ mod report;
 mod resolver;
 mod signal;
 mod socket;
+mod stop;
 mod tcp;
 mod thread;
 mod time;

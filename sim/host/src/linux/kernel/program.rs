@@ -13,6 +13,7 @@ use std::pin::pin;
 use std::process::Command;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::Poll;
 
 use nix::unistd::Pid;
 use steadfast::runtime::{Entropy as _, EntropyStream};
@@ -24,9 +25,9 @@ use super::hints::Hints;
 use super::identity::USER;
 use super::image::{Image, OWN_EXECUTABLE};
 use super::machine::Machine;
-use super::signal::{Info, ThreadSignals};
+use super::signal::ThreadSignals;
 use super::thread::Thread;
-use super::{Exit, Kernel, metadata, signal, turn};
+use super::{Exit, Kernel, metadata, signal, stop, turn};
 use crate::Process;
 use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
 use crate::platform::tracer::{self, Pages, Registers, Startup, Tracee, mappings};
@@ -269,24 +270,6 @@ fn copy(kernel: &Kernel, real: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Requests the exit of a program, and returns the exit that the signal itself would cause.
-fn terminate(kernel: &Kernel) -> Exit {
-    // It may no longer listen, as after the `exec` of a shell.
-    let Some(signal) = signal::termination_signal(kernel) else {
-        kernel.end(Exit::KILLED);
-        return Exit::KILLED;
-    };
-    // A shell waits for its command, which must receive the signal too.
-    let group = kernel.family.group.get();
-    for member in kernel
-        .machine
-        .select(|other| other.family.group.get() == group)
-    {
-        signal::send(&member, Info::of(signal));
-    }
-    Exit::Signal(signal)
-}
-
 /// Runs a program on the current node until its first process exits.
 pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(), String> {
     let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
@@ -299,27 +282,38 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
     let kernel = &running.0;
     let mut main = pin!(turn::run(kernel.clone(), thread));
     let mut request = pin!(asked_to_end(&runtime));
-    let mut sent = None;
-    let mut has_listened = false;
+    let mut stopping = Vec::new();
+    let is_in_workload = kernel.program.process.reader.is_some();
+    // The simulator waits for the exit of a program that has ever listened for the signal. In a
+    // workload, the listener may be any command of a shell.
+    let mut is_awaited = is_in_workload;
     poll_fn(|context| {
-        // The simulator waits for the exit of a program that has ever listened for the signal.
-        has_listened = has_listened || signal::termination_signal(kernel).is_some();
-        if sent.is_none() && has_listened && request.as_mut().poll(context).is_ready() {
-            sent = Some(terminate(kernel));
+        is_awaited = is_awaited || signal::termination_signal(kernel).is_some();
+        if stopping.is_empty() && is_awaited && request.as_mut().poll(context).is_ready() {
+            stopping = stop::request(kernel);
         }
         main.as_mut().poll(context)
     })
     .await;
+    poll_fn(|context| {
+        if stopping.iter().all(|process| process.kernel.has_ended()) {
+            return Poll::Ready(());
+        }
+        kernel.pollers.add(context.waker());
+        Poll::Pending
+    })
+    .await;
     let console = &kernel.program.console;
     console.flush(kernel);
-    // Go programs raise the signal again after their shutdown.
+    if is_in_workload && let Some(exit) = stop::first_abort(&stopping) {
+        let error = console.with_last_errors(exit.to_string());
+        report_abort(&runtime, name, &error);
+        return Err(error);
+    }
+    let expected = stopping.first().map(|first| first.expected);
     match kernel.exit.get() {
-        Some(exit) if exit != Exit::Code(0) && Some(exit) != sent => {
-            let error = console.with_last_errors(exit.to_string());
-            if sent.is_some() && exit.is_abort() && kernel.program.process.reader.is_some() {
-                report_abort(&runtime, name, &error);
-            }
-            Err(error)
+        Some(exit) if exit != Exit::Code(0) && Some(exit) != expected => {
+            Err(console.with_last_errors(exit.to_string()))
         }
         Some(_) | None => Ok(()),
     }
