@@ -10,7 +10,10 @@ use super::address::write_sized;
 use super::call::{Call, Outcome, fail};
 use super::identity::USER;
 use super::socket::{Protocol, Socket};
+use super::tcp::Tcp;
 use crate::platform::memory::field;
+
+const SEGMENT_SIZE: i32 = 1_448;
 
 /// The level and the name of an option.
 type Name = (i32, i32);
@@ -58,7 +61,7 @@ fn initial(name: Name) -> Outcome<Vec<u8>> {
         (SOL_SOCKET, libc::SO_LINGER) => return Ok(vec![0; 8]),
         (SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF) => 65_536,
         (SOL_SOCKET, libc::SO_BROADCAST | libc::SO_KEEPALIVE | libc::SO_PRIORITY)
-        | (SOL_SOCKET, libc::SO_REUSEADDR | libc::SO_REUSEPORT)
+        | (SOL_SOCKET, libc::SO_OOBINLINE | libc::SO_REUSEADDR | libc::SO_REUSEPORT)
         | (IPPROTO_TCP, libc::TCP_CORK | libc::TCP_NODELAY | libc::TCP_QUICKACK)
         | (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT | libc::TCP_USER_TIMEOUT)
         | (IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT | libc::IP_TOS)
@@ -67,7 +70,7 @@ fn initial(name: Name) -> Outcome<Vec<u8>> {
         | (IPPROTO_IPV6, libc::IPV6_DONTFRAG | libc::IPV6_MTU_DISCOVER | libc::IPV6_RECVERR)
         | (IPPROTO_IPV6, libc::IPV6_RECVPKTINFO | libc::IPV6_RECVTCLASS)
         | (IPPROTO_IPV6, libc::IPV6_TCLASS | libc::IPV6_V6ONLY) => 0,
-        (IPPROTO_TCP, libc::TCP_MAXSEG) => 1_448,
+        (IPPROTO_TCP, libc::TCP_MAXSEG) => SEGMENT_SIZE,
         (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7_200,
         (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
         (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,
@@ -76,6 +79,20 @@ fn initial(name: Name) -> Outcome<Vec<u8>> {
         _ => return fail(Errno::ENOPROTOOPT),
     };
     Ok(number.to_ne_bytes().to_vec())
+}
+
+/// Returns a `tcp_info` with the state, the segment sizes and the initial congestion window.
+fn tcp_info(tcp: &Tcp) -> [[u8; 4]; 26] {
+    const STATE: usize = 0;
+    const SEND_MSS: usize = 4;
+    const RECEIVE_MSS: usize = 5;
+    const SEND_WINDOW: usize = 20;
+    let mut words = [0; 26];
+    words[STATE] = tcp.linux_state();
+    words[SEND_MSS] = SEGMENT_SIZE;
+    words[RECEIVE_MSS] = SEGMENT_SIZE;
+    words[SEND_WINDOW] = 10;
+    words.map(i32::to_ne_bytes)
 }
 
 pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u32) -> Outcome {
@@ -101,7 +118,8 @@ pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len
     let number = match (name, &socket.protocol) {
         ((SOL_SOCKET, libc::SO_ERROR), Protocol::Tcp(tcp)) => code(tcp.take_error()),
         ((SOL_SOCKET, libc::SO_ERROR), Protocol::Udp(udp)) => code(udp.take_error()),
-        ((SOL_SOCKET, libc::SO_ERROR), _) => 0,
+        ((SOL_SOCKET, libc::SO_ERROR), _)
+        | ((SOL_SOCKET, libc::SO_PROTOCOL), Protocol::Local(_) | Protocol::Netlink(_)) => 0,
         ((SOL_SOCKET, libc::SO_TYPE), Protocol::Local(local)) => local.kind,
         ((SOL_SOCKET, libc::SO_TYPE), Protocol::Tcp(_)) => libc::SOCK_STREAM,
         ((SOL_SOCKET, libc::SO_TYPE), Protocol::Udp(_)) => libc::SOCK_DGRAM,
@@ -112,6 +130,14 @@ pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len
             return write_sized(call, credentials.as_flattened(), address, len);
         }
         ((SOL_SOCKET, libc::SO_DOMAIN), _) => socket.family,
+        ((SOL_SOCKET, libc::SO_PROTOCOL), Protocol::Tcp(_)) => IPPROTO_TCP,
+        ((SOL_SOCKET, libc::SO_PROTOCOL), Protocol::Udp(_)) => libc::IPPROTO_UDP,
+        ((IPPROTO_TCP, libc::TCP_INFO), Protocol::Tcp(tcp)) => {
+            let words = tcp_info(tcp);
+            let bytes = words.as_flattened();
+            let room = bytes.len().min(call.memory.int(len)? as usize);
+            return write_sized(call, &bytes[..room], address, len);
+        }
         _ => {
             let value = socket.options.0.borrow().get(&name).cloned();
             return write_sized(

@@ -253,6 +253,23 @@ impl Tcp {
         matches!(*self.state.borrow(), State::Listening(_))
     }
 
+    /// Returns the number of the closest state of Linux.
+    pub(super) fn linux_state(&self) -> i32 {
+        const ESTABLISHED: i32 = 1;
+        const SYN_SENT: i32 = 2;
+        const CLOSE: i32 = 7;
+        const CLOSE_WAIT: i32 = 8;
+        const LISTEN: i32 = 10;
+        let context = &mut Context::from_waker(Waker::noop());
+        match self.with_stream(|stream| self.readiness(stream, context)) {
+            None if self.is_listening() => LISTEN,
+            None | Some(Readiness { closed: true, .. }) => CLOSE,
+            Some(ready) if ready.read_closed => CLOSE_WAIT,
+            Some(_) if self.is_established.get() => ESTABLISHED,
+            Some(_) => SYN_SENT,
+        }
+    }
+
     pub(super) fn take_error(&self) -> Option<std::io::Error> {
         self.with_stream(TcpStream::take_error)?.ok()?
     }
