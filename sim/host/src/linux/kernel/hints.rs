@@ -9,6 +9,7 @@ use nix::libc;
 use steadfast_sim::__host::{hint, unmonitored};
 
 use super::call::{Call, Outcome, Request, fail};
+use super::image::is_private;
 use super::paths::{At, Follow};
 use super::program::Program;
 
@@ -70,6 +71,8 @@ const INTERFACES: [&str; 3] = ["/dev", "/proc", "/sys"];
 pub(super) struct Hints {
     features: RefCell<VecDeque<String>>,
     paths: RefCell<VecDeque<PathBuf>>,
+    /// The missing directories in which it has tried to create a file.
+    directories: RefCell<VecDeque<PathBuf>>,
 }
 
 fn keep<T: PartialEq>(list: &RefCell<VecDeque<T>>, item: T) {
@@ -103,23 +106,31 @@ impl Hints {
 
     /// Forgets a path, because the program has created it.
     pub(super) fn created(&self, path: &Path) {
-        self.paths.borrow_mut().retain(|missed| missed != path);
+        for list in [&self.paths, &self.directories] {
+            list.borrow_mut().retain(|missed| missed != path);
+        }
     }
 
     /// Passes the hints on to the test.
     pub(super) fn report(&self, program: &Program) {
         let mut features = Vec::from(self.features.take());
         let mut hidden = Vec::new();
+        let mut private = Vec::new();
         for path in self.paths.take() {
             if program.process.has_minimal_proc && path.starts_with("/proc") {
                 continue;
             }
             if is_within(&path, &INTERFACES) {
                 features.push(path.display().to_string());
-            } else if unmonitored(|| path.canonicalize())
-                .is_ok_and(|real| !is_within(&real, &ROUTINE_PATHS))
+            } else if let Ok(real) = unmonitored(|| path.canonicalize())
+                && !is_within(&real, &ROUTINE_PATHS)
             {
-                hidden.push(path.display().to_string());
+                let status = unmonitored(|| real.metadata());
+                if status.is_ok_and(|status| is_private(&real, &status)) {
+                    private.push(path.display().to_string());
+                } else {
+                    hidden.push(path.display().to_string());
+                }
             }
         }
         let name = program.name;
@@ -131,6 +142,18 @@ impl Hints {
             "{name} could not see paths that exist on this machine: {{}}; if it needs one of them, \
              add that to `visible`"
         );
+        let refused = format!(
+            "{name} could not read private files under /etc, which `visible` does not expose: {{}}; \
+             if it needs one of them, provide a copy (`files` in a test file)"
+        );
+        let uncreated = format!(
+            "{name} could not create files in missing directories: {{}}; if it needs one of them, \
+             create that first, as with `mkdir -p`"
+        );
+        let directories = self.directories.take();
+        let directories = directories.iter().map(|path| path.display().to_string());
+        hint(&uncreated, &directories.collect::<Vec<_>>());
+        hint(&refused, &private);
         hint(&lacking, &features);
         hint(&missing, &hidden);
     }
@@ -165,8 +188,18 @@ pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
             | libc::SYS_statx => At(a as i32, b),
             _ => return,
         };
-        if let Ok(path) = at.resolve(call, Follow::Always) {
+        let flags = match request.number {
+            libc::SYS_open => b as i32,
+            libc::SYS_openat => c as i32,
+            _ => 0,
+        };
+        let Ok(mut path) = at.resolve(call, Follow::Always) else {
+            return;
+        };
+        if flags & libc::O_CREAT == 0 || is_within(&path, &INTERFACES) {
             program.hints.misses(&path);
+        } else if path.pop() {
+            keep(&program.hints.directories, path);
         }
         return;
     }

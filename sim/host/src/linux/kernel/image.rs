@@ -370,6 +370,11 @@ impl Image {
     }
 }
 
+/// Returns whether a real file is configuration that not every user can read. No process opens it.
+pub(super) fn is_private(real: &Path, status: &Metadata) -> bool {
+    status.mode() & 0o004 == 0 && real.starts_with("/etc")
+}
+
 /// An open file or directory of the image.
 pub(super) struct Installed {
     pub(super) path: PathBuf,
@@ -387,8 +392,8 @@ impl Installed {
             _ if writes && node.is_directory() => return fail(Errno::EISDIR),
             _ if writes => return fail(Errno::EROFS),
             _ if has(libc::O_DIRECTORY) && !node.is_directory() => return fail(Errno::ENOTDIR),
-            // A file that only its owner can read is not part of the installed software.
-            Node::Real(real, status) if status.mode() & 0o004 == 0 && real.starts_with("/etc") => {
+            Node::Real(real, status) if is_private(real, status) => {
+                kernel.program.hints.misses(real);
                 return fail(Errno::EACCES);
             }
             Node::Real(real, status) if status.is_file() => {
