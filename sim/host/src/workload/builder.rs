@@ -163,7 +163,8 @@ impl Workload {
         (
             OBSERVED,
             "no read succeeded after a write in any run",
-            "read in a client or in `check`",
+            "read a key that the clients have written, before overwriting it; if there is a \
+             `check`, only the reads that it prints count",
         ),
         (
             UNIQUE,
@@ -373,8 +374,7 @@ fn complete(
     reader: Reader,
 ) -> Result<Arc<Process>, WorkloadError> {
     for (variable, value) in SDK_VARIABLES {
-        let entry = process.environment.entry(variable.into());
-        entry.or_insert_with(|| value.into());
+        process.environment.insert(variable.into(), value.into());
     }
     process.reader = Some(reader);
     let process = process.complete(name);

@@ -29,6 +29,8 @@ struct Pending {
     operation: String,
     key: String,
     argument: Value,
+    /// Whether its effect is independent of the key's previous state.
+    overwrites: bool,
     invoked: Duration,
 }
 
@@ -46,8 +48,14 @@ pub(super) struct Tally {
     /// The roles with any other successful operation.
     pub(super) writers: BTreeSet<Role>,
     has_client_tried_to_write: bool,
-    /// Whether a result has revealed the state after a write and after the setup.
-    pub(super) has_observed: bool,
+    /// The role that last wrote each key, except for the check, which can only erase an entry.
+    last_writers: BTreeMap<String, Role>,
+    /// The roles of a reader, and of a writer whose effect its result has revealed.
+    observations: BTreeSet<(Role, Role)>,
+    /// The processes that have invoked the addition of each key and value to a set.
+    adders: BTreeMap<(String, String), BTreeSet<String>>,
+    /// The first process that has read each key and value of a set without a known addition.
+    early_readers: BTreeMap<(String, String), String>,
     /// The keys and values of a set's acknowledged additions.
     added: BTreeSet<(String, String)>,
     pub(super) has_repeated_value: bool,
@@ -106,6 +114,29 @@ impl Tally {
             || !self.has_client_tried_to_write && self.writers.contains(&Role::Setup)
     }
 
+    /// Returns whether `reader` has observed a write of the clients, or of the setup if they only
+    /// read.
+    pub(super) fn has_observed(&self, reader: Role) -> bool {
+        let writer = if self.has_client_tried_to_write {
+            Role::Client
+        } else {
+            Role::Setup
+        };
+        self.observations.contains(&(reader, writer))
+    }
+
+    /// Describes a value that its only adder has read before the addition. The events of different
+    /// processes are not compared, because buffered output can reorder them.
+    pub(super) fn describe_early_read(&self) -> Option<String> {
+        let ((_, value), process) = self.early_readers.iter().find(|(member, reader)| {
+            let adders = self.adders.get(*member);
+            adders.is_some_and(|adders| adders.iter().eq([*reader]))
+        })?;
+        Some(format!(
+            "{process} read the value {value} before it invoked its `add`"
+        ))
+    }
+
     /// Describes the first key on which every operation of the check has failed.
     pub(super) fn describe_unavailability(&self) -> Option<String> {
         let mut results = self.checked.iter();
@@ -139,8 +170,16 @@ impl Tally {
                 operation: text("op").or(text("f")).unwrap_or_default().to_owned(),
                 key,
                 argument: event.value().clone(),
+                overwrites: matches!(text("op"), Some("delete" | "put" | "write")),
                 invoked: event.time,
             };
+            if judgement == Judgement::Set && !pending.is_read() {
+                let member = (pending.key.clone(), pending.argument.to_string());
+                self.adders
+                    .entry(member)
+                    .or_default()
+                    .insert(event.process.clone());
+            }
             self.has_client_tried_to_write |= event.role == Role::Client && !pending.is_read();
             self.invokers.insert(event.program);
             if self.pending.insert(event.process, pending).is_some() {
@@ -182,7 +221,18 @@ impl Tally {
             && !result.is_null()
             && *result != pending.argument;
         let reveals_state = pending.is_read() || is_conditional || has_sum;
-        self.has_observed |= reveals_state && event.role != Role::Setup && !self.writers.is_empty();
+        if reveals_state && let Some(writer) = self.last_writers.get(&pending.key) {
+            self.observations.insert((event.role, *writer));
+        }
+        if is_set && pending.is_read() {
+            for value in result.as_array().into_iter().flatten() {
+                let member = (pending.key.clone(), value.to_string());
+                if !self.adders.contains_key(&member) {
+                    let reader = self.early_readers.entry(member);
+                    reader.or_insert_with(|| event.process.clone());
+                }
+            }
+        }
         if pending.is_read() || is_conditional && *result == false {
             self.readers.insert(event.role);
             if event.role == Role::Check {
@@ -193,6 +243,11 @@ impl Tally {
         if is_set {
             let addition = (pending.key.clone(), pending.argument.to_string());
             self.has_repeated_value |= !self.added.insert(addition);
+        }
+        if event.role != Role::Check {
+            self.last_writers.insert(pending.key.clone(), event.role);
+        } else if pending.overwrites {
+            self.last_writers.remove(&pending.key);
         }
         self.writers.insert(event.role);
         self.unchecked_keys.insert(pending.key);

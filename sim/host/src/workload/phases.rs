@@ -12,6 +12,7 @@ use std::time::Duration;
 use steadfast_sim::{__host, SimRuntime};
 
 use super::history::{Judgement, Role, Tally};
+use super::output::HISTORY;
 use super::progress::{Progress, Violation, incarnation};
 use super::readiness::{Startup, await_hosts};
 use crate::{Process, platform};
@@ -29,6 +30,9 @@ pub(super) const UNIQUE: &str = "every acknowledged value is unique";
 pub(super) const OVERLAPPED: &str = "a fault takes effect while a client is running";
 
 const GRACEFUL: &str = "every host stops gracefully";
+
+/// The time for which the simulator watches a restarted host after the faults.
+const PROBATION: Duration = Duration::from_secs(2);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -51,7 +55,13 @@ pub(super) async fn run_host(
 ) -> Result<(), String> {
     let runtime = current()?;
     let node = __host::node(&runtime);
-    Progress::with(&runtime, |progress| progress.nodes.insert(name, node));
+    let mark_restart = || {
+        let now = __host::world(&runtime).time();
+        Progress::with(&runtime, |progress| progress.last_restart = Some(now));
+    };
+    if Progress::with(&runtime, |progress| progress.nodes.insert(name, node)).is_some() {
+        mark_restart();
+    }
     until(&runtime, |progress| progress.released.contains(name)).await;
     __host::disable_stop_timeout(&runtime);
     let is_stopping = || incarnation(&runtime, name).is_none();
@@ -59,7 +69,7 @@ pub(super) async fn run_host(
     let mut deadline = pin!(expire_stop(&runtime, name, timeout));
     let result = poll_fn(|context| match program.as_mut().poll(context) {
         Poll::Pending if is_stopping() => deadline.as_mut().poll(context).map(Ok),
-        polled => polled,
+        polled @ (Poll::Pending | Poll::Ready(_)) => polled,
     });
     match (result.await, is_stopping()) {
         (Ok(()), true) => Ok(()),
@@ -68,10 +78,11 @@ pub(super) async fn run_host(
             runtime.note(format!("{name} has stopped: {error}"));
             Ok(())
         }
-        (Ok(()), false) => {
+        (result, false) => {
+            mark_restart();
+            result?;
             Err("exit code 0, but a host must keep running in the foreground".to_owned())
         }
-        (Err(error), false) => Err(error),
     }
 }
 
@@ -192,6 +203,7 @@ impl Schedule {
         runtime.note("all faults end");
         __host::heal_faults(runtime);
         Progress::with(runtime, |progress| progress.have_faults_ended = true);
+        let healed = world.time();
         world.sleep(POLL_INTERVAL).await;
         await_hosts(runtime, &self.hosts, self.timeout, "the faults ended").await?;
         self.await_steps(runtime, Role::Client, unused + self.timeout)
@@ -203,11 +215,23 @@ impl Schedule {
             let invariant = success_of(Role::Check);
             return Err(Violation { invariant, detail });
         }
+        if let Some(detail) = tally.describe_early_read() {
+            let invariant = "no value is read more often than it was added";
+            __host::fail(runtime, HISTORY, invariant, detail);
+            return Ok(());
+        }
         self.judge_history(runtime, &tally)
             .map_err(|detail| Violation {
                 invariant: "the history can be judged",
                 detail,
-            })
+            })?;
+        // An exit in this time would otherwise get the simulator's report, with hints for Rust.
+        let is_stable = |progress: &mut Progress| {
+            let restart = progress.last_restart;
+            restart.is_none_or(|restart| world.time() > restart.max(healed) + PROBATION)
+        };
+        world.within(self.timeout, until(runtime, is_stable)).await;
+        Ok(())
     }
 
     fn names(&self, role: Role) -> impl Iterator<Item = &'static str> {
@@ -271,8 +295,13 @@ impl Schedule {
             return Err("check printed no successful `read`, which the set model needs".to_owned());
         }
         if let Some(key) = tally.unchecked_keys.first().filter(|_| is_set) {
+            let set = if key.is_empty() {
+                "the set".to_owned()
+            } else {
+                format!("the key {key:?}")
+            };
             return Err(format!(
-                "check printed no successful `read` of the key {key:?}"
+                "check printed no successful `read` of {set} after its last `add`"
             ));
         }
         let role = if self.names(Role::Client).next().is_some() {
@@ -283,7 +312,12 @@ impl Schedule {
         let has_read = !is_set && tally.readers.contains(&role);
         let has_succeeded = has_read || tally.writers.contains(&role);
         __host::sometimes(runtime, ACKNOWLEDGED, has_succeeded);
-        __host::sometimes(runtime, OBSERVED, tally.has_observed);
+        let reader = if self.names(Role::Check).next().is_some() {
+            Role::Check
+        } else {
+            Role::Client
+        };
+        __host::sometimes(runtime, OBSERVED, tally.has_observed(reader));
         __host::sometimes(runtime, WRITTEN, tally.has_written());
         if is_set && has_succeeded {
             __host::sometimes(runtime, UNIQUE, !tally.has_repeated_value);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use steadfast_sim::{__host, NodeId, SimRuntime};
 
@@ -18,6 +19,8 @@ pub(super) struct Progress {
     /// The last incarnation in which each host has printed the text that marks it as ready.
     pub(super) announced: BTreeMap<&'static str, u32>,
     pub(super) have_faults_ended: bool,
+    /// The time at which a host last started again, or failed.
+    pub(super) last_restart: Option<Duration>,
     pub(super) history: Tally,
     /// The messages of the reachability assertions.
     pub(super) assertions: BTreeSet<&'static str>,
