@@ -70,7 +70,8 @@ pub(super) fn split(command: &str) -> Syntax {
 
 /// Returns whether a script calls `wait` without arguments, which succeeds even if a process fails.
 pub(super) fn has_bare_wait(command: &str) -> bool {
-    let mut statements = command.split([';', '&', '|', '(', ')', '\n']);
+    let lines = command.lines().filter_map(|line| line.split(" #").next());
+    let mut statements = lines.flat_map(|line| line.split([';', '&', '|', '(', ')']));
     split(command) == Syntax::Shell && statements.any(|statement| statement.trim() == "wait")
 }
 

@@ -23,6 +23,8 @@ const COPIED_FILES_MAX: u64 = 10_000;
 
 const SERVERS: [&str; 3] = ["postgres", "redis", "etcd"];
 
+const SDK_VARIABLES: [&str; 2] = ["ANTITHESIS_OUTPUT_DIR", "ANTITHESIS_SDK_LOCAL_OUTPUT"];
+
 /// The defaults of `env`. Python would otherwise delay events and logs until it exits.
 const VARIABLES: [(&str, &str); 3] = [
     ("HOME", "/home/user"),
@@ -251,6 +253,10 @@ impl Program<'_> {
         for (name, value) in self.settings.env {
             if name.get_ref().is_empty() || name.get_ref().contains(['=', '\0']) {
                 return Err(Mistake::at(name, "invalid name of a variable", MANUAL));
+            }
+            if SDK_VARIABLES.contains(&name.get_ref().as_str()) {
+                let message = "the simulator sets this variable to receive assertions";
+                return Err(Mistake::at(name, message, "remove it"));
             }
             process = process.env(name.get_ref(), self.argument(value)?.into_inner());
         }

@@ -75,6 +75,10 @@ impl<'a> Source<'a> {
                  test ran",
             )
         };
+        // Opening a FIFO would block.
+        if !Path::new(path).metadata().map_err(unreadable)?.is_file() {
+            return Err(unreadable(io::Error::other("it is not a regular file")));
+        }
         let mut bytes = Vec::new();
         let decoded = File::open(path).and_then(DecodedText::new);
         let read = decoded.and_then(|text| text.take(LEN_MAX + 1).read_to_end(&mut bytes));
