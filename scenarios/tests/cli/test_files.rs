@@ -30,13 +30,17 @@ fn test(file: &str) -> CommandOutput {
     test_in(&Steadfast::new(), file)
 }
 
-/// Runs a client and a check, which can use [`OPERATIONS`], after the lines `more`.
+/// Runs a client and a check, unless that is empty, before the lines `more`. Both can use
+/// [`OPERATIONS`].
 fn test_history(client: &str, check: &str, more: &str) -> CommandOutput {
     let steadfast = Steadfast::new();
     steadfast.write("set.sh", OPERATIONS);
-    let programs =
-        format!("clients = '''. ./set.sh; {client} '''\ncheck = '''. ./set.sh; {check} '''");
-    test_in(&steadfast, &format!("[workload]\n{programs}\n{more}"))
+    let mut lines = vec![format!("[workload]\nclients = '''. ./set.sh; {client} '''")];
+    if !check.is_empty() {
+        lines.push(format!("check = '''. ./set.sh; {check} '''"));
+    }
+    lines.push(more.to_owned());
+    test_in(&steadfast, &lines.join("\n"))
 }
 
 #[track_caller]
@@ -114,6 +118,7 @@ fn failure_of_any_program_fails_the_run() {
             host("cat /etc/shells /missing"),
             "/etc/shells; if it needs one of them, add that to `visible`",
         ),
+        (host("echo 1 >/run/db/pid"), "missing directories: /run/db;"),
     ] {
         assert_result(&test(&file), 10, &[part]);
     }
@@ -178,6 +183,101 @@ fn abort_or_hang_in_a_stop_fails_the_run() {
 }
 
 #[test]
+fn host_behind_a_shell_is_stopped_as_if_it_were_started_directly() {
+    let steadfast = Steadfast::new();
+    steadfast.write("outer.sh", "sh db.sh\nsleep 1000");
+    for command in [
+        "cd . && sh db.sh",
+        "sh db.sh | cat",
+        "sh db.sh & wait",
+        "while :; do sh db.sh || :; done",
+        "sh outer.sh",
+        "A=1 bash outer.sh",
+    ] {
+        for (handler, code, part) in [
+            ("sleep 0.1; echo bye; rm /data/dirty; exit", 0, "passed"),
+            ("sleep 0.1; kill -ABRT $$", 10, "db aborted"),
+            ("sleep 1000", 10, "db had not exited"),
+        ] {
+            let start = "set -e; [ ! -e /data/dirty ]; : >/data/dirty";
+            let script = format!("{start}; trap '{handler}' TERM; echo up; sleep 1000 & wait");
+            steadfast.write("db.sh", script);
+            let host = format!("hosts.db = {{ command = '{command}', ready.log = 'up' }}");
+            let file = format!("{host}\n{STOP}\nworkload.timeout = '2s'");
+            assert_result(&test_in(&steadfast, &file), code, &[part]);
+        }
+    }
+    let trace = steadfast.run("trace t.toml --seed 0");
+    trace.assert_stdout_contains("db receives SIGTERM");
+}
+
+#[test]
+fn host_that_exits_after_the_check_gets_a_hint_for_test_files() {
+    let file = r#"
+hosts.db.command = "if [ -e /data/a ]; then sleep 0.9; exit 1; fi; : >/data/a; sync; sleep 1000"
+workload = { check = "true", duration = "2s" }
+faults.schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
+"#;
+    for more in ["", "faults.restart_on_failure = 3"] {
+        let output = test(&format!("{file}{more}"));
+        assert_result(&output, 10, &["set `restart_on_failure`"]);
+    }
+}
+
+#[test]
+fn check_that_observes_no_write_of_a_client_is_inconclusive() {
+    let operation = |name: &str, key: &str, argument: &str, result: &str| {
+        let invoke =
+            format!(r#"{{"type":"invoke","op":"{name}","key":"{key}","value":{argument}}}"#);
+        format!(r#"echo '{invoke}'; echo '{{"type":"ok","value":{result}}}'"#)
+    };
+    let write = |key: &str| operation("write", key, "1", "null");
+    let read = |key: &str| operation("read", key, "null", "1");
+    let client = format!("{}; {}", write("a"), read("a"));
+    for (check, code) in [
+        (String::new(), 0),
+        (read("a"), 0),
+        (format!("{}; {}", write("b"), read("a")), 0),
+        ("true".to_owned(), 14),
+        (operation("read", "b", "null", "null"), 14),
+        (format!("{}; {}", write("b"), read("b")), 14),
+        (format!("{}; {}", write("a"), read("a")), 14),
+    ] {
+        let output = test_history(&client, &check, "model = 'register'");
+        assert_result(&output, code, &[]);
+    }
+}
+
+#[test]
+fn socket_options_have_the_values_of_linux() {
+    let script = "
+from socket import *
+for kind, protocol in [((AF_INET, SOCK_STREAM), 6), ((AF_INET, SOCK_DGRAM), 17), ((AF_UNIX,), 0)]:
+    assert socket(fileno=socket(*kind).detach()).proto == protocol
+state = lambda tcp: tcp.getsockopt(IPPROTO_TCP, TCP_INFO, 104)[0]
+server = create_server(('127.0.0.1', 0))
+client = create_connection(server.getsockname())
+assert [state(socket()), state(server), state(client)] == [7, 10, 1]
+server.accept()[0].close()
+assert client.recv(1) == b'' and state(client) == 8
+client.setsockopt(SOL_SOCKET, SO_OOBINLINE, 1)
+assert client.getsockopt(SOL_SOCKET, SO_OOBINLINE) == 1
+";
+    let Ok(real) = Command::new("/usr/bin/python3")
+        .args(["-c", script])
+        .status()
+    else {
+        assert!(std::env::var_os("STEADFAST_REQUIRE_PROGRAMS").is_none());
+        return;
+    };
+    assert!(real.success());
+    let steadfast = Steadfast::new();
+    steadfast.write("options.py", script);
+    let file = "workload.check = '/usr/bin/python3 -S options.py'";
+    assert_result(&test_in(&steadfast, file), 0, &[]);
+}
+
+#[test]
 fn stop_may_take_as_long_as_the_timeout() {
     let more = "faults.kinds = []\nworkload.timeout = '3m'";
     assert_result(&test_stop("sleep 125; exit", more), 0, &[]);
@@ -226,7 +326,7 @@ fn set_model_accepts_only_a_complete_final_read() {
         ("list 1,2; add 5 ok; list 1,2,5", 0, "passed"),
         ("list 1,2,2", 10, "repeated, failed or were never added: 2"),
         ("list 1,2,4,5", 10, "never added: 4, 5"),
-        ("list 1,2; add 5 ok", 10, "no successful `read` of the key"),
+        ("list 1,2; add 5 ok", 10, "of the set after its last `add`"),
         ("true", 10, "check printed no successful `read`"),
     ] {
         assert_result(&test_history(client, check, "model = 'set'"), code, &[part]);
@@ -238,6 +338,9 @@ fn read_of_a_client_may_be_stale_but_not_invented() {
     let run = |client: &str| test_history(client, "list 1,2", "model = 'set'");
     assert_result(&run("add 1 ok; add 2 ok; list 1,1"), 0, &[]);
     assert_result(&run("add 1 ok; add 2 ok; list 9"), 10, &["never added: 9"]);
+    let early = run("add 1 ok; list 1,2; add 2 ok");
+    assert_result(&early, 10, &["client1 read the value 2 before"]);
+    assert_result(&run("add 1 ok; add 2 ok; add 3 info; list 3"), 0, &[]);
 }
 
 #[test]
@@ -329,7 +432,7 @@ fn printed_history_is_checked_for_linearizability() {
         &["linearizable"],
     );
     let sums = r#"for sum in 1 2; do add 1 "ok\",\"value\":$sum,\"node\":\"a"; done"#;
-    assert_result(&test_history(sums, "true", model), 0, &[]);
+    assert_result(&test_history(sums, "", model), 0, &[]);
     let buffered = test_history("add 2 ok >/tmp/all; cat /tmp/all", &read(2), model);
     assert_result(&buffered, 10, &["flush standard output"]);
 }
@@ -371,10 +474,10 @@ fn history_that_could_hide_a_loss_is_inconclusive() {
     for (client, check, more, part) in [
         (read, "true", counter, "no write succeeded"),
         (&refused, "true", &setup("add 0 ok"), "no write succeeded"),
-        (&read_first, "true", counter, "no read succeeded"),
+        (&read_first, "", counter, "no read succeeded"),
         (
             "add 1 ok",
-            "true",
+            "",
             &setup(&format!("add 0 ok; {read}")),
             "no read succeeded",
         ),
@@ -389,7 +492,7 @@ fn history_that_could_hide_a_loss_is_inconclusive() {
         assert_result(&output, 14, &["INCONCLUSIVE"]);
         output.assert_stderr_contains(part);
     }
-    assert_result(&test_history(read, "true", &setup("add 0 ok")), 0, &[]);
+    assert_result(&test_history(read, "", &setup("add 0 ok")), 0, &[]);
 }
 
 #[test]
@@ -594,6 +697,11 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
         ),
         ("workload.check = '# false'", "the command is empty"),
         ("workload.check = 'false & wait'", "wait $pid"),
+        ("workload.check = 'false & wait # all'", "wait $pid"),
+        (
+            "workload = { check = 'true', env.ANTITHESIS_SDK_LOCAL_OUTPUT = 'a' }",
+            "to receive assertions",
+        ),
         ("workload.files.id.text = '{number}'", "share this file"),
         (
             "workload = { check = 'true', files.'/'.text = 'a' }",
@@ -639,6 +747,9 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
     steadfast.assert_rejected("test t.toml", &["nothing would be tested"]);
     steadfast.assert_rejected("test t.toml --guided", &["test --help"]);
     steadfast.assert_rejected("test missing.toml", &["cannot read missing.toml"]);
+    let fifo = steadfast.path().join("fifo.toml");
+    assert!(Command::new("mkfifo").arg(fifo).status().unwrap().success());
+    steadfast.assert_rejected("test fifo.toml", &["not a regular file"]);
 }
 
 #[test]
