@@ -199,11 +199,7 @@ impl Cluster {
         address: &Address<M>,
     ) -> Result<(), RegistryError> {
         let registration = Registration::new(&key.scope, &key.name, process).address(address);
-        let endpoint = Endpoint {
-            key,
-            process,
-            inlet: Box::new(address.clone()),
-        };
+        let endpoint = Endpoint::new(key, process, Box::new(address.clone()));
         // The endpoint must exist before the name is visible. It stays until the process
         // exits, because a registration that fails with a timeout may still take effect.
         let endpoints = &self.0.hub.endpoints;

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use super::frame::{Envelope, Lane, Mode};
 use crate::cluster::error::Rejection;
@@ -69,9 +70,20 @@ pub(crate) struct Endpoint {
     pub(crate) key: Key,
     pub(crate) process: ProcessId,
     pub(crate) inlet: Box<dyn Inlet>,
+    /// Whether another node has requested its process, which it does when it has several messages.
+    pub(crate) is_located: AtomicBool,
 }
 
 impl Endpoint {
+    pub(crate) fn new(key: Key, process: ProcessId, inlet: Box<dyn Inlet>) -> Self {
+        Self {
+            key,
+            process,
+            inlet,
+            is_located: AtomicBool::new(false),
+        }
+    }
+
     pub(crate) fn address<M: Message>(&self) -> Result<&Address<M>, Rejection> {
         let inlet: &dyn Any = &*self.inlet;
         let address = inlet.downcast_ref();

@@ -2,6 +2,7 @@
 //! their waiting messages and kills their tasks.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 
 use super::caller::Caller;
@@ -107,6 +108,9 @@ impl Incoming {
         let lane = envelope.lane;
         let offered = hub.endpoints.find(envelope).and_then(|endpoint| {
             let is_message = envelope.mode != Mode::Locate;
+            if !is_message {
+                endpoint.is_located.store(true, Ordering::Relaxed);
+            }
             let offered = is_message.then(|| endpoint.inlet.offer(envelope, body));
             Ok((endpoint.process, offered.transpose()?))
         });

@@ -84,7 +84,7 @@ pub(crate) struct Activity {
     pub(crate) is_repeat: AtomicBool,
     /// Whether it has exited after it took a message from its mailbox.
     pub(crate) has_taken: AtomicBool,
-    /// Whether it has exited with a queued call that had not expired.
+    /// Whether it has exited with a queued call that had not expired, or messages on their way.
     pub(crate) is_awaited: AtomicBool,
     /// The messages from its predecessor until it takes them, and its own once it has exited.
     pub(crate) leftover: Mutex<Option<Leftover>>,

@@ -64,11 +64,10 @@ pub(super) struct Instance {
 
 impl Instance {
     pub(super) fn run(&self) -> Run {
-        let has_taken = self.activity.has_taken.load(Ordering::Relaxed);
         Run {
             has_run: !self.activity.is_starting.load(Ordering::Relaxed),
-            has_taken,
-            is_awaited: has_taken && self.activity.is_awaited.load(Ordering::Relaxed),
+            has_taken: self.activity.has_taken.load(Ordering::Relaxed),
+            is_awaited: self.activity.is_awaited.load(Ordering::Relaxed),
             has_served: self.activity.has_served.load(Ordering::Relaxed),
             is_repeat: self.activity.is_repeat.load(Ordering::Relaxed),
         }
@@ -153,11 +152,7 @@ impl<'a> Instances<'a> {
         let spawned = context.spawn_child(spec, |context| {
             let process = context.id();
             let (inlet, mut body) = (child_type.start)(context, args);
-            endpoint = Some(Arc::new(Endpoint {
-                key: key.clone(),
-                process,
-                inlet,
-            }));
+            endpoint = Some(Arc::new(Endpoint::new(key.clone(), process, inlet)));
             let session = session.clone();
             let guarded = poll_fn(move |task| match session.is_alive() {
                 true => body.as_mut().poll(task),
@@ -381,6 +376,12 @@ impl<'a> Instances<'a> {
             Termination::Failed(_) | Termination::Stopped(None)
         );
         self.count_losses(usize::from(is_interrupted && instance.has_state()));
+        // Another node sends one message first, so its others may not have reached the mailbox.
+        let is_located = endpoint.is_located.load(Ordering::Relaxed);
+        instance
+            .activity
+            .is_awaited
+            .fetch_or(is_located, Ordering::Relaxed);
         let leftover = instance.activity.leftover.lock().take();
         instance.has_lost_work = unhandled > 0
             || leftover.as_ref().is_some_and(|leftover| leftover.has_sends)

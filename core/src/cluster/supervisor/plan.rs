@@ -67,10 +67,8 @@ impl Policy {
 
     /// Returns the delay between the failure of an instance and the next start on its host.
     pub(super) fn delay_after(&self, run: Run, key: &Key, record: &Record) -> Duration {
-        if run.is_repeat {
+        if run.is_excused() {
             Duration::ZERO
-        } else if run.is_awaited {
-            self.backoff.delay(1, random(key, record))
         } else {
             self.restart_delay(key, record)
         }
@@ -134,8 +132,15 @@ pub(super) struct Run {
     pub(super) is_repeat: bool,
     /// Whether it took a message from its mailbox. Only that bounds restarts which do not count.
     pub(super) has_taken: bool,
-    /// Whether it took one, and has exited with a queued call that had not expired.
+    /// See [`Activity::is_awaited`](super::Activity::is_awaited).
     pub(super) is_awaited: bool,
+}
+
+impl Run {
+    /// Returns `true` if its failure neither counts nor delays the next instance.
+    const fn is_excused(self) -> bool {
+        self.has_taken && (self.is_repeat || self.is_awaited)
+    }
 }
 
 /// The inputs of the decision, other than the child's record.
@@ -274,7 +279,7 @@ fn count_failure(record: &mut Record, reason: &Label, conditions: &Conditions<'_
         record.restarts = 0;
         record.extension.retries = 0;
     }
-    if run.is_repeat || run.is_awaited {
+    if run.is_excused() {
         return;
     }
     if record.restarts >= conditions.policy.intensity {
