@@ -114,7 +114,9 @@ fn every_built_in_key_has_a_standard_name() {
     found.extend(literals.filter(|text| is_snake_case_sentence(text)));
     assert!(found.len() > 100, "only {} keys were found", found.len());
     let keys = keys();
-    found.retain(|key| !keys.contains(key));
+    // The generated page also has those that the checkers declare.
+    let page = include_str!("../../docs/invariants.md");
+    found.retain(|key| !keys.contains(key) && !page.contains(&format!("| `{key}` |")));
     assert!(
         found.is_empty(),
         "declare these with `invariants!` or in invariants.txt: {found:?}"

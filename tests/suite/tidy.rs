@@ -475,6 +475,8 @@ const BANS: &[Ban] = &[
             "core/src/process/panic_location.rs",
             // The reply channels of one message, while it is encoded or decoded.
             "core/src/process/mailbox/remote_reply.rs",
+            // The deadline of one call, while it is decoded.
+            "core/src/cluster/messaging/caller.rs",
         ],
         reason: "core has no global state",
     },

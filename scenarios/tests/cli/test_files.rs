@@ -669,17 +669,17 @@ fn failure_is_shrunk_and_its_capsule_passes_after_the_fix() {
     assert_result(&steadfast.run(&replay), 0, &["differs from the capsule's"]);
 }
 
+/// Returns a line that schedules a crash.
+fn crash_at(host: &str, at: &str) -> String {
+    format!("faults.schedule = [{{ kind = 'crash', host = '{host}', at = '{at}', for = '1s' }}]")
+}
+
 #[test]
 fn mistake_is_reported_with_its_line_and_a_suggestion() {
     let steadfast = Steadfast::new();
     steadfast.write("plain.sh", "true");
     let half = std::fs::File::create(steadfast.path().join("half")).unwrap();
     half.set_len((128 << 20) + 1).unwrap();
-    let schedule = |host: &str, at: &str| {
-        format!(
-            "faults.schedule = [{{ kind = 'crash', host = '{host}', at = '{at}', for = '1s' }}]"
-        )
-    };
     for (line, part) in [
         ("hosts.a.comand = 'true'", "did you mean `command`?"),
         ("hosts.a.replicas = 2", "either `command` or `server`"),
@@ -735,8 +735,8 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
         ("workload.model = 'set'", "needs a `check`"),
         ("faults.kinds = ['partitions']", "did you mean `partition`?"),
         ("faults.hosts = ['client1']", "choose one of db"),
-        (&schedule("leader", "1s"), "unknown host"),
-        (&schedule("db", "10s"), "raise `duration`"),
+        (&crash_at("leader", "1s"), "unknown host"),
+        (&crash_at("db", "10s"), "raise `duration`"),
     ] {
         steadfast.write(
             "t.toml",
@@ -744,6 +744,11 @@ fn mistake_is_reported_with_its_line_and_a_suggestion() {
         );
         steadfast.assert_rejected("test t.toml", &["t.toml, line 2: ", part]);
     }
+}
+
+#[test]
+fn unusable_file_or_option_is_rejected() {
+    let steadfast = Steadfast::new();
     steadfast.write("t.toml", "");
     steadfast.assert_rejected("test t.toml", &["nothing would be tested"]);
     steadfast.assert_rejected("test t.toml --guided", &["test --help"]);

@@ -120,8 +120,8 @@ fn every_order_is_paid_or_refunded_through_an_upgrade() {
             let balance = call::<Account>(&world, "alice", || AccountMessage::Balance).await??;
             let mut paid = 0;
             for number in 0..ORDERS {
-                let stage = call::<Order>(&world, &number.to_string(), || OrderMessage::Stage);
-                let stage = stage.await?;
+                let key = number.to_string();
+                let stage = call::<Order>(&world, &key, || OrderMessage::Stage).await?;
                 if stage == Stage::Confirmed {
                     paid += PRICE;
                 } else {

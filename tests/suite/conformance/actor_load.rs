@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{Either, join_all, select};
 use serde::{Deserialize, Serialize};
 use steadfast::cluster::{ChildError, ChildLocation, ReceiverError, Rejection};
 use steadfast::prelude::*;
@@ -113,7 +113,7 @@ impl ClusterActor for Clerk {
 fn clerks(name: &'static str, seconds: u32) -> Test {
     let test = short(name, seconds).seeds(0..1).end_early();
     let test = test.allow_site(std::any::type_name::<Clerk>());
-    test.system(|builder| builder.actors::<Clerk>())
+    test.system(SystemBuilder::actors::<Clerk>)
 }
 
 /// Returns the addresses of a local clerk, and of one on node 2 from that node and from another.
@@ -194,11 +194,10 @@ fn expired_call_is_skipped_but_one_whose_future_was_dropped_is_handled() {
             clerk.send(Job::Work(SECOND)).await?;
             let expired = clerk.within(TENTH).call(Job::Work(PACE)).await;
             assert_matches!(expired, Err(ActorError::Unknown(_)));
-            tokio::select! {
-                biased;
-                reply = clerk.call(Job::Work(TENTH)) => panic!("{reply:?} is early"),
-                () = world.sleep(TENTH) => {}
-            }
+            let dropped = Box::pin(clerk.call(Job::Work(TENTH)));
+            let early = select(dropped, Box::pin(world.sleep(TENTH))).await;
+            assert!(matches!(early, Either::Right(_)));
+            drop(early);
             clerk.call(QUICK).await?;
             assert_eq!(handled(&world), [SECOND, TENTH, Duration::ZERO]);
         }
@@ -234,6 +233,7 @@ fn repeated_bad_message_does_not_delay_other_callers() {
             let good = paced(&world, &hurried, (20, SECOND / 2), QUICK);
             let (_, good) = tokio::join!(biased; bad, good);
             assert!(good.iter().all(Result::is_ok), "{good:?}");
+            clerk.call(Job::Confirm).await?;
         }
         Ok(())
     });
@@ -315,7 +315,9 @@ fn drain_fails_if_it_drops_the_messages_of_an_actor_that_cannot_restart() {
         for job in [Job::Work(TENTH), Job::Fail, QUICK] {
             clerk.send(job).await?;
         }
-        clerk.within(SECOND).call(QUICK).await.unwrap_err();
+        // This call expires before the failure, and stays in the mailbox.
+        clerk.within(PACE).call(QUICK).await.unwrap_err();
+        world.sleep(SECOND).await;
         *world.shared_state::<Broken>().0.lock().unwrap() = vec![2];
         let system = world.system(NodeId(1)).await;
         let drained = system.cluster()?.drain(NodeId(2), LIMIT * 2).await;
@@ -416,7 +418,7 @@ fn actor_that_was_given_up_for_bad_messages_serves_others_although_they_continue
         };
         while !is_given_up(&clerk.call(Job::Fail).await) {}
         let bad = async {
-            loop {
+            for _ in 0..10_000 {
                 clerk.call(Job::Fail).await.unwrap_err();
                 world.sleep(PACE).await;
             }
@@ -425,8 +427,9 @@ fn actor_that_was_given_up_for_bad_messages_serves_others_although_they_continue
             world.sleep(SECOND * 7).await;
             paced(&world, &clerk, (10, SECOND), QUICK).await
         };
-        let results =
-            tokio::select! { biased; results = good => results, () = bad => unreachable!() };
+        let Either::Left((results, _)) = select(Box::pin(good), Box::pin(bad)).await else {
+            unreachable!("the bad client outlasts the other");
+        };
         assert!(results.iter().all(Result::is_ok), "{results:?}");
         Ok(())
     });
@@ -435,7 +438,7 @@ fn actor_that_was_given_up_for_bad_messages_serves_others_although_they_continue
 #[test]
 fn error_of_a_call_names_the_reason_why_the_actor_has_no_instance() {
     let test = short("causes", 40).seeds(0..1).end_early();
-    test.system(|builder| builder.actors::<Clerk>())
+    test.system(SystemBuilder::actors::<Clerk>)
         .run(async |world| {
             let system = systems(&world).await.remove(0);
             let error = async |key: &str| {

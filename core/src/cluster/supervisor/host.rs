@@ -598,14 +598,7 @@ impl<'a> Host<'a> {
             }
             Step::Wait => {}
             Step::Start => self.start(now, child_type, key, stored),
-            Step::Flush => {
-                if self.leaving.is_some() {
-                    self.backoffs.remove(key);
-                }
-                self.start(now, child_type, key, stored);
-                self.stop(now, key.clone(), false);
-                self.instances.close(key);
-            }
+            Step::Flush => self.flush(now, child_type, key, stored),
             Step::Stop => self.stop(now, key.clone(), false),
             Step::Move => self.moves.require(key.clone()),
             Step::Put(record) => self.put(now, child_type, (key, revision), &record),
@@ -746,6 +739,16 @@ impl<'a> Host<'a> {
             self.timers
                 .insert((now + child_type.policy.period, key.clone()));
         }
+    }
+
+    /// Starts an instance that handles the messages of the failed one, and then hands over.
+    fn flush(&mut self, now: Timestamp, child_type: &ChildType, key: &Key, stored: &StoredRecord) {
+        if self.leaving.is_some() {
+            self.backoffs.remove(key);
+        }
+        self.start(now, child_type, key, stored);
+        self.stop(now, key.clone(), false);
+        self.instances.close(key);
     }
 
     /// Writes a record that this host owns.

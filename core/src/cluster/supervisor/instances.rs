@@ -14,7 +14,7 @@ use super::tenure::HostSettings;
 use super::view::StoredRecord;
 use crate::cluster::message::truncated;
 use crate::cluster::messaging::{Endpoint, Lane, Urgency};
-use crate::collections::SortedMap;
+use crate::collections::{SortedMap, SortedSet};
 use crate::coordination::Session;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -93,6 +93,8 @@ pub(super) struct Instances<'a> {
     pub(super) by_key: SortedMap<Key, Instance>,
     /// The messages of failed instances, each for the start that follows on this host.
     pub(super) leftovers: SortedMap<Key, ((Revision, u64), Leftover)>,
+    /// The children whose state the stop of the node has lost. Each may fail several times.
+    lost: SortedSet<Key>,
     running: SortedMap<ProcessId, (Key, Arc<Endpoint>)>,
     /// The number of running instances that have a request to stop.
     pub(super) stopping: usize,
@@ -110,6 +112,7 @@ impl<'a> Instances<'a> {
             settings,
             by_key: SortedMap::new(),
             leftovers: SortedMap::new(),
+            lost: SortedSet::new(),
             running: SortedMap::new(),
             stopping: 0,
             has_declined: false,
@@ -375,7 +378,10 @@ impl<'a> Instances<'a> {
             termination,
             Termination::Failed(_) | Termination::Stopped(None)
         );
-        self.count_losses(usize::from(is_interrupted && instance.has_state()));
+        let is_stopping = hub.node.stopping().limit().is_some();
+        if is_stopping && is_interrupted && instance.has_state() && self.lost.insert(key.clone()) {
+            self.count_losses(1);
+        }
         // Another node sends one message first, so its others may not have reached the mailbox.
         let is_located = endpoint.is_located.load(Ordering::Relaxed);
         instance
