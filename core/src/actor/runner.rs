@@ -338,11 +338,14 @@ impl<A: Actor> Runner<A> {
 
     /// Returns the responder for a call, or rejects the call if it has expired.
     fn admit(&mut self, reply: Reply<Response<A>>, caller: &Caller) -> Option<Responder<A>> {
-        let now = self.context.runtime().now();
-        if now >= caller.deadline {
-            self.overload.get_or_insert_default().rejected(now);
-            reply.answer(Err(NoResult::Overloaded));
-            return None;
+        // A local caller stops waiting at its deadline, which is cheaper to check than the clock.
+        if self.activity.is_some() || !reply.is_awaited() {
+            let now = self.context.runtime().now();
+            if now >= caller.deadline {
+                self.overload.get_or_insert_default().rejected(now);
+                reply.answer(Err(NoResult::Overloaded));
+                return None;
+            }
         }
         let span = caller.trace.as_ref().map(|trace| {
             let tracer = &self.context.node().reporter().tracer;

@@ -22,6 +22,12 @@ impl<T> Reply<T> {
         (Self(sender), receiver)
     }
 
+    /// Returns `true` if the caller is still waiting.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.0.is_awaited()
+    }
+
     /// Sends the reply. If the caller has stopped waiting, the reply is dropped.
     pub fn answer(self, value: T) {
         drop(self.try_answer(value));
