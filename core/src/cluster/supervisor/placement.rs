@@ -156,10 +156,18 @@ fn isolated(
     unreachable: &SortedMap<NodeId, &BTreeSet<NodeId>>,
     is_available: impl Fn(&NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
-    let rank = |node: &NodeId| {
+    let reach = |node: &NodeId| {
         let hosts = unreachable.keys();
         let reached = Vec::from_iter(hosts.filter(|host| !unreachable[node].contains(host)));
-        (is_available(node), reached.len(), Reverse(reached))
+        (reached.len(), Reverse(reached))
+    };
+    // A drained host need not yield to one that is about to yield to a third.
+    let rank = |node: &NodeId| {
+        let is_better = |other: &NodeId| {
+            unreachable.contains_key(other) && is_available(other) && reach(other) > reach(node)
+        };
+        let is_preferred = is_available(node) && !unreachable[node].iter().any(is_better);
+        (is_preferred, reach(node))
     };
     let yields_to = |node: &NodeId, other: &NodeId| {
         let is_mutual = unreachable.get(other).is_some_and(|its| its.contains(node));
@@ -232,6 +240,14 @@ pub(super) mod tests {
         hosts.set_drained(NodeId(1), true);
         assert_eq!(candidates(&hosts, &[]), [2]);
         assert!(!hosts.is_isolated(NodeId(2)));
+    }
+
+    #[test]
+    fn drained_host_does_not_yield_to_an_isolated_one() {
+        let mut hosts = hosts(&[(1, &[2]), (2, &[1, 3]), (3, &[2])]);
+        hosts.set_drained(NodeId(1), true);
+        assert_eq!(candidates(&hosts, &[]), [3]);
+        assert!(!hosts.is_isolated(NodeId(1)));
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! The decision of one host about one child. Performs no I/O.
 //!
 //! A child's own failures count against its restart limit, unless an actor has handled a message
-//! since, or has another call to handle. A batch of queued messages counts once. Lost nodes are counted separately,
-//! because a child that crashes its node takes its neighbours with it. Children that have lost
-//! several nodes in a row are scattered over the nodes and over time, so that with each further
-//! crash fewer of them are suspected together with the culprit.
+//! since, or has another call to handle. A batch of queued messages counts once.
+//!
+//! Lost nodes are counted separately, because a child that crashes its node takes its neighbours
+//! with it. Children that have lost several nodes in a row are scattered over the nodes and over
+//! time, so that with each further crash fewer of them are suspected together with the culprit.
 
 use std::time::Duration;
 

@@ -405,10 +405,13 @@ impl Client {
         let (own, _) = &self.nodes[&node];
         let others = self.nodes.values().filter(|(host, _)| host.id != node);
         others.for_each(|(host, _)| own.cut(host));
-        self.model.isolated = Some(node);
+        // Drained nodes yield to the only other one.
+        let keeps_children = self.model.available() == [node];
+        self.model.isolated = (!keeps_children).then_some(node);
         self.model.rebalance();
         self.world.sleep(ISOLATION).await;
-        expect_emitted(&self.world, 1, ISOLATED);
+        let isolated = if keeps_children { 2 } else { 1 };
+        expect_emitted(&self.world, isolated, ISOLATED);
         self.compare_starts()?;
         self.nodes.values().for_each(|(host, _)| host.heal());
         self.model.isolated = None;
