@@ -16,8 +16,8 @@ use super::caller::{self, CALL_MAX, Call};
 use super::excuses::{self, Excuse, OPERATOR_ACTS, OWN_STORE, RECOVERY};
 use super::ledger::Ledger;
 use super::operations;
+use super::plan::{self, BUSY_UNTIL};
 use super::programs::{ACCOUNTS, NAMES, echo_name};
-use super::setup::{self, BUSY_UNTIL};
 use super::suspects::DELAY_MAX;
 use crate::common::Mutex;
 use crate::common::{Handles, Rng};
@@ -58,10 +58,10 @@ pub(super) fn length_max(plan: &Plan) -> Duration {
 pub(super) async fn drive(world: World) -> Result<(), TestError> {
     let plan = world.plan();
     let mut rng = Rng::new(plan.seed, "driver");
-    if setup::has_raft(plan) {
+    if plan::has_raft(plan) {
         world.note(OWN_STORE);
     }
-    let removes = setup::has_raft(plan) && plan.topology.nodes > 2 && rng.chance(0.25);
+    let removes = plan::has_raft(plan) && plan.topology.nodes > 2 && rng.chance(0.25);
     let node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
     let removal_at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL);
     let operate = async {

@@ -6,7 +6,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `setup.rs` | the configuration of the nodes, and the faults |
+//! | `plan.rs` | the configuration of the nodes, and the faults |
 //! | `driver.rs` | the phases of a run |
 //! | `caller.rs` | one call of an operation: its process, arguments and cancellation |
 //! | `operations/` | the operations, by component |
@@ -26,8 +26,9 @@ mod driver;
 mod excuses;
 mod ledger;
 mod operations;
+mod plan;
 mod programs;
-mod setup;
+
 mod sources;
 mod suspects;
 mod views;
@@ -47,8 +48,8 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "whole_system",
         "complete systems run random operations and misbehaving programs; faults must explain errors",
     )
-    .plan(setup::plan)
-    .boot(setup::boot)
+    .plan(plan::plan)
+    .boot(plan::boot)
     .drive(driver::drive)
     .ends_with_drive(true)
     .drive_must_end(true)
