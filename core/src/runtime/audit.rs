@@ -260,6 +260,8 @@ pub enum FailureEvidence {
         /// Whether the thread is unwinding.
         panicking: bool,
     },
+    /// The next incident concerns the process with this path, or the cluster child `TYPE/NAME`.
+    Concerns(Label),
     /// The failure is about to be escalated, because a link has carried it.
     Linked {
         /// The failure.
@@ -342,6 +344,12 @@ impl AnyRuntime {
     /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
     pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
         self.attest(|| Evidence::Failure(evidence));
+    }
+
+    /// Attests that the next incident concerns a cluster child.
+    pub(crate) fn attest_concern(&self, child: &Key) {
+        let name = || format!("{}/{}", child.scope, child.name).into();
+        self.attest(|| Evidence::Failure(FailureEvidence::Concerns(name())));
     }
 }
 

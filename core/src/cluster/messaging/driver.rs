@@ -406,8 +406,10 @@ impl Driver {
             peer: node,
             reason: reason.to_string().into(),
         });
+        let runtime = self.hub.runtime();
+        let is_superseded = matches!(reason, CloseReason::Superseded);
+        runtime.sometimes("steadfast.cluster.link_is_superseded", is_superseded);
         if let CloseReason::Goodbye(last_seen) = reason {
-            let runtime = self.hub.runtime();
             let is_busy = peer.unsettled() > 0;
             runtime.sometimes("steadfast.cluster.peer_stops_during_a_message", is_busy);
             peer.link.schedule_ack(Timestamp::ZERO);

@@ -1,7 +1,8 @@
 //! The creation of children that a message starts.
 //!
 //! The sender's node creates the record and assigns it to a host in one write, batched with others.
-//! If that fails, the senders request it again when they retry.
+//! The write requires that the host's key is unchanged, because a host that has begun to leave may
+//! never see the record. If it fails, the senders request it again when they retry.
 
 use std::convert::Infallible;
 use std::task::Waker;
@@ -11,9 +12,9 @@ use super::placement;
 use super::record::{self, Record};
 use super::writes::{CONFLICT_DELAY, batch_len_max};
 use crate::cluster::error::Rejection;
-use crate::collections::SortedMap;
+use crate::collections::{SortedMap, SortedSet};
 use crate::failure::Severity;
-use crate::runtime::{Clock as _, timeout};
+use crate::runtime::{Clock as _, Observer as _, timeout};
 use crate::store::{Compare, Operation, Reserve, Store, TransactError, Transaction};
 use crate::sync::{Mutex, Notify};
 use crate::types::Key;
@@ -67,7 +68,11 @@ pub(super) async fn run(directory: &Directory) -> Infallible {
     loop {
         let mut requests = directory.activations.take().await;
         requests.retain(|(key, _)| !directory.view.lock().children.contains_key(key));
-        let batch_len = runtime.threshold("cluster.activations", batch_len_max(directory.store()));
+        // Each host of a batch takes a comparison too.
+        let len_max = batch_len_max(directory.store());
+        let hosts = directory.view.lock().hosts.nodes().count();
+        let batch_len = len_max.saturating_sub(hosts).max(len_max.div_ceil(2));
+        let batch_len = runtime.threshold("cluster.activations", batch_len);
         for batch in requests.chunks(batch_len) {
             let Err(error) = create(directory, batch).await else {
                 is_failing = false;
@@ -90,6 +95,7 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
     let (transaction, seen) = {
         let view = directory.view.lock();
         let mut transaction = Transaction::default();
+        let mut owners = SortedSet::new();
         for (key, _) in batch
             .iter()
             .filter(|(key, _)| !view.children.contains_key(key))
@@ -99,6 +105,7 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
             if let Some(node) = placement::by_hash(key, &record, &candidates) {
                 record.owner = view.hosts.lease_of(node);
                 record.starts = 1;
+                owners.extend(record.owner);
                 let key = record::child_key(key);
                 transaction.compares.push(Compare::missing(&key));
                 transaction
@@ -106,6 +113,11 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
                     .push(Operation::put(key, record.encode()));
             }
         }
+        let is_unchanged =
+            |host| Compare::mod_revision(record::host_key(host), view.hosts.revision(host));
+        transaction
+            .compares
+            .extend(owners.into_iter().map(is_unchanged));
         (transaction, view.revision)
     };
     if transaction.success.is_empty() {
@@ -116,6 +128,7 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
         .transact_with_reserve(Reserve::Records, transaction)
         .await?;
     let runtime = directory.runtime();
+    runtime.sometimes("steadfast.cluster.activation_conflicts", !done.succeeded);
     if done.succeeded {
         let visible = directory.until(|view| view.revision >= Some(done.revision));
         let is_visible = timeout(runtime, RETRY_DELAY, visible).await.is_ok();
@@ -127,7 +140,7 @@ async fn create(directory: &Directory, batch: &[(Key, Waker)]) -> Result<(), Tra
             batch.iter().for_each(|(_, sender)| sender.wake_by_ref());
         }
     } else {
-        // Another node has created one of the children.
+        // Another node has created one of the children, or a host has changed.
         let changed = directory.until(|view| view.revision != seen);
         timeout(runtime, CONFLICT_DELAY, changed)
             .await

@@ -201,9 +201,10 @@ impl Directory {
                 Phase::Active | Phase::Stopping => continue,
                 // Its host reports each failure, and all nodes report the first give-up.
                 Phase::GivenUp(_) if stored.record.extension.retries > 0 => continue,
-                Phase::GivenUp(reason) => DirectoryError::GivenUp(key, reason),
-                Phase::Unreadable => DirectoryError::Unreadable(key),
+                Phase::GivenUp(reason) => DirectoryError::GivenUp(key.clone(), reason),
+                Phase::Unreadable => DirectoryError::Unreadable(key.clone()),
             };
+            self.runtime().attest_concern(&key);
             let failure = self.coordinator.node().failure(error);
             failure.report(Severity::Error);
         }

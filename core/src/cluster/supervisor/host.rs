@@ -43,6 +43,9 @@ const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
 /// The least time for which a stopping node waits for the store to confirm a handover.
 const ABANDON_MIN: Duration = Duration::from_secs(5);
+/// The times for which a host that has handed over waits for its view, and retries its writes.
+const LAST_VIEW_LIMIT: Duration = Duration::from_millis(500);
+const LAST_WRITES_LIMIT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, thiserror::Error)]
 enum HostError {
@@ -79,6 +82,8 @@ pub(super) struct Host<'a> {
     /// Whether the view has reached this host's own key.
     is_visible: bool,
     is_isolated: bool,
+    /// Whether the view has fallen behind, even if the host is leaving for another cause.
+    is_lagging: bool,
     /// The children to consider now, and those to consider later.
     due: SortedSet<Key>,
     timers: SortedSet<(Timestamp, Key)>,
@@ -96,6 +101,8 @@ pub(super) struct Host<'a> {
     leaving: Option<Cause>,
     /// The time at which a node that is stopping abandons a handover without progress.
     abandon_at: Timestamp,
+    /// The time at which it first had no more instances to hand over.
+    handed_over_at: Option<Timestamp>,
     /// Whether the node waits for the end of a round; see `closing.rs`.
     is_in_round: bool,
     extension: Option<StopExtension>,
@@ -125,6 +132,7 @@ impl<'a> Host<'a> {
             writes: Writes::new(settings.directory.store().clone(), session.id()),
             is_visible: false,
             is_isolated: false,
+            is_lagging: false,
             due: SortedSet::new(),
             timers: SortedSet::new(),
             timer: Timer::default(),
@@ -136,6 +144,7 @@ impl<'a> Host<'a> {
             has_contact_change: false,
             leaving: None,
             abandon_at: Timestamp::MAX,
+            handed_over_at: None,
             is_in_round: false,
             extension: None,
         };
@@ -256,19 +265,18 @@ impl<'a> Host<'a> {
             self.timers.extend(delay.map(|delay| (now + delay, key)));
         }
         // A host that can renew its lease but not follow the store cannot restart children.
-        let seen = self.settings.directory.view.lock().revision;
-        let lagging_since = self.writes.lagging_since(seen);
+        let lagging_since = self.writes.lagging_since();
         if lagging_since.is_some_and(|since| now >= since + self.settings.session_ttl) {
             self.leave(Cause::Lagging);
         }
         self.complete_round();
-        let must_end = !matches!(self.leaving, None | Some(Cause::Closing));
-        if now >= self.abandon_at || must_end && self.has_handed_over() {
+        let end_at = self.end_at(now).min(self.abandon_at);
+        if now >= end_at {
             return Poll::Ready(());
         }
         let next_timer = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
         let deadline = next_timer.min(self.moves.deadline()).min(self.rebalance_at);
-        let deadline = deadline.min(self.contact_at).min(self.abandon_at);
+        let deadline = deadline.min(self.contact_at).min(end_at);
         if self.timer.poll(runtime, deadline, task).is_ready()
             || self.can_plan() && !self.due.is_empty()
         {
@@ -326,6 +334,34 @@ impl<'a> Host<'a> {
         self.is_visible && self.writes.has_room()
     }
 
+    /// Returns the time at which a leaving host ends. Until its view shows its own writes, it may
+    /// own children that it does not know, and other nodes would count them as lost.
+    fn end_at(&mut self, now: Timestamp) -> Timestamp {
+        if matches!(self.leaving, None | Some(Cause::Closing)) || !self.has_handed_over() {
+            return Timestamp::MAX;
+        }
+        let since = *self.handed_over_at.get_or_insert(now);
+        if self.is_lagging {
+            now
+        } else if !self.writes.are_all_seen() {
+            since + LAST_VIEW_LIMIT
+        } else if self.is_vacant() {
+            now
+        } else {
+            since + LAST_WRITES_LIMIT
+        }
+    }
+
+    /// Returns `true` if the view shows that this host accepts no child, and owns none.
+    fn is_vacant(&self) -> bool {
+        let own = self.session.id();
+        let view = self.settings.directory.view.lock();
+        let record = view.hosts.record(own);
+        let mut children = view.children.values();
+        record.is_none_or(|record| record.child_types.is_empty())
+            && children.all(|child| child.record.owner != Some(own))
+    }
+
     fn has_handed_over(&self) -> bool {
         let is_idle = self.due.is_empty() && self.writes.is_idle() || !self.is_visible;
         let mut instances = self.instances.by_key.values();
@@ -342,7 +378,7 @@ impl<'a> Host<'a> {
 
     /// Returns `true` if this host can expect to see the restart of a failed instance in its view.
     const fn can_flush(&self) -> bool {
-        !matches!(self.leaving, Some(Cause::Lagging))
+        !self.is_lagging
     }
 
     fn signal(&mut self, now: Timestamp, signal: Signal) {
@@ -368,6 +404,7 @@ impl<'a> Host<'a> {
 
     /// Begins to hand over all children. A lag replaces no other cause, and none replaces an exit.
     fn leave(&mut self, cause: Cause) {
+        self.is_lagging |= matches!(cause, Cause::Lagging);
         if self.leaving.is_none() {
             if let Cause::Lagging = cause {
                 self.report(HostError::Lagging, Severity::Warning);
@@ -403,6 +440,8 @@ impl<'a> Host<'a> {
             {
                 instance.found = Some(Box::new(found));
             }
+            // This host has lost its lease, and counts the state as lost once it sees that.
+            Written::Conflict(Some(found)) if found.record.extension.lost.contains(&own) => {}
             Written::Confirmed { settles: true } | Written::Conflict(_) => {
                 instance.is_settled = instance.termination.is_some();
             }
@@ -743,7 +782,7 @@ impl<'a> Host<'a> {
 
     /// Starts an instance that handles the messages of the failed one, and then hands over.
     fn flush(&mut self, now: Timestamp, child_type: &ChildType, key: &Key, stored: &StoredRecord) {
-        if self.leaving.is_some() {
+        if self.leaving.is_some() || stored.record.extension.is_recalled {
             self.backoffs.remove(key);
         }
         self.start(now, child_type, key, stored);

@@ -470,7 +470,13 @@ impl<'a> Instances<'a> {
     }
 
     fn report(&self, error: InstanceError, severity: Severity) {
-        self.settings.hub().node.failure(error).report(severity);
+        let (InstanceError::Failed(child, _)
+        | InstanceError::Handover(child, _)
+        | InstanceError::Unhandled(child, _)
+        | InstanceError::Undecodable(child, _)) = &error;
+        let node = &self.settings.hub().node;
+        node.runtime().attest_concern(child);
+        node.failure(error).report(severity);
     }
 }
 

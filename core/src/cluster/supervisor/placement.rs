@@ -23,12 +23,18 @@ struct Offer {
     is_avoided: bool,
 }
 
+/// A host's key in the store.
+pub(super) struct StoredHost {
+    pub(super) created: Revision,
+    pub(super) modified: Revision,
+    /// `None` if it is unreadable. Such a host still owns its children.
+    pub(super) record: Option<HostRecord>,
+}
+
 /// The hosts and the drained nodes in a view of the store.
 #[derive(Default)]
 pub(super) struct Hosts {
-    /// Each record with its creation revision. A host with an unreadable record still owns its
-    /// children.
-    records: SortedMap<LeaseId, (Revision, Option<HostRecord>)>,
+    records: SortedMap<LeaseId, StoredHost>,
     drained: BTreeSet<NodeId>,
     offers: SortedMap<NodeId, Offer>,
     isolated: BTreeSet<NodeId>,
@@ -36,11 +42,7 @@ pub(super) struct Hosts {
 
 impl Hosts {
     /// Replaces or removes a host. Returns `true` if that may change the node of a child.
-    pub(super) fn set(
-        &mut self,
-        lease: LeaseId,
-        host: Option<(Revision, Option<HostRecord>)>,
-    ) -> bool {
+    pub(super) fn set(&mut self, lease: LeaseId, host: Option<StoredHost>) -> bool {
         let is_added_or_removed = match host {
             Some(host) => self.records.insert(lease, host).is_none(),
             None => self.records.remove(&lease).is_some(),
@@ -60,9 +62,9 @@ impl Hosts {
 
     fn update_offers(&mut self) -> bool {
         let mut records = Vec::from_iter(&self.records);
-        records.compact_sort_by_key(|(_, (created, _))| *created);
-        let newest = records.into_iter().filter_map(|(lease, (_, record))| {
-            let record = record.as_ref()?;
+        records.compact_sort_by_key(|(_, host)| host.created);
+        let newest = records.into_iter().filter_map(|(lease, host)| {
+            let record = host.record.as_ref()?;
             Some((record.node, (*lease, record)))
         });
         let newest = SortedMap::from_iter(newest);
@@ -90,7 +92,13 @@ impl Hosts {
     }
 
     pub(super) fn record(&self, lease: LeaseId) -> Option<&HostRecord> {
-        self.records.get(&lease)?.1.as_ref()
+        self.records.get(&lease)?.record.as_ref()
+    }
+
+    /// Returns the revision of a host's key.
+    pub(super) fn revision(&self, lease: LeaseId) -> Revision {
+        let host = self.records.get(&lease);
+        host.map_or(Revision::NONE, |host| host.modified)
     }
 
     pub(super) fn leases(&self) -> impl Iterator<Item = LeaseId> {
@@ -120,7 +128,9 @@ impl Hosts {
     }
 
     pub(super) fn records(&self) -> impl Iterator<Item = &HostRecord> {
-        self.records.values().filter_map(|(_, host)| host.as_ref())
+        self.records
+            .values()
+            .filter_map(|host| host.record.as_ref())
     }
 
     /// Returns the nodes that should run a child, in ascending order.
@@ -205,7 +215,12 @@ pub(super) mod tests {
                     unreachable: unreachable.iter().copied().map(NodeId).collect(),
                 },
             };
-            hosts.set(LeaseId((*node).into()), Some((Revision(1), Some(record))));
+            let host = StoredHost {
+                created: Revision(1),
+                modified: Revision(1),
+                record: Some(record),
+            };
+            hosts.set(LeaseId((*node).into()), Some(host));
         }
         hosts
     }

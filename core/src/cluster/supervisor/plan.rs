@@ -236,8 +236,8 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     if ends_probation {
         record.end_probation();
     }
-    // A recall may be an operator's repair, under which no instance must start.
-    let must_flush = conditions.has_leftover && !record.extension.is_recalled;
+    // No instance must start under an operator's repair, which lists all hosts as refusing.
+    let must_flush = conditions.has_leftover && !record.extension.refused.contains(&conditions.own);
     let mut stays = false;
     match conditions.termination {
         None if conditions.is_started && must_move => return Step::Move,
@@ -264,6 +264,8 @@ fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
             let leaves = !conditions.run.has_run && avoid_host(&mut record, conditions);
             // A node that is leaving has no time for a backoff.
             let may_flush = conditions.run.has_taken || !conditions.is_leaving;
+            // Another start on this host would end the recall.
+            let may_flush = may_flush && !record.extension.is_recalled;
             stays = !leaves && (!must_move || must_flush && may_flush);
         }
     }
@@ -405,6 +407,21 @@ mod tests {
         assert_eq!(record.restarts, 0);
         let delay = Policy::DEFAULT.claim_delay(key, record, &claim(record, &idle(&hosts)));
         assert!(delay >= Duration::from_secs(30));
+    }
+
+    #[test]
+    fn recall_flushes_the_messages_of_a_failed_instance_unless_it_is_a_repair() {
+        let hosts = hosts(&[(1, &[])]);
+        let conditions = Conditions {
+            has_leftover: true,
+            ..idle(&hosts)
+        };
+        let mut record = Record::new(Vec::new().into());
+        record.owner = Some(LeaseId(1));
+        record.extension.is_recalled = true;
+        assert_eq!(step(&record, &conditions), Step::Flush);
+        record.extension.refused.push(LeaseId(1));
+        assert!(matches!(step(&record, &conditions), Step::Put(_)));
     }
 
     #[test]

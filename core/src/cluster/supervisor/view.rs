@@ -3,7 +3,7 @@
 use std::task::Waker;
 
 use super::closing::Closing;
-use super::placement::Hosts;
+use super::placement::{Hosts, StoredHost};
 use super::record::{self, HostRecord, Phase, Record};
 use crate::cluster::error::Rejection;
 use crate::collections::{SortedMap, SortedSet};
@@ -176,7 +176,11 @@ impl View {
 
     fn apply_to_hosts(&mut self, key: &[u8], entry: Option<&Entry>) -> bool {
         if let Some(lease) = record::parse_host_key(key) {
-            let host = entry.map(|entry| (entry.create_revision, HostRecord::read(&entry.value)));
+            let host = entry.map(|entry| StoredHost {
+                created: entry.create_revision,
+                modified: entry.mod_revision,
+                record: HostRecord::read(&entry.value),
+            });
             self.hosts.set(lease, host)
         } else if let Some(node) = record::parse_drained_key(key) {
             self.hosts.set_drained(node, entry.is_some())

@@ -10,7 +10,7 @@ use crate::cluster::jobs::Jobs;
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::Node;
-use crate::runtime::{NodeId, Timestamp};
+use crate::runtime::{NodeId, Observer as _, Timestamp};
 use crate::store::{
     Compare, LeaseId, Operation, Reserve, Revision, Store, TransactError, Transaction,
 };
@@ -116,9 +116,15 @@ impl Writes {
         self.writing == 0
     }
 
+    /// Returns `true` if the view showed all writes at the last call of
+    /// [`lagging_since`](Self::lagging_since).
+    pub(super) fn are_all_seen(&self) -> bool {
+        self.in_flight.len() == 0 && self.unseen.is_empty()
+    }
+
     /// Returns the time since which the view has been behind a confirmed change, if it is.
-    pub(super) fn lagging_since(&mut self, view: Option<Revision>) -> Option<Timestamp> {
-        self.unseen.retain(|(revision, _)| Some(*revision) > view);
+    pub(super) fn lagging_since(&mut self) -> Option<Timestamp> {
+        self.unseen.retain(|(revision, _)| *revision > self.seen);
         self.unseen.first().map(|(_, since)| *since)
     }
 
@@ -227,6 +233,9 @@ impl Writes {
         while let Some((_, (keys, outcome))) = self.in_flight.next(task) {
             self.writing -= keys.len();
             let has_failed = matches!(outcome, Outcome::Failed(_));
+            let is_conflict = matches!(outcome, Outcome::Conflict(..));
+            node.runtime()
+                .sometimes("steadfast.cluster.host_write_conflicts", is_conflict);
             let was_failing = std::mem::replace(&mut self.is_failing, has_failed);
             let mut results = Vec::new();
             match outcome {
