@@ -22,7 +22,7 @@ use crate::cluster::{
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, ExitReason, Node, Reply};
-use crate::runtime::audit::Owner;
+use crate::runtime::audit::{FailureEvidence, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
 use crate::telemetry::CallOutcome;
@@ -84,7 +84,10 @@ pub(super) fn reject<A: Actor>(
     if let Some(node) = node
         && count > 0
     {
-        node.failure(Unhandled(actor(), count))
+        let actor = actor();
+        node.runtime()
+            .attest_failure(FailureEvidence::Concerns(actor.clone()));
+        node.failure(Unhandled(actor, count))
             .report(Severity::Warning);
         node.stopping().count(|losses| losses.messages += count);
     }

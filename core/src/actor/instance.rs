@@ -306,6 +306,7 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
         self.storage().converted = None;
+        self.storage().awaited = 0;
         self.activity.is_saved.store(false, Ordering::Relaxed);
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
         let step = self.step().value("handles", &request.message);
@@ -378,6 +379,7 @@ impl<A: ClusterActor> Instance<A> {
 
     /// Stores or deletes the state.
     async fn save(&mut self, draft: Option<Draft>, urgency: Urgency) -> ActorResult {
+        self.storage().awaited = 0;
         let context = &mut self.runner.context;
         let write = match draft {
             Some(draft) => context.prepare_write(&self.actor, draft)?,
@@ -444,6 +446,7 @@ impl<A: ClusterActor> Instance<A> {
             self.save_for_handover().await?;
         }
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
+        self.storage().awaited = 0;
         self.actor.stop(&mut self.runner.context).await?;
         self.activity.is_saved.store(false, Ordering::Relaxed);
         match self.runner.context.save {

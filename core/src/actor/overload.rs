@@ -15,6 +15,8 @@ const SAMPLES_MIN: usize = 3;
 const SAMPLES_MAX: usize = 32;
 /// The time without a rejection after which an actor with an empty mailbox has recovered.
 const RECOVERY: Duration = Duration::from_secs(10);
+/// The time without a message after which its pace is outdated.
+const IDLE_MAX: Duration = Duration::from_secs(1);
 /// The pause after a review of the mailbox for each of its messages, which bounds the overhead.
 const REVIEW_PAUSE: Duration = Duration::from_nanos(500);
 
@@ -24,6 +26,7 @@ pub(super) struct Overload {
     /// The latest intervals between two messages, while the actor was busy.
     intervals: VecDeque<Duration>,
     taken_at: Option<Timestamp>,
+    emptied_at: Option<Timestamp>,
     rejected_at: Timestamp,
     review_at: Timestamp,
 }
@@ -35,16 +38,29 @@ impl Overload {
 
     /// Records that the actor begins to handle a message from its mailbox.
     pub(super) fn taken(&mut self, now: Timestamp) {
-        if let Some(earlier) = self.taken_at.replace(now) {
+        self.end_interval(now);
+        self.taken_at = Some(now);
+        self.emptied_at = None;
+    }
+
+    fn end_interval(&mut self, now: Timestamp) {
+        if let Some(earlier) = self.taken_at.take() {
             self.intervals.truncate(SAMPLES_MAX - 1);
             self.intervals.push_front(now.since(earlier));
         }
     }
 
-    /// Records that the mailbox is empty, and returns `true` if the overload has ended.
-    pub(super) fn emptied(&mut self, now: Timestamp) -> bool {
-        self.taken_at = None;
-        now.since(self.rejected_at) > RECOVERY
+    /// Records that the mailbox is empty.
+    pub(super) fn emptied(&mut self, now: Timestamp) {
+        self.end_interval(now);
+        self.emptied_at.get_or_insert(now);
+    }
+
+    /// Returns `true` if the overload has ended.
+    pub(super) fn has_ended(&self, now: Timestamp) -> bool {
+        self.emptied_at.is_some_and(|emptied_at| {
+            now.since(emptied_at) > IDLE_MAX || now.since(self.rejected_at) > RECOVERY
+        })
     }
 
     /// Returns a forecast for a review of the mailbox, if one is due.
@@ -145,6 +161,22 @@ mod tests {
             kept(&[5_010, 5_020, 5_025, 5_030, 9_000]),
             [5_020, 5_030, 9_000]
         );
+    }
+
+    #[test]
+    fn slow_pace_is_forgotten_after_quick_messages_or_a_pause() {
+        let mut overload = Overload::default();
+        for time in [0, 400, 800, 1_200] {
+            overload.taken(at(time));
+        }
+        for burst in 13..45 {
+            overload.taken(at(burst * 100));
+            overload.emptied(at(burst * 100 + 1));
+        }
+        let mut forecast = overload.forecast(at(4_500)).unwrap();
+        assert!((0..10).all(|_| !forecast.rejects(at(4_600), false)));
+        assert!(!overload.has_ended(at(4_500)));
+        assert!(overload.has_ended(at(5_500)));
     }
 
     #[test]

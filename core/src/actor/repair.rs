@@ -3,7 +3,9 @@
 //! A repair takes the place of an instance: under a [`Hold`], it has a token and a fence of its
 //! own, and uses the same [`Slot`]. The methods leave their timeouts to the caller.
 
+use std::error::Error;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::checkpoint::Database;
 use super::definition::ClusterActor;
@@ -281,5 +283,26 @@ impl Repair<'_> {
         let value = self.value(is_legacy && loaded.slot.deployment().has_old_host)?;
         let saved = loaded.slot.save(value, Urgency::Checkpoint).await;
         saved.map_err(|error| RepairError::Save(ErrorCause::new(&error)))
+    }
+}
+
+impl Cluster {
+    /// Takes the steps of `steadfastctl actor delete`, for the simulator's scenarios. The caller must
+    /// enforce the timeout.
+    #[doc(hidden)]
+    pub async fn __delete_state(
+        &self,
+        actor: &Key,
+        limit: Duration,
+    ) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let actors = Actors::of(self, &actor.scope).await?;
+        let repair = actors.prepare(&actor.name, None)?;
+        let hold = Hold::acquire(&actors.directory, actor, limit).await?;
+        let deleted = async { repair.save(repair.load(&hold).await?).await };
+        let deleted = Box::pin(deleted).await;
+        hold.release(&actors.directory, limit).await?;
+        deleted?;
+        hold.vacated(&actors.directory).await;
+        Ok(())
     }
 }

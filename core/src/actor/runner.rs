@@ -207,7 +207,31 @@ impl<A: Actor> Runner<A> {
         &mut self,
         task: &mut task::Context<'_>,
     ) -> Poll<Result<Option<Request<A>>, ExitReason>> {
+        if self.context.may_have_signal() {
+            self.read_signals(task)?;
+        }
+        self.burst += 1;
+        if self.burst > BURST_MAX {
+            task.waker().wake_by_ref();
+        } else if let Poll::Ready(request) = self.poll_messages(task) {
+            if let Some(watched) = &self.watched {
+                watched.begin();
+            }
+            return Poll::Ready(Ok(request));
+        }
+        self.burst = 0;
+        // This registers the waker. A signal that has arrived just now may be a request to exit.
+        if self.read_signals(task)? {
+            task.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    /// Reads the queued signals, and returns whether there was one, or the reason to fail.
+    fn read_signals(&mut self, task: &mut task::Context<'_>) -> Result<bool, ExitReason> {
+        let mut has_read = false;
         while let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
+            has_read = true;
             let is_final = self.context.node().stopping().is_final();
             match signal {
                 Signal::Exit { reason, linked, .. }
@@ -227,27 +251,15 @@ impl<A: Actor> Runner<A> {
                     linked: true,
                     ..
                 } if reason != ExitReason::Normal => {
-                    return Poll::Ready(Err(reason));
+                    return Err(reason);
                 }
                 Signal::ChildExited { process, reason } if reason.is_abnormal() => {
-                    return Poll::Ready(
-                        Err(format!("its child {process} failed: {reason}").into()),
-                    );
+                    return Err(format!("its child {process} failed: {reason}").into());
                 }
                 Signal::Exit { .. } | Signal::ChildExited { .. } | Signal::Down { .. } => {}
             }
         }
-        self.burst += 1;
-        if self.burst > BURST_MAX {
-            task.waker().wake_by_ref();
-        } else if let Poll::Ready(request) = self.poll_messages(task) {
-            if let Some(watched) = &self.watched {
-                watched.begin();
-            }
-            return Poll::Ready(Ok(request));
-        }
-        self.burst = 0;
-        Poll::Pending
+        Ok(has_read)
     }
 
     /// Takes a message to itself after the end of the mailbox, unless they must be cut off.
@@ -331,9 +343,11 @@ impl<A: Actor> Runner<A> {
         if let Some(watched) = &self.watched {
             watched.wait();
         }
-        self.overload.take_if(|overload| {
-            self.mailbox.is_empty() && overload.emptied(self.context.runtime().now())
-        });
+        if let Some(overload) = &mut self.overload
+            && self.mailbox.is_empty()
+        {
+            overload.emptied(self.context.runtime().now());
+        }
     }
 
     /// Returns the responder for a call, or rejects the call if it has expired.
@@ -360,6 +374,7 @@ impl<A: Actor> Runner<A> {
     fn shed(&mut self) {
         let runtime = self.context.runtime();
         let now = runtime.now();
+        self.overload.take_if(|overload| overload.has_ended(now));
         let Some(overload) = &mut self.overload else {
             return;
         };

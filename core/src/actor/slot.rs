@@ -28,6 +28,7 @@ pub(super) const MOVING: u8 = 0;
 /// The time for which the last save of an instance is retried.
 const FINAL_LIMIT: Duration = Duration::from_secs(3_600);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+const SAVE_IS_FENCED: &str = "steadfast.actor.save_is_fenced";
 
 /// The importance of a save.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -149,6 +150,7 @@ impl Slot {
         let record = record.map_err(SlotError::Confirm)?;
         let holds = self.fence.refresh(record.as_ref());
         runtime.sometimes("steadfast.actor.checkpoint_is_unchanged", holds);
+        runtime.sometimes("steadfast.actor.confirmation_is_fenced", !holds);
         holds.then_some(()).ok_or(SlotError::Fenced)
     }
 
@@ -261,6 +263,7 @@ impl Slot {
             let problem = match outcome {
                 Outcome::Saved(_) if self.is_in_database => return Ok(()),
                 Outcome::Saved(revision) => {
+                    runtime.sometimes(SAVE_IS_FENCED, false);
                     self.revision = revision;
                     return Ok(());
                 }
@@ -269,6 +272,7 @@ impl Slot {
                     // the key. An inactive actor may have run in between.
                     let is_known = self.fence.is_of_instance() || revision == self.revision;
                     if !is_known || !self.fence.refresh(record.as_ref()) {
+                        runtime.sometimes(SAVE_IS_FENCED, true);
                         return Err(SlotError::Fenced);
                     }
                     self.revision = revision;

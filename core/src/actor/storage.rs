@@ -19,6 +19,10 @@ use crate::store::Value;
 /// The size of a state from which a warning is reported.
 const LARGE: usize = STATE_LEN_MAX / 5 * 4;
 
+/// The number of awaited checkpoints of one handler that count as progress of a handover. With no
+/// limit, a handler that retries forever would never be killed.
+const PROGRESS_MAX: u32 = 16;
+
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the state of the actor {0}/{1} has {2} bytes, and cannot be stored beyond {STATE_LEN_MAX}: \
@@ -37,6 +41,8 @@ pub(super) struct Storage {
     pub(super) layout: Option<Layout>,
     activity: Arc<Activity>,
     is_large: bool,
+    /// The number of checkpoints that the current handler or hook has awaited.
+    pub(super) awaited: u32,
 }
 
 impl Storage {
@@ -48,6 +54,7 @@ impl Storage {
             layout: None,
             activity,
             is_large: false,
+            awaited: 0,
         }
     }
 
@@ -114,10 +121,10 @@ impl<A: ClusterActor> ActorContext<A> {
         let has_storage = self.has_storage();
         let write = has_storage.then(|| self.prepare_write(state, Draft::new(state)));
         async move {
-            match write {
-                Some(write) => Box::pin(self.write(write?, Urgency::Checkpoint)).await,
-                None => Ok(()),
-            }
+            let Some(write) = write else { return Ok(()) };
+            let storage = self.storage();
+            storage.awaited = storage.awaited.saturating_add(1);
+            Box::pin(self.write(write?, Urgency::Checkpoint)).await
         }
     }
 
@@ -154,7 +161,10 @@ impl<A: ClusterActor> ActorContext<A> {
 
     pub(super) async fn write(&mut self, write: Write, urgency: Urgency) -> ActorResult {
         let activity = self.storage().activity.clone();
-        activity.is_saving.store(true, Ordering::Relaxed);
+        if self.storage().awaited <= PROGRESS_MAX {
+            activity.steps.fetch_add(1, Ordering::Relaxed);
+            activity.is_saving.store(true, Ordering::Relaxed);
+        }
         let _saving = Saving(&activity.is_saving);
         let result = match write {
             Write::Unchanged => self.storage().slot.confirm().await.map(|()| None),

@@ -15,6 +15,7 @@ use crate::collections::{CompactSort, SortedMap};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, Node, ProcessId, QueueStatus};
+use crate::runtime::audit::FailureEvidence;
 use crate::runtime::timeout;
 use crate::supervision::{ChildSpec, StartChildError, SupervisorRef};
 use crate::sync::{Mutex, Notify, yield_now};
@@ -283,6 +284,10 @@ impl Watch {
             warnings.push(Warning::More(more));
         }
         for warning in warnings {
+            if let Warning::Stuck(actor) | Warning::Full(actor) = &warning {
+                node.runtime()
+                    .attest_failure(FailureEvidence::Concerns(actor.clone()));
+            }
             node.failure(warning).report(Severity::Warning);
         }
         status.types = types.into_values().collect();

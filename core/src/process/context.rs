@@ -204,6 +204,13 @@ impl<R: Runtime> Context<R> {
         std::future::poll_fn(|context| self.control.poll_signal(context.waker())).await
     }
 
+    /// Returns `false` if no signal is queued. Much cheaper than polling for one.
+    #[cfg(not(steadfast_minimal))]
+    #[inline]
+    pub(crate) fn may_have_signal(&self) -> bool {
+        self.control.may_have_signal()
+    }
+
     /// Returns the next signal, if one is queued.
     pub fn try_signal(&self) -> Option<Signal> {
         self.control.try_signal()

@@ -4,7 +4,7 @@
 use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 
@@ -78,6 +78,8 @@ struct State {
 
 pub(crate) struct Control {
     state: Mutex<State>,
+    /// Whether a signal may be queued. It is only written under the lock.
+    may_have_signal: AtomicBool,
     /// Set while the body is dropped externally. See `failure`.
     pub(crate) interrupted: InterruptFlag,
     /// The runtime and this process, if the runtime is audited.
@@ -98,6 +100,7 @@ impl Control {
                 receiver: None,
                 task: None,
             }),
+            may_have_signal: AtomicBool::new(false),
             interrupted: Arc::new(AtomicBool::new(false)),
             audited: OnceLock::new(),
         }
@@ -162,6 +165,7 @@ impl Control {
                 return None;
             }
             state.signals.push_back(signal);
+            self.may_have_signal.store(true, Ordering::Relaxed);
             self.attest(from, false, reason);
             return state.receiver.take();
         }
@@ -178,6 +182,7 @@ impl Control {
     pub(super) fn push(&self, signal: Signal) -> Option<Waker> {
         let mut state = self.state.lock();
         state.signals.push_back(signal);
+        self.may_have_signal.store(true, Ordering::Relaxed);
         state.receiver.take()
     }
 
@@ -262,8 +267,16 @@ impl Control {
         if let Some(signal) = state.signals.pop_front() {
             return Poll::Ready(signal);
         }
+        self.may_have_signal.store(false, Ordering::Relaxed);
         register_waker(&mut state.receiver, waker);
         Poll::Pending
+    }
+
+    /// Returns `false` if no signal is queued, without taking the lock.
+    #[cfg(not(steadfast_minimal))]
+    #[inline]
+    pub(super) fn may_have_signal(&self) -> bool {
+        self.may_have_signal.load(Ordering::Relaxed)
     }
 
     /// Like `poll_signal`, but gives priority to exit requests.

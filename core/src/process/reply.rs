@@ -44,6 +44,13 @@ impl<T> ReplySender<T> {
         shared.is_some_and(|shared| matches!(&*shared.lock(), State::Waiting(_)))
     }
 
+    /// Returns `true` if the receiver has not been dropped, without taking the lock.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn has_receiver(&self) -> bool {
+        let shared = self.0.as_ref();
+        shared.is_some_and(|shared| Arc::strong_count(shared) > 1)
+    }
+
     /// Sends the value, or returns it if the receiver has stopped waiting.
     pub(crate) fn send(self, value: T) -> Result<(), T> {
         self.send_unread(Unread::new(value)).map_err(Unread::read)
@@ -121,6 +128,10 @@ impl<T> Future for ReplyReceiver<T> {
 
 impl<T> Drop for ReplyReceiver<T> {
     fn drop(&mut self) {
+        // Without a sender, the value is dropped with the state.
+        if Arc::strong_count(&self.0) == 1 {
+            return;
+        }
         let unread = std::mem::replace(&mut *self.0.lock(), State::Closed);
         // The value may hold locks or replies of its own; drop it outside the lock.
         drop(unread);

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, child_spec};
 use steadfast::cluster::ChildError;
@@ -29,6 +29,8 @@ enum Job {
     Chain(u32),
     /// Sends this many messages to itself after 2 seconds.
     Burst(u32),
+    /// Awaits a checkpoint and then sleeps for this time, this many times.
+    Save(u32, Duration),
     /// Always has a timer that is due.
     Tick,
     After(Duration, Box<Self>),
@@ -68,6 +70,13 @@ impl Actor for Worker {
             Job::Burst(count) => {
                 context.sleep(SECOND * 2).await;
                 (0..count).try_for_each(|_| context.send_self(Job::Chain(0)))?;
+            }
+            Job::Save(count, pause) => {
+                for _ in 0..count {
+                    self.done += 1;
+                    context.checkpoint_now(self).await?;
+                    context.sleep(pause).await;
+                }
             }
             Job::Tick => {
                 context.send_after(TENTH, Job::Tick)?;
@@ -314,6 +323,43 @@ fn stop_that_ends_the_quorum_fails_if_another_node_loses_a_state() {
             world.note("fault");
         }
         assert!(!all[1].stop().await);
+        Ok(())
+    });
+}
+
+#[test]
+fn awaited_checkpoints_are_progress_but_cannot_delay_a_stop_forever() {
+    nodes("saving_stop", 3).seeds(0..2).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        let ends = world.plan().seed == 0;
+        let job = if ends {
+            Job::Save(3, SECOND * 6)
+        } else {
+            Job::Save(u32::MAX, TENTH / 20)
+        };
+        worker.send(job).await?;
+        assert_eq!(world.within(SECOND * 25, all[0].stop()).await, Some(ends));
+        Ok(())
+    });
+}
+
+#[test]
+fn stop_that_ends_the_quorum_is_clean_while_actors_are_activated() {
+    nodes("busy_suspension", 3).seeds(4..12).run(async |world| {
+        let all = systems(&world).await;
+        world.sleep(SECOND).await;
+        assert!(all[2].stop().await);
+        let activate = async |number: u64| {
+            // The other node is suspended once the stopped voter has not responded for 2 seconds.
+            let millis = 2_000 + world.plan().seed + number;
+            world.sleep(Duration::from_millis(millis)).await;
+            let worker = all[number as usize % 2]
+                .actor::<Worker>(number.to_string())
+                .unwrap();
+            drop(worker.within(TENTH).call(Job::Chain(0)).await);
+        };
+        let (is_clean, _) = join(all[1].stop(), join_all((0..10).map(activate))).await;
+        assert!(is_clean, "{:?}", world.incidents());
         Ok(())
     });
 }
