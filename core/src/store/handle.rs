@@ -14,7 +14,7 @@ use super::entry::{Entry, Revision};
 use super::error::{
     CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
 };
-use super::injected;
+use super::injected::{self, LateWrites};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
 use super::prefixed::Prefixed;
@@ -25,6 +25,7 @@ use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
 use crate::runtime::{BoxFuture, Observer as _};
+use crate::sync::join;
 use crate::telemetry::spans;
 
 /// A key-value store with etcd's operations: linearizable reads and transactions, leases and
@@ -60,6 +61,7 @@ use crate::telemetry::spans;
 pub struct Store {
     engine: Arc<dyn Engine>,
     limit: Duration,
+    late: Option<Arc<LateWrites>>,
 }
 
 impl Store {
@@ -70,6 +72,7 @@ impl Store {
     #[must_use]
     pub fn new(engine: Arc<dyn Engine>) -> Self {
         Self {
+            late: LateWrites::of(&*engine),
             engine,
             limit: Self::LIMIT,
         }
@@ -79,8 +82,8 @@ impl Store {
     #[must_use]
     pub fn within(&self, limit: Duration) -> Self {
         Self {
-            engine: self.engine.clone(),
             limit,
+            ..self.clone()
         }
     }
 
@@ -158,7 +161,14 @@ impl Store {
     ) -> impl Future<Output = Result<T, E>> {
         let admitted = injected::before_request(&*self.engine, self.limit);
         let sent = admitted.map(|()| send().instrument(spans::store(operation, self.kind())));
-        async move { sent?.await }
+        let late = self.late.as_ref();
+        let late = late.and_then(|late| late.release(&*self.engine, self.limit));
+        async move {
+            match late {
+                Some(late) => Box::pin(join(sent?, late)).await.0,
+                None => sent?.await,
+            }
+        }
     }
 
     /// Like [`request`](Self::request), for one that changes the store.
@@ -216,6 +226,9 @@ impl Store {
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
         check::transaction(self.limits(), &transaction)?;
         self.attest_deletions(&transaction);
+        if let Some(late) = &self.late {
+            late.hold(&*self.engine, &transaction)?;
+        }
         self.write("transact", || self.engine.transact(transaction, self.limit))
             .await
     }

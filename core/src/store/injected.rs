@@ -2,16 +2,23 @@
 //!
 //! Each is one that an engine may return at any time, so every caller must handle it.
 
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use super::engine::Engine;
 use super::entry::Revision;
 use super::error::{Unavailable, Unknown, WatchError};
+use super::transaction::Transaction;
 use super::watch::{Changes, Watch, WatchSource};
-use crate::runtime::{AnyRuntime, Observer as _};
+use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Observer as _};
+use crate::sync::Mutex;
 
 const REASON: &str = "injected by the simulator";
+/// The number of transactions that are held back at a time.
+const LATE_MAX: usize = 16;
+/// The time by which a watch lags, each time that its fault point fires.
+const LAG: Duration = Duration::from_millis(250);
 
 fn fires(engine: &dyn Engine, point: &'static str) -> bool {
     engine
@@ -53,7 +60,43 @@ pub(super) fn after_write(engine: &dyn Engine) -> Result<(), Unknown> {
     Ok(())
 }
 
-/// Returns a watch that may fail instead of delivering a revision.
+/// The transactions that have failed with an unknown outcome, and have yet to reach the engine.
+#[derive(Default)]
+pub(super) struct LateWrites(Mutex<Vec<Transaction>>);
+
+impl LateWrites {
+    /// Returns `None` unless the engine is simulated.
+    pub(super) fn of(engine: &dyn Engine) -> Option<Arc<Self>> {
+        engine.audited().map(|_| Arc::default())
+    }
+
+    /// Returns an error if the transaction is held back instead of being sent.
+    pub(super) fn hold(&self, engine: &dyn Engine, write: &Transaction) -> Result<(), Unknown> {
+        if self.0.lock().len() < LATE_MAX && fires(engine, "store.error.late") {
+            self.0.lock().push(write.clone());
+            return Err(connection_lost());
+        }
+        Ok(())
+    }
+
+    /// Returns a future that sends the oldest transaction, if it is to arrive now.
+    pub(super) fn release<'a>(
+        &self,
+        engine: &'a dyn Engine,
+        limit: Duration,
+    ) -> Option<BoxFuture<'a, ()>> {
+        if self.0.lock().is_empty() || !fires(engine, "store.error.late_arrival") {
+            return None;
+        }
+        let write = self.0.lock().remove(0);
+        // Its caller has already received an error.
+        Some(Box::pin(async move {
+            drop(engine.transact(write, limit).await);
+        }))
+    }
+}
+
+/// Returns a watch that may lag, or fail instead of delivering a revision.
 pub(super) fn watch(engine: &dyn Engine, watch: Watch, limit: Duration) -> Watch {
     let Some((runtime, _)) = engine.audited() else {
         return watch;
@@ -63,6 +106,7 @@ pub(super) fn watch(engine: &dyn Engine, watch: Watch, limit: Duration) -> Watch
         watch,
         runtime: runtime.clone(),
         limit,
+        lag: None,
         error: None,
     })
 }
@@ -73,7 +117,27 @@ struct FallibleWatch {
     limit: Duration,
     /// The position after the last delivered revision, at which a slow watch would still be.
     position: Revision,
+    /// A revision that is held back, and the timer after which it is considered again.
+    lag: Option<(Changes, BoxFuture<'static, ()>)>,
     error: Option<WatchError>,
+}
+
+impl FallibleWatch {
+    fn poll_lagging(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
+        loop {
+            if let Some((_, timer)) = &mut self.lag {
+                ready!(timer.as_mut().poll(context));
+            }
+            let changes = match self.lag.take() {
+                Some((changes, _)) => changes,
+                None => ready!(self.watch.poll_next(context))?,
+            };
+            if !self.runtime.fault_point("store.error.watch_lag") {
+                return Poll::Ready(Ok(changes));
+            }
+            self.lag = Some((changes, Box::pin(self.runtime.sleep(LAG))));
+        }
+    }
 }
 
 impl WatchSource for FallibleWatch {
@@ -81,7 +145,7 @@ impl WatchSource for FallibleWatch {
         if let Some(error) = &self.error {
             return Poll::Ready(Err(error.clone()));
         }
-        let changes = ready!(self.watch.poll_next(context))?;
+        let changes = ready!(self.poll_lagging(context))?;
         let is_behind = self.position < changes.revision;
         let error = if is_behind && self.runtime.fault_point("store.error.compacted") {
             WatchError::Compacted {
@@ -98,9 +162,10 @@ impl WatchSource for FallibleWatch {
     }
 
     fn position(&self) -> Revision {
-        match self.error {
-            Some(_) => self.position,
-            None => self.watch.position(),
+        if self.error.is_some() || self.lag.is_some() {
+            self.position
+        } else {
+            self.watch.position()
         }
     }
 }

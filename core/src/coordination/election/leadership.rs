@@ -10,7 +10,7 @@ use crate::coordination::queue::{Grant, ReleaseError, UpdateOutcome};
 use crate::coordination::session::{HoldEnd, Session};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::{AnyRuntime, BoxFuture, Observer as _, Runtime};
 use crate::store::{Operation, Transacted, Transaction, Value};
 use crate::types::{FencingToken, LossCause};
 
@@ -191,7 +191,12 @@ impl LeadershipState {
         Box::pin(async move {
             self.check()?;
             let guarded = Transaction::when(self.grant.still_held()).then(operations);
-            match self.grant.session().store().transact(guarded).await {
+            let session = self.grant.session();
+            let result = session.store().transact(guarded).await;
+            let is_fenced = result.as_ref().is_ok_and(|done| !done.succeeded);
+            let runtime = session.runtime();
+            runtime.sometimes("steadfast.coordination.old_leader_is_fenced", is_fenced);
+            match result {
                 Ok(done) if done.succeeded => Ok(done),
                 Ok(_) => Err(self.not_leader(self.grant.mark_lost())),
                 Err(source) => {

@@ -12,7 +12,7 @@ use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
 use crate::coordination::retry::IdempotentRetry;
 use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, WithdrawOnDrop, Withdrawal};
-use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
+use crate::runtime::{BoxFuture, Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
     TransactError, Transacted, Transaction, WatchError,
@@ -318,7 +318,11 @@ impl Grant {
         let changing = timeout(session.runtime(), rest, changing);
         match session.unless_ended(changing).await {
             Err(end) => Ok(Err(end)),
-            Ok(Ok(Ok(done))) => Ok(Ok((done, retry.in_doubt))),
+            Ok(Ok(Ok(done))) => {
+                let runtime = session.runtime();
+                runtime.sometimes("steadfast.coordination.holder_is_fenced", !done.succeeded);
+                Ok(Ok((done, retry.in_doubt)))
+            }
             Ok(Ok(Err(error))) => Err(error),
             Ok(Err(_)) => Err(retry.into_timeout_error(limit)),
         }

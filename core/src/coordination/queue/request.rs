@@ -14,7 +14,7 @@ use crate::coordination::resource::Resource;
 use crate::coordination::retry::{Backoff, is_retryable};
 use crate::coordination::session::{Claim, Hold, SessionState, Slot, Withdrawal};
 use crate::label::Label;
-use crate::runtime::{Clock as _, Timestamp, timeout};
+use crate::runtime::{Clock as _, Observer as _, Timestamp, timeout};
 use crate::store::{
     Compare, Entry, Key, KeyRange, Operand, Operation, Order, Read, Reading, Relation,
     TransactError, Transacted, Transaction,
@@ -424,6 +424,9 @@ impl Request {
         let mut found = readings.into_iter().map(Reading::into_first);
         let fence = found.next().flatten();
         let own = found.next().flatten();
+        let runtime = session.runtime();
+        runtime.sometimes("steadfast.coordination.entry_exists_already", own.is_some());
+        runtime.sometimes("steadfast.coordination.entry_is_fenced", fence.is_none());
         if let Some(own) = own {
             // Created by an earlier attempt with an unknown outcome.
             let token = FencingToken(own.create_revision);

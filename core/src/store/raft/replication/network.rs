@@ -22,7 +22,7 @@ use super::snapshot_sender::SnapshotTransfer;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
-use crate::runtime::{Clock, Identity as _, NodeId, RequestError};
+use crate::runtime::{Clock, Identity as _, NodeId, Observer as _, RequestError};
 use crate::store::raft::adapter::{LogId, Types, Vote, current};
 use crate::store::raft::codec::encoded_len;
 use crate::store::raft::identity::Affiliation;
@@ -79,7 +79,10 @@ impl Peers {
     /// openraft does not stop the replication tasks of an earlier term. They would still send
     /// the log, which another leader may have changed, with the vote of that term.
     pub(crate) fn superseded(&self, vote: Vote) -> Result<Option<Vote>, PeerError> {
-        match self.log.vote().filter(|latest| *latest > vote) {
+        let latest = self.log.vote().filter(|latest| *latest > vote);
+        let runtime = self.node.runtime();
+        runtime.sometimes("steadfast.store.old_leader_is_silenced", latest.is_some());
+        match latest {
             None if self.silent.load(Ordering::Acquire) => Err(PeerError::Silent),
             latest => Ok(latest),
         }
