@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::prelude::*;
-use steadfast::runtime::Identity as _;
-use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::{TestError, World};
 
 use crate::account::{Account, AccountMessage, Declined};
 use crate::order::{Order, OrderMessage, Stage};
@@ -50,25 +48,8 @@ impl ClusterActor for FirstAccount {
     const NAME: &str = Account::NAME;
 }
 
-/// Runs the first release until the node restarts.
-fn release(builder: SystemBuilder) -> SystemBuilder {
-    let runtime = SimRuntime::current().expect("a node starts in a simulation");
-    if runtime.incarnation().0 == 1 {
-        builder.actors::<FirstAccount>().actors::<Order>()
-    } else {
-        crate::service(builder)
-    }
-}
-
-/// Restarts each node in turn. The second one crashes instead of stopping.
-fn rolling_upgrade() -> Vec<Episode> {
-    let stop = Fault::from(ExtendedFault::Stop);
-    let crash = Fault::Crash { wipe_disk: false };
-    let restart = |(node, fault): (u32, Fault)| {
-        let start = SECOND * 8 * node;
-        Episode::during(fault, Target::Node(NodeId(node)), start..start + SECOND * 2)
-    };
-    [(1, stop), (2, crash), (3, stop)].map(restart).into()
+fn first_release(builder: SystemBuilder) -> SystemBuilder {
+    builder.actors::<FirstAccount>().actors::<Order>()
 }
 
 /// Calls an actor through each node in turn, until it replies.
@@ -90,10 +71,11 @@ async fn call<A: ClusterActor>(
 fn every_order_is_paid_or_refunded_through_an_upgrade() {
     steadfast_sim::test("checkout")
         .seeds(0..3)
-        .duration(SECOND * 150)
-        .end_early()
-        .system(release)
-        .faults(|_| rolling_upgrade())
+        .duration(SECOND * 100)
+        .rolling_upgrade(first_release, crate::service)
+        // The first release refuses an account that has the new field.
+        .without_rollback()
+        .crash("n2", SECOND * 8..SECOND * 10)
         .run(async |world| {
             let deposit = || AccountMessage::Deposit {
                 id: "salary".into(),

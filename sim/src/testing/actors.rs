@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use steadfast::Label;
 use steadfast::actor::{ActorError, ClusterActor, replay, replayed};
+use steadfast::cluster::Rejection;
+use steadfast::runtime::NodeId;
+use steadfast::{Label, System, SystemError};
 
-use super::clients::{Clients, NotDone};
+use super::clients::{Client, Clients, NotDone};
 use crate::check::linearizability::Model;
 use crate::fault::{ExtendedFaultKind, Fault, FaultKind, Swarm};
 use crate::history::{Invocation, Value, Vocabulary};
@@ -51,20 +53,35 @@ pub(super) fn add_faults(plan: &mut Plan) {
 /// Returns clients that call actors of type `A`, each through the system of its own node.
 pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
     message: impl Fn(u64) -> A::Message + Send + Sync + 'static,
-) -> Clients<steadfast::System> {
+) -> Clients<Client> {
     let model = ActorModel::<A> {
         message: Arc::new(message),
         actor: PhantomData,
     };
     let message = model.message.clone();
-    let clients = Clients::new(model, async |client| Ok(client.system().await));
+    let clients = Clients::new(model, async |client| {
+        client.system().await;
+        Ok(client)
+    });
     // The call times out first, because its error may prove that it had no effect.
     let clients = clients.timeout(CALL_LIMIT + Duration::from_secs(1));
-    clients.operation(OPERATION, move |system, call| {
-        let message = message(call.number().unsigned_abs());
+    clients.operation(OPERATION, move |client, call| {
+        let message = message.clone();
         async move {
-            let actor = system.actor::<A>(call.key().to_owned())?.within(CALL_LIMIT);
-            match actor.call(message).await {
+            let call_through = async |system: System| {
+                let actor = system.actor::<A>(call.key().to_owned())?.within(CALL_LIMIT);
+                Ok::<_, SystemError>(actor.call(message(call.number().unsigned_abs())).await)
+            };
+            let mut result = call_through(client.system().await).await?;
+            // In an upgrade, the node may run the actor as another type, which needs encoding.
+            let nodes = client.world().plan().topology.nodes;
+            if let (Err(ActorError::NotDelivered(Rejection::UnknownType(_))), 2..) =
+                (&result, nodes)
+            {
+                let next = NodeId(client.id.0 % nodes + 1);
+                result = call_through(client.world().system(next).await).await?;
+            }
+            match result {
                 Ok(reply) => Ok(format!("{reply:?}")),
                 Err(ActorError::NotDelivered(cause)) => Err(NotDone::new(cause.to_string()).into()),
                 Err(error) => Err(error.into()),

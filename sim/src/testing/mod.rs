@@ -22,6 +22,8 @@ mod test;
 mod test_id;
 #[cfg(test)]
 mod tests;
+#[cfg(not(steadfast_minimal))]
+mod upgrade;
 
 pub use clients::{Client, ClientCall, Clients, NotDone};
 pub use programs::ProgramEnd;

@@ -29,6 +29,8 @@ use super::summary::{warn, warn_if_not_isolated};
 #[cfg(not(steadfast_minimal))]
 use super::systems::{Configure, start};
 use super::test_id::{TestId, variable};
+#[cfg(not(steadfast_minimal))]
+use super::upgrade::Upgrade;
 use crate::check::Checker;
 use crate::fault::{Episode, ExtendedFault, Fault, Swarm};
 use crate::isolation::{Monitor, RealIo, RelayError, relay_with_digest, test_name};
@@ -95,7 +97,9 @@ pub struct Test {
     pub(super) programs: Programs,
     pub(super) services: Services,
     pub(super) policy: Policy,
-    duration: Option<Duration>,
+    #[cfg(not(steadfast_minimal))]
+    pub(super) upgrade: Upgrade,
+    pub(super) duration: Option<Duration>,
     ends_early: bool,
     faults: Option<Box<FaultsFn>>,
     scheduled: Vec<ScheduledFault>,
@@ -162,6 +166,8 @@ pub fn test(name: &'static str) -> Test {
         programs: Programs::default(),
         services: Services::default(),
         policy: Policy::default(),
+        #[cfg(not(steadfast_minimal))]
+        upgrade: Upgrade::default(),
         duration: None,
         ends_early: false,
         faults: None,
@@ -376,8 +382,7 @@ impl Test {
         }
         self.policy.denies_panics = true;
         self.duration.get_or_insert(actors::DURATION);
-        let has_faults =
-            self.faults.is_some() || self.swarm.is_some() || !self.scheduled.is_empty();
+        let has_faults = self.has_faults();
         let change = self.change.take();
         let test = self.plan(move |plan| {
             if !has_faults {
@@ -388,6 +393,12 @@ impl Test {
             }
         });
         test.run_clients(actors::clients::<A>(message));
+    }
+
+    /// Returns whether the test has chosen its own faults.
+    #[cfg(not(steadfast_minimal))]
+    fn has_faults(&self) -> bool {
+        self.faults.is_some() || self.swarm.is_some() || !self.scheduled.is_empty()
     }
 
     /// Sets a function that modifies each seed's plan after it has been generated, for
@@ -871,6 +882,10 @@ impl Test {
         let duration = self.duration;
         let hosts = self.programs.nodes();
         let start = self.programs.starter();
+        #[cfg(not(steadfast_minimal))]
+        let has_faults = self.has_faults();
+        #[cfg(not(steadfast_minimal))]
+        let upgrade = self.upgrade;
         let faults = self.faults;
         let swarm = self.swarm;
         let operations = self.operations;
@@ -896,6 +911,8 @@ impl Test {
             if let Some(change) = &change {
                 change(plan);
             }
+            #[cfg(not(steadfast_minimal))]
+            upgrade.add_to(plan, has_faults);
         };
         let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
         let scenario = scenario.controls_faults(self.services.controls_faults);

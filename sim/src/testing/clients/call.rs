@@ -15,7 +15,7 @@ pub struct Client {
     pub(super) name: Label,
     pub(super) number: u16,
     pub(super) node: Node,
-    pub(super) id: NodeId,
+    pub(in crate::testing) id: NodeId,
     pub(super) world: World,
 }
 

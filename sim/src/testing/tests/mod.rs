@@ -6,6 +6,7 @@ mod kept;
 mod production;
 mod recovery;
 mod shorthands;
+mod upgrade;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process;

@@ -1,0 +1,85 @@
+//! A rolling upgrade finds a release that cannot be deployed or rolled back.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, StoredState};
+use steadfast::runtime::NodeId;
+
+use super::failure;
+use crate::testing::{Test, this_test};
+use crate::{TestError, World};
+
+/// A counter whose releases have different versions of the state. Each reads earlier versions.
+#[derive(Default, Serialize, Deserialize)]
+struct Counter<const VERSION: u32>(u64);
+
+impl<const VERSION: u32> Actor for Counter<VERSION> {
+    type Message = ();
+    type Reply = u64;
+
+    async fn handle(&mut self, (): (), context: &mut ActorContext<Self>) -> ActorResult<u64> {
+        self.0 += 1;
+        context.checkpoint();
+        Ok(self.0)
+    }
+}
+
+impl<const VERSION: u32> ClusterActor for Counter<VERSION> {
+    const NAME: &str = "counter";
+    const STATE_VERSION: u32 = VERSION;
+
+    fn migrate_state(stored: StoredState<'_>) -> ActorResult<Self> {
+        if stored.version() > VERSION {
+            return Err("the state is of a later release".into());
+        }
+        stored.decode()
+    }
+}
+
+fn upgrade() -> Test {
+    this_test()
+        .nodes(1)
+        .seeds(0..2)
+        .shrink(Duration::ZERO)
+        .rolling_upgrade(
+            |old| old.raft().actors::<Counter<1>>(),
+            |new| new.raft().actors::<Counter<2>>(),
+        )
+        .faults(|_| Vec::new())
+}
+
+/// Increments the counter before, between and after the deployments.
+async fn count(world: World) -> Result<(), TestError> {
+    let node = NodeId(1);
+    for (expected, seconds) in [(1, 5), (2, 20), (3, 45)] {
+        world.sleep_until(Duration::from_secs(seconds)).await;
+        let system = world.system(node).await;
+        let limit = Duration::from_secs(3);
+        let count = if world.is_upgraded(node) {
+            let counter = system.actor::<Counter<2>>("a")?;
+            counter.within(limit).call(()).await?
+        } else {
+            let counter = system.actor::<Counter<1>>("a")?;
+            counter.within(limit).call(()).await?
+        };
+        assert_eq!(count, expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn release_that_cannot_be_rolled_back_fails_in_an_odd_seed() {
+    let report = failure(|| upgrade().run(count));
+    assert!(report.contains("seed 1: violated"), "{report}");
+    assert!(report.contains("of a later release"), "{report}");
+}
+
+#[test]
+fn the_same_release_passes_without_a_rollback() {
+    upgrade().without_rollback().run(async |world| {
+        count(world.clone()).await?;
+        assert!(world.is_upgraded(NodeId(1)));
+        Ok(())
+    });
+}

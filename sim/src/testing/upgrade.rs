@@ -1,0 +1,169 @@
+//! A rolling upgrade from one service function to another.
+//!
+//! Each deployment is an operation of the plan, so a capsule stores it and shrinking removes it. A
+//! node runs the release of its last deployment from its next start, whatever causes that.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use steadfast::SystemBuilder;
+use steadfast::collections::{CompactSort, SortedMap};
+use steadfast::runtime::{NodeId, Observer as _};
+
+use super::Test;
+use super::actors::{self, DURATION};
+use crate::fault::{Episode, ExtendedFault, Target};
+use crate::plan::{Key, Operation, Plan};
+use crate::run::World;
+use crate::run::runtime::SimRuntime;
+
+/// The actions of deployments. They cannot be mistaken for those of clients.
+const UPGRADE: &str = "@upgrade";
+const ROLL_BACK: &str = "@rollback";
+
+/// The longest time for which a deployment keeps a node down.
+const DOWNTIME_MAX: Duration = Duration::from_secs(1);
+
+/// The deployments that a test has requested.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Upgrade {
+    is_requested: bool,
+    is_final: bool,
+}
+
+/// Whether each node's last start used the new release.
+#[derive(Default)]
+struct Upgraded(Mutex<SortedMap<NodeId, bool>>);
+
+impl Upgrade {
+    /// Adds the deployments to a plan, and the default faults unless the test has its own.
+    pub(super) fn add_to(self, plan: &mut Plan, has_faults: bool) {
+        if !self.is_requested {
+            return;
+        }
+        if !has_faults && plan.episodes.is_empty() {
+            actors::add_faults(plan);
+        }
+        let steps = self.steps(plan);
+        // The middle of the run, so that the workload also meets the states before and after.
+        let interval = plan.limits.safety / 2 / steps.len().max(1) as u32;
+        let downtime = DOWNTIME_MAX.min(interval / 2);
+        for (index, (node, action)) in (0..).zip(steps) {
+            let at = plan.limits.safety / 6 + interval * index;
+            plan.operations.push(Operation {
+                at,
+                node,
+                action: action.into(),
+                // Shrinking keeps the values of all operations only if they are distinct.
+                value: u64::from(u32::MAX - index),
+            });
+            let stop = ExtendedFault::Stop.into();
+            let episode = Episode::during(stop, Target::Node(node), at..at + downtime);
+            plan.episodes.push(episode);
+        }
+        plan.operations
+            .compact_sort_by_key(|operation| operation.at);
+    }
+
+    /// Returns the deployments of a seed, in order.
+    fn steps(self, plan: &Plan) -> Vec<(NodeId, &'static str)> {
+        let key = Key::new(plan.seed, "upgrade");
+        let mut nodes = Vec::from_iter(plan.topology.ids());
+        nodes.compact_sort_by_key(|node| key.with(node.0.into()).bits());
+        // Any two consecutive seeds have both kinds.
+        let rolls_back = !self.is_final && plan.seed % 2 == 1;
+        if rolls_back {
+            nodes.truncate(1 + key.below(nodes.len() as u64) as usize);
+        }
+        let mut steps = Vec::from_iter(nodes.iter().map(|node| (*node, UPGRADE)));
+        if rolls_back {
+            steps.extend(nodes.iter().map(|node| (*node, ROLL_BACK)));
+        }
+        steps
+    }
+}
+
+/// Returns whether a node that is starting runs the new release, and records that.
+fn starts_upgraded(node: NodeId) -> bool {
+    let Some(runtime) = SimRuntime::current() else {
+        return false;
+    };
+    let shared = &runtime.0.shared;
+    let now = Duration::from_nanos(shared.now());
+    let last = shared.plan.operations.iter().rfind(|operation| {
+        let is_deployment = [UPGRADE, ROLL_BACK].contains(&&*operation.action);
+        is_deployment && operation.node == node && operation.at <= now
+    });
+    let is_upgraded = last.is_some_and(|operation| operation.action == UPGRADE);
+    runtime.sometimes("a node starts with the new release", is_upgraded);
+    let release = if is_upgraded { "new" } else { "old" };
+    runtime.note(format!("{node} starts with the {release} release"));
+    let upgraded = runtime.shared_state::<Upgraded>();
+    let mut upgraded = upgraded.0.lock().unwrap_or_else(PoisonError::into_inner);
+    upgraded.insert(node, is_upgraded);
+    is_upgraded
+}
+
+impl Test {
+    /// Like [`system`](Self::system), but upgrades the service from `old` to `new` during the test.
+    ///
+    /// The nodes start with `old`. Between a sixth and two thirds of the test's duration, they are
+    /// stopped gracefully one after another, and start again with `new`. In odd seeds, some or all
+    /// of them are upgraded and then rolled back; see [`without_rollback`](Self::without_rollback).
+    ///
+    /// Unless the test sets them, it gets the duration and the faults of
+    /// [`run_actor`](Self::run_actor). Pass `|_| Vec::new()` to [`faults`](Self::faults) for none.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use steadfast_sim::NodeId;
+    ///
+    /// steadfast_sim::test("upgrade")
+    ///     .seeds(0..1)
+    ///     .rolling_upgrade(|old| old.names("jobs"), |new| new.names("jobs").names("reports"))
+    ///     .faults(|_| Vec::new())
+    ///     .run(|world| async move {
+    ///         assert!(!world.is_upgraded(NodeId(1)));
+    ///
+    ///         world.sleep(Duration::from_secs(45)).await;
+    ///         assert!(world.is_upgraded(NodeId(1)));
+    ///         Ok(())
+    ///     });
+    /// ```
+    pub fn rolling_upgrade(
+        mut self,
+        old: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
+        new: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
+    ) -> Self {
+        self.upgrade.is_requested = true;
+        self.duration.get_or_insert(DURATION);
+        self.system_per_node(move |node, builder| {
+            if starts_upgraded(node) {
+                new(builder)
+            } else {
+                old(builder)
+            }
+        })
+    }
+
+    /// Makes every seed of a [rolling upgrade](Self::rolling_upgrade) complete it, for a release
+    /// that cannot be rolled back.
+    pub const fn without_rollback(mut self) -> Self {
+        self.upgrade.is_final = true;
+        self
+    }
+}
+
+impl World {
+    /// Returns whether a node last started with the new release of a
+    /// [rolling upgrade](Test::rolling_upgrade).
+    #[must_use]
+    pub fn is_upgraded(&self, node: NodeId) -> bool {
+        let upgraded = self.shared_state::<Upgraded>();
+        let upgraded = upgraded.0.lock().unwrap_or_else(PoisonError::into_inner);
+        upgraded.get(&node) == Some(&true)
+    }
+}
