@@ -95,7 +95,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      - run: cargo run --profile dist --locked -- run --date "$(date -u +%F)" --for 1h --out target/capsules
+      - run: cargo run --profile dist --locked -- run --date "$(date -u +%F)" --for 1h --require-assertions --out target/capsules
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

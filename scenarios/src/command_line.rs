@@ -57,6 +57,8 @@ pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>)
         example_specimen: Some("early_acknowledgement"),
         iterator_source,
         uniform: |scenario| Arc::new(Uniform(scenario)),
+        favoured: Some("whole_system"),
+        is_slow_build: !matches!(env!("STEADFAST_OPT_LEVEL"), "2" | "3"),
     };
     command_line_with(scenarios, specimens, builtins)
 }

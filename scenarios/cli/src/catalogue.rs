@@ -31,6 +31,10 @@ pub struct Builtins {
     pub iterator_source: fn(&str) -> Option<&'static str>,
     /// Returns a scenario with swarm testing disabled, as the baseline of `--compare`.
     pub uniform: fn(Arc<dyn Scenario>) -> Arc<dyn Scenario>,
+    /// The scenario that finds the most bugs, and so gets the most runs of a timed sweep.
+    pub favoured: Option<&'static str>,
+    /// Whether the scenarios were built without the optimizations of the profile `dist`.
+    pub is_slow_build: bool,
 }
 
 impl Default for Builtins {
@@ -41,6 +45,8 @@ impl Default for Builtins {
             example_specimen: None,
             iterator_source: |_| None,
             uniform: |scenario| scenario,
+            favoured: None,
+            is_slow_build: false,
         }
     }
 }

@@ -194,6 +194,34 @@ fn time_limited_sweep_equals_a_sweep_of_fewer_seeds() {
 }
 
 #[test]
+fn time_limited_sweep_favours_whole_system_unless_it_has_seeds() {
+    let steadfast = Steadfast::new();
+    let line = "run journal whole_system --for 1ms --format json --journal";
+    let header = |name: &str| steadfast.read(name).lines().next().unwrap().to_owned();
+    steadfast.run(&format!("{line} weighted"));
+    let weight = r#""weight":{"scenario":1,"factor":17}"#;
+    assert!(header("weighted").contains(weight));
+    steadfast.run(&format!("{line} equal --seeds 0..100000000"));
+    assert!(!header("equal").contains("weight"));
+    steadfast.assert_rejected("merge weighted equal", &["the weights"]);
+}
+
+#[test]
+fn required_assertion_that_never_held_makes_a_sweep_inconclusive() {
+    let steadfast = Steadfast::new();
+    // One run cannot reach every fence of the store.
+    let output = steadfast.run("run whole_system --seeds 1 --require-assertions");
+    assert_eq!(output.code, 14, "{output:?}");
+    output.assert_stderr_contains("held in no run");
+    assert_eq!(
+        steadfast
+            .run("run journal --seeds 1 --require-assertions")
+            .code,
+        0
+    );
+}
+
+#[test]
 fn slurm_script_runs_one_shard_per_task() {
     let steadfast = Steadfast::new();
     let program = Path::new(env!("CARGO_BIN_EXE_steadfast"));

@@ -170,6 +170,7 @@ mod tests {
                     scenarios: 3,
                     seeds: seeds.parse().unwrap(),
                     shard: shard.parse().unwrap(),
+                    weight: None,
                 },
             });
         check(parts.collect())

@@ -17,7 +17,7 @@ use steadfast_sim::sweep::Seeds;
 
 use super::failure_groups::ShrunkRun;
 use super::results::{Batch, Results};
-use super::runs::RunSet;
+use super::runs::{RunSet, Weight};
 use super::shard::Shard;
 use crate::error::CommandError;
 
@@ -39,6 +39,8 @@ pub(crate) struct Header {
     pub(crate) scenarios: Vec<String>,
     seeds: String,
     pub(crate) shard: Shard,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    weight: Option<Weight>,
 }
 
 /// One line of a journal.
@@ -77,6 +79,7 @@ impl Header {
             scenarios,
             seeds: runs.seeds.to_string(),
             shard: runs.shard,
+            weight: runs.weight,
         }
     }
 
@@ -86,6 +89,7 @@ impl Header {
             scenarios: self.scenarios.len(),
             seeds,
             shard: self.shard,
+            weight: self.weight,
         })
     }
 
@@ -109,7 +113,10 @@ impl Header {
             ));
         }
         if self.scenarios == other.scenarios {
-            return None;
+            let describe = |header: &Self| header.weight.map_or("equal", |_| "set by --for");
+            let weights =
+                describe_mismatch("the weights", names, &describe(self), &describe(other));
+            return (self.weight != other.weight).then_some(weights);
         }
         let left = only(self, other);
         let right = only(other, self);

@@ -389,6 +389,7 @@ mod tests {
             scenarios: NAMES.len(),
             seeds: "5..16".parse().unwrap(),
             shard: shard.parse().unwrap(),
+            weight: None,
         };
         let mut figures = Figures::new(NAMES);
         for scenario in 0..NAMES.len() {
@@ -418,6 +419,7 @@ mod tests {
             scenarios: NAMES.len(),
             seeds: "0..1".parse().unwrap(),
             shard: Shard::WHOLE,
+            weight: None,
         };
         let mut results = completed(runs);
         let mut builder = BatchBuilder::new(NAMES.to_vec());

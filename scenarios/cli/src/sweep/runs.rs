@@ -1,16 +1,27 @@
 //! The set of runs in a sweep, and their order.
 
+use std::num::NonZeroU64;
+
+use serde::{Deserialize, Serialize};
 use steadfast_sim::sweep::Seeds;
 
 use super::shard::Shard;
 
-/// Every combination of seed and scenario, or one shard of them.
+/// The combinations of seed and scenario, or one shard of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RunSet {
     /// Number of scenarios.
     pub(crate) scenarios: usize,
     pub(crate) seeds: Seeds,
     pub(crate) shard: Shard,
+    pub(crate) weight: Option<Weight>,
+}
+
+/// A scenario that runs every seed, while the others run only one in `factor`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Weight {
+    pub(crate) scenario: usize,
+    pub(crate) factor: NonZeroU64,
 }
 
 /// One run: a seed and a scenario index. Runs are executed in ascending order.
@@ -35,9 +46,11 @@ impl RunSet {
     /// Returns the seeds of one scenario, in ascending order.
     pub(crate) fn seeds_of(self, scenario: usize) -> impl Iterator<Item = u64> {
         let range = self.seeds.range();
-        let first = range.start.saturating_add(self.offset_of(scenario));
-        let step = usize::try_from(self.shard.count()).unwrap_or(usize::MAX);
-        (first..range.end).step_by(step)
+        let to_usize = |count| usize::try_from(count).unwrap_or(usize::MAX);
+        range
+            .step_by(to_usize(self.stride_of(scenario)))
+            .skip(to_usize(self.offset_of(scenario)))
+            .step_by(to_usize(self.shard.count()))
     }
 
     /// Returns the runs with seeds below `seed`, which must not be the first seed.
@@ -51,7 +64,8 @@ impl RunSet {
     /// Returns the number of runs.
     pub(crate) fn count(self) -> u64 {
         let of_scenario = |scenario| {
-            let seeds = self.seeds.count().saturating_sub(self.offset_of(scenario));
+            let seeds = self.seeds.count().div_ceil(self.stride_of(scenario));
+            let seeds = seeds.saturating_sub(self.offset_of(scenario));
             seeds.div_ceil(self.shard.count())
         };
         (0..self.scenarios)
@@ -59,8 +73,13 @@ impl RunSet {
             .fold(0, u64::saturating_add)
     }
 
-    /// Returns the offset of the scenario's first seed in this shard from the start of the
-    /// range.
+    /// Returns the distance between two seeds of a scenario, in all shards together.
+    fn stride_of(self, scenario: usize) -> u64 {
+        let other = self.weight.filter(|weight| weight.scenario != scenario);
+        other.map_or(1, |weight| weight.factor.get())
+    }
+
+    /// Returns the number of the scenario's seeds that precede its first one in this shard.
     const fn offset_of(self, scenario: usize) -> u64 {
         let shards = self.shard.count();
         (self.shard.number() - 1 + shards - scenario as u64 % shards) % shards
@@ -70,8 +89,10 @@ impl RunSet {
     /// shard, so both scenarios and seeds are spread evenly across shards.
     fn contains(self, run: RunId) -> bool {
         let shards = self.shard.count();
-        let index = run.seed - self.seeds.range().start;
-        (index % shards + run.scenario as u64 % shards) % shards == self.shard.number() - 1
+        let distance = run.seed - self.seeds.range().start;
+        let stride = self.stride_of(run.scenario);
+        distance.is_multiple_of(stride)
+            && distance / stride % shards == self.offset_of(run.scenario)
     }
 }
 
@@ -84,6 +105,28 @@ mod tests {
             scenarios,
             seeds: seeds.parse().unwrap(),
             shard: shard.parse().unwrap(),
+            weight: None,
+        }
+    }
+
+    #[test]
+    fn weight_thins_out_the_other_scenarios_in_every_shard() {
+        let weighted = |shard| RunSet {
+            weight: Some(Weight {
+                scenario: 1,
+                factor: NonZeroU64::new(3).unwrap(),
+            }),
+            ..runs(2, "5..15", shard)
+        };
+        assert!(weighted("1/1").seeds_of(0).eq([5, 8, 11, 14]));
+        assert!(weighted("1/1").seeds_of(1).eq(5..15));
+        assert!(weighted("2/3").seeds_of(0).eq([8]));
+        for part in ["1/1", "1/3", "2/3", "3/3"].map(weighted) {
+            assert_eq!(part.count(), part.after(None).count() as u64);
+            for scenario in 0..2 {
+                let runs = part.after(None).filter(|run| run.scenario == scenario);
+                assert!(runs.map(|run| run.seed).eq(part.seeds_of(scenario)));
+            }
         }
     }
 

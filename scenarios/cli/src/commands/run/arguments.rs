@@ -46,7 +46,8 @@ pub(crate) struct RunArguments {
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
     date: Option<Date>,
     /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
-    /// completed for all scenarios. With --world real: the duration of each run.
+    /// completed. Without --seeds, `whole_system` gets more seeds than the other scenarios. With
+    /// --world real: the duration of each run.
     #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time_limit, conflicts_with = "specimens")]
     pub(crate) time: Option<Duration>,
     /// Run only shard I of N equal shards. Use `merge` to combine their journals.
@@ -58,6 +59,9 @@ pub(crate) struct RunArguments {
     /// Stop at the first failing run.
     #[arg(long, conflicts_with = "specimens")]
     pub(crate) fail_fast: bool,
+    /// Exit with 14 if a reachability assertion held in no run.
+    #[arg(long, conflicts_with_all = ["specimens", "journal", "guided", "until_stable", "world"])]
+    pub(crate) require_assertions: bool,
     /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
     /// [default: 10s]. With --specimens: also shrink one run of each specimen and report
     /// its plan size before and after.

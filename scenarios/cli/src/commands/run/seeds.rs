@@ -1,7 +1,8 @@
 //! The default mode of `run`: a sweep over a range of seeds.
 
 use std::cell::Cell;
-use std::io;
+use std::io::{self, Write as _};
+use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use super::arguments::RunArguments;
 use super::failures::FailureHandler;
 use super::{next_steps, test};
 use crate::capsules::current_build;
-use crate::catalogue::{Catalogue, Entry};
+use crate::catalogue::{Builtins, Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -24,7 +25,7 @@ use crate::output::progress::Progress;
 use crate::sweep::journal::{Header, Journal};
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{BatchBuilder, Results, Totals};
-use crate::sweep::runs::{RunId, RunSet};
+use crate::sweep::runs::{RunId, RunSet, Weight};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
 use crate::sweep::{sweep_error, write_summary};
 
@@ -38,6 +39,69 @@ const RUNS_MAX: u64 = 100_000_000;
 const BATCH_RUNS_MAX: usize = 10_000;
 const BATCH_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The weight of the favoured scenario. It is prime, so that the seeds of the others still have all
+/// remainders of a small divisor.
+const WEIGHT: NonZeroU64 = NonZeroU64::new(17).unwrap();
+
+/// The time, and the number of runs, from which an optimized build is worth its compile time.
+const LONG_TIME: Duration = Duration::from_secs(300);
+const LONG_RUNS: u64 = 5_000;
+
+/// Returns the runs that the arguments select, and prints how they could be run faster.
+fn select_runs(
+    arguments: &RunArguments,
+    names: &[&str],
+    builtins: &Builtins,
+) -> Result<RunSet, CommandError> {
+    let has_test_file = arguments.has_test_file();
+    let count = if has_test_file {
+        test::SEEDS
+    } else {
+        SEEDS_DEFAULT
+    };
+    let is_weighted = arguments.time.is_some() && arguments.seeds.is_none() && names.len() > 1;
+    let is_favoured = |name: &&str| is_weighted && Some(*name) == builtins.favoured;
+    let runs = RunSet {
+        scenarios: names.len(),
+        seeds: arguments.range(count)?,
+        shard: arguments.shard,
+        weight: names.iter().position(is_favoured).map(|scenario| Weight {
+            scenario,
+            factor: WEIGHT,
+        }),
+    };
+    // Ignore write errors: the notes are optional.
+    let note = |text: &str| drop(writeln!(io::stderr(), "note: {text}"));
+    if let Some(weight) = runs.weight {
+        let name = names[weight.scenario];
+        note(&format!(
+            "{name} runs every seed, and the other scenarios one in {WEIGHT}"
+        ));
+    }
+    let is_long = arguments
+        .time
+        .map_or(runs.count() >= LONG_RUNS, |time| time >= LONG_TIME);
+    if is_long && builtins.is_slow_build && !has_test_file {
+        note("a build with `--profile dist` runs a long sweep several times as fast");
+    }
+    Ok(runs)
+}
+
+/// Returns an error if the sweep must reach all assertions, and has passed without doing so.
+fn missed_assertions(
+    arguments: &RunArguments,
+    totals: &Totals,
+    never_held: &[String],
+) -> Option<CommandError> {
+    let first = never_held.first()?;
+    let mut error = CommandError::usage(
+        format!("the reachability assertion {first:?} held in no run"),
+        "run more seeds, or make a scenario generate that case",
+    );
+    error.code = ExitCode::Unknown;
+    (arguments.require_assertions && totals.groups.len() == 0).then_some(error)
+}
+
 pub(super) fn run_seeds(
     arguments: &RunArguments,
     catalogue: &Catalogue,
@@ -47,11 +111,7 @@ pub(super) fn run_seeds(
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let builtins = &catalogue.builtins;
     let test_file = scenarios.first().filter(|_| arguments.has_test_file());
-    let runs = RunSet {
-        scenarios: scenarios.len(),
-        seeds: arguments.range(test_file.map_or(SEEDS_DEFAULT, |_| test::SEEDS))?,
-        shard: arguments.shard,
-    };
+    let runs = select_runs(arguments, &names, builtins)?;
     let failures = FailureHandler::open(arguments, builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
@@ -87,9 +147,10 @@ pub(super) fn run_seeds(
     let totals = Totals::of(vec![sweep.results]);
     if test_file.is_some() {
         never_held = totals.never_held();
-        if error.is_none() && !interruption.is_requested() {
-            error = test::inconclusive(&totals);
-        }
+    }
+    if error.is_none() && !interruption.is_requested() {
+        let inconclusive = test_file.and_then(|_| test::inconclusive(&totals));
+        error = inconclusive.or_else(|| missed_assertions(arguments, &totals, &never_held));
     }
     if let Some(error) = &error {
         // Still report the results collected before the error.
