@@ -77,14 +77,6 @@ const EXCLUDED: &[(&[&str], &str)] = &[
         &["coordination::Election::resume"],
         "needs a session that outlives its holder; see `elections`",
     ),
-    (
-        &[
-            "cluster::Cluster::check_states",
-            "cluster::Cluster::convert_states",
-        ],
-        "needs the states of an earlier release of the service; see `conformance/actor_states.rs`",
-    ),
-    (&["System::__stop"], "`System::stop` calls it"),
 ];
 
 /// Appends the code in `folder` to `text`, without comment lines.

@@ -31,6 +31,18 @@ impl<T: Clone + Send + 'static> Handles<T> {
             .insert(runtime.node(), (runtime.incarnation(), handle));
     }
 
+    /// Returns the handle that a node has published last.
+    pub(crate) fn latest(&self, node: NodeId) -> Option<T> {
+        self.0.lock().get(&node).map(|(_, handle)| handle.clone())
+    }
+
+    /// Returns the handle that this incarnation of the node has published, if any.
+    pub(crate) fn own(runtime: &SimRuntime) -> Option<T> {
+        let handles = runtime.shared_state::<Self>();
+        let (incarnation, handle) = handles.0.lock().get(&runtime.node()).cloned()?;
+        (incarnation == runtime.incarnation()).then_some(handle)
+    }
+
     /// Returns the handles of the running nodes, in ascending node order.
     pub(crate) fn running(world: &World) -> Vec<(NodeId, T)> {
         let handles = world.shared_state::<Self>();

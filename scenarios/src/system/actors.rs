@@ -1,29 +1,96 @@
-//! The actors that the nodes run, and a database for their states.
+//! The actor that the nodes run, both locally and across the cluster.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use steadfast::actor::{
-    Actor, ActorContext, ActorResult, Checkpoint, CheckpointStore, ClusterActor, MailboxLimit,
-    Resumed,
-};
-use steadfast::collections::SortedMap;
-use steadfast::coordination::FencingToken;
-use steadfast::runtime::Clock as _;
-use steadfast_sim::SimRuntime;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, MailboxLimit};
+use steadfast::process::ProcessSpec;
+use steadfast::registry::RegistryKey;
+use steadfast::runtime::{Clock as _, Identity as _, Timestamp};
 
-use super::excuses::{self, Excuse, violate};
+use super::history::{self, Balances};
 use super::ledger::{ledger, simulator};
-use super::programs::{Stamp, check_order};
-use crate::common::Mutex;
+use super::notes::{Excuse, Note, Program, Topic};
+use super::programs::{Stamp, check_order, run_shape};
+use super::scripts::{Clerk, Script, Step, padding};
+use super::settings::is_second_release;
+use crate::common::Handles;
 
 /// An actor whose balances only grow.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Default)]
 pub(super) struct Wallet {
-    /// The number of deposits with a checkpoint.
-    pub(super) saved: u64,
-    /// The number of all deposits.
-    pub(super) total: u64,
+    balances: Balances,
+    padding: Arc<str>,
+    /// The key of its script, if it is a local actor.
+    name: Option<String>,
+    /// The times at which this instance has begun a message, from its first timer on.
+    begun: Vec<Timestamp>,
+    /// The number of its timers, and of its chains of messages to itself.
+    chains: usize,
+    /// The number of those chains that have not ended.
+    repeating: usize,
+    has_begun: bool,
+}
+
+/// The stored state of the first release.
+#[derive(Serialize, Deserialize)]
+struct FirstLayout {
+    saved: u64,
+    total: u64,
+    padding: Arc<str>,
+}
+
+/// The stored state of the second release, with the changes that allow a rollback.
+#[derive(Serialize, Deserialize)]
+struct SecondLayout {
+    total: i64,
+    saved: i64,
+    padding: Arc<str>,
+}
+
+impl Serialize for Wallet {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Balances { saved, total } = self.balances;
+        let padding = self.padding.clone();
+        if is_second_release() {
+            let layout = SecondLayout {
+                total: total.cast_signed(),
+                saved: saved.cast_signed(),
+                padding,
+            };
+            return layout.serialize(serializer);
+        }
+        let layout = FirstLayout {
+            saved,
+            total,
+            padding,
+        };
+        layout.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Wallet {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let layout = if is_second_release() {
+            let layout = SecondLayout::deserialize(deserializer)?;
+            FirstLayout {
+                saved: layout.saved.cast_unsigned(),
+                total: layout.total.cast_unsigned(),
+                padding: layout.padding,
+            }
+        } else {
+            FirstLayout::deserialize(deserializer)?
+        };
+        Ok(Self {
+            balances: Balances {
+                saved: layout.saved,
+                total: layout.total,
+            },
+            padding: layout.padding,
+            ..Self::default()
+        })
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -41,13 +108,17 @@ pub(super) enum Order {
     Forward(String),
     /// Tips itself at once, and after this time.
     Remind(Duration),
-    Work(Duration),
     /// Deposits with an awaited checkpoint, and then waits for this time.
     Promise(Duration),
     /// Requests a checkpoint, usually of an unchanged state.
     Confirm,
     /// Takes this time, and records that the call with this number was handled.
     Serve(Duration, Stamp),
+    Run(Vec<Step>),
+    /// One of the messages of [`Step::Repeat`], with the number that remain.
+    Repeat(u32, Duration),
+    /// A timer that was set for this time.
+    Due(u64),
     Delete,
     Fail,
     Panic,
@@ -55,10 +126,11 @@ pub(super) enum Order {
 
 impl Actor for Wallet {
     type Message = Order;
-    type Reply = Self;
+    type Reply = Balances;
 
     fn mailbox() -> MailboxLimit<Order> {
-        MailboxLimit::messages(4).bytes(30_000, |order| {
+        let messages = if is_second_release() { 64 } else { 4 };
+        MailboxLimit::messages(messages).bytes(30_000, |order| {
             let Order::Stamped(_, padding) = order else {
                 return 0;
             };
@@ -67,9 +139,13 @@ impl Actor for Wallet {
     }
 
     async fn start(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
-        if context.token().is_some() {
-            self.check_start(context);
+        history::check_start(context, self.balances);
+        let script = self.script(context);
+        if script.misbehaves {
+            misbehave(context);
         }
+        self.run(&script.start, context).await?;
+        history::update(context, |known| known.awaits_stop = true);
         Ok(())
     }
 
@@ -77,82 +153,30 @@ impl Actor for Wallet {
         &mut self,
         order: Order,
         context: &mut ActorContext<Self>,
-    ) -> ActorResult<Self> {
-        let must_fail = matches!(order, Order::Fail | Order::Panic);
-        self.record(context, must_fail);
-        match order {
-            Order::Read => {}
-            Order::Deposit => {
-                self.saved += 1;
-                self.total += 1;
-                context.checkpoint();
-            }
-            Order::Tip => self.total += 1,
-            Order::Stamped(stamp, _) => check_order(context, stamp),
-            Order::Pay(key) => {
-                // Two wallets may wait for room in each other's mailboxes.
-                let other = context.system()?.actor::<Self>(key)?;
-                drop(
-                    other
-                        .within(Duration::from_millis(20))
-                        .send(Order::Tip)
-                        .await,
-                );
-            }
-            Order::Forward(key) => drop(
-                context
-                    .system()?
-                    .actor::<Self>(key)?
-                    .call(Order::Read)
-                    .await,
-            ),
-            Order::Remind(delay) => {
-                context.send_self(Order::Tip)?;
-                context.send_after(delay, Order::Tip)?;
-            }
-            Order::Promise(time) => {
-                self.saved += 1;
-                self.total += 1;
-                self.record(context, false);
-                context.checkpoint_now(self).await?;
-                if let Some(known) = ledger(context).lock().wallets.get_mut(context.key()) {
-                    known.acknowledged = known.acknowledged.max(self.saved);
-                }
-                context.sleep(time).await;
-            }
-            Order::Confirm => context.checkpoint(),
-            Order::Serve(time, stamp) => {
-                let shared = ledger(context);
-                shared
-                    .lock()
-                    .handled
-                    .entry(stamp.call)
-                    .or_default()
-                    .push(stamp.number);
-                context.sleep(time).await;
-            }
-            Order::Work(time) => context.sleep(time).await,
-            Order::Delete => {
-                *self = Self::default();
-                context.delete();
-            }
-            Order::Fail => return Err("the wallet was told to fail".into()),
-            Order::Panic => panic!("the wallet was told to panic"),
+    ) -> ActorResult<Balances> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            simulator(context).note(Note::NeedsStopHook(context.id()));
         }
-        self.record(context, false);
-        Ok(*self)
+        if self.chains > 0 {
+            self.begun.push(context.runtime().now());
+        }
+        history::record(context, self.balances);
+        self.perform(order, context).await?;
+        history::record(context, self.balances);
+        Ok(self.balances)
     }
 
     async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
-        if context.token().is_none() {
-            return Ok(());
+        if self.repeating > 0 {
+            let loss = format!("{} has dropped messages to itself", context.id());
+            simulator(context).note(Note::Lost(context.id(), loss));
         }
+        self.run(&self.script(context).stop, context).await?;
         // Half of the handovers must include a change that this hook makes.
-        self.total += self.total % 2;
-        self.record(context, false);
-        if let Some(known) = ledger(context).lock().wallets.get_mut(context.key()) {
-            known.awaits_stop = false;
-        }
+        self.balances.total += self.balances.total % 2;
+        history::record(context, self.balances);
+        history::update(context, |known| known.awaits_stop = false);
+        simulator(context).note(Note::RanStopHook(context.id()));
         Ok(())
     }
 }
@@ -161,125 +185,145 @@ impl ClusterActor for Wallet {
     const NAME: &str = "wallets";
 }
 
+/// Records that an instance fails on purpose.
+fn misbehave(context: &ActorContext<Wallet>) {
+    history::update(context, |known| known.may_lose = true);
+    if context.token().is_none() {
+        // Its next instance, and the reports of its mailbox, have the same path.
+        let path = Program::Path(context.path().clone());
+        simulator(context).note(Note::Misbehaves(path));
+    }
+}
+
 impl Wallet {
-    /// Checks the state with which an instance starts.
-    fn check_start(self, context: &ActorContext<Self>) {
-        let subject = format!("wallet {}", context.key());
-        let shared = ledger(context);
-        let mut ledger = shared.lock();
-        let known = ledger.wallets.entry(context.key().to_owned()).or_default();
-        let before = *known;
-        known.token = context.token();
-        known.total = self.total;
-        known.has_failed = false;
-        known.awaits_stop = true;
-        drop(ledger);
-        let resumed = context.resumed();
-        let is_lost = self.total < before.total;
-        for (is_wrong, excuse, invariant) in [
-            (
-                before.token >= context.token(),
-                Excuse::Nothing,
-                "tokens_increase",
-            ),
-            (
-                self.saved < before.acknowledged,
-                Excuse::Nothing,
-                "a_checkpoint_is_never_lost",
-            ),
-            (
-                (is_lost || before.awaits_stop) && resumed == Resumed::Handover,
-                Excuse::Nothing,
-                "a_handover_is_complete",
-            ),
-            (
-                is_lost && !before.has_failed,
-                Excuse::Accident,
-                "state_is_lost_only_by_accident",
-            ),
-        ] {
-            if is_wrong {
-                let process = context.id();
-                let detail =
-                    format!("{process} starts from {resumed:?} with {self:?}, after {before:?}");
-                simulator(context).note(excuse.complaint(invariant, &subject, detail));
+    /// Returns a local actor that follows the script with this key.
+    pub(super) fn named(name: String) -> Self {
+        Self {
+            name: Some(name),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn key(name: &str) -> RegistryKey {
+        RegistryKey::new(Self::NAME, name)
+    }
+
+    fn name<'a>(&'a self, context: &'a ActorContext<Self>) -> &'a str {
+        self.name.as_deref().unwrap_or_else(|| context.key())
+    }
+
+    fn script(&self, context: &ActorContext<Self>) -> Script {
+        let ledger = ledger(context);
+        let script = ledger.lock().scripts.get(self.name(context)).cloned();
+        script.unwrap_or_default()
+    }
+
+    async fn perform(&mut self, order: Order, context: &mut ActorContext<Self>) -> ActorResult {
+        match order {
+            Order::Read => {}
+            Order::Deposit => self.run(&[Step::Deposit], context).await?,
+            Order::Tip => self.balances.total += 1,
+            Order::Stamped(stamp, _) => check_order(context, stamp),
+            Order::Pay(key) => {
+                // Two wallets may wait for room in each other's mailboxes.
+                let other = context.system()?.actor::<Self>(key)?;
+                let other = other.within(Duration::from_millis(20));
+                drop(other.send(Order::Tip).await);
+            }
+            Order::Forward(key) => {
+                let other = context.system()?.actor::<Self>(key)?;
+                drop(other.call(Order::Read).await);
+            }
+            Order::Remind(delay) => {
+                context.send_self(Order::Tip)?;
+                context.send_after(delay, Order::Tip)?;
+            }
+            Order::Promise(time) => {
+                self.balances.deposit();
+                history::record(context, self.balances);
+                context.checkpoint_now(self).await?;
+                history::acknowledge(context, context.key(), self.balances);
+                context.sleep(time).await;
+            }
+            Order::Confirm => context.checkpoint(),
+            Order::Serve(time, stamp) => {
+                ledger(context).lock().record_handled(stamp);
+                context.sleep(time).await;
+            }
+            Order::Run(steps) => self.run(&steps, context).await?,
+            Order::Repeat(0, _) => self.repeating -= 1,
+            Order::Repeat(count, pace) => {
+                self.balances.total += 1;
+                context.send_self(Order::Repeat(count - 1, pace))?;
+                context.sleep(pace).await;
+            }
+            Order::Due(at) => self.check_timer(context, Timestamp(at)),
+            Order::Delete => {
+                self.balances = Balances::default();
+                context.delete();
+            }
+            Order::Fail => {
+                misbehave(context);
+                return Err("the wallet was told to fail".into());
+            }
+            Order::Panic => {
+                misbehave(context);
+                panic!("the wallet was told to panic");
             }
         }
-        simulator(context).note(excuses::beginning(&subject));
+        Ok(())
     }
 
-    /// Records the state of a cluster actor, and checks that no later instance has started.
-    fn record(self, context: &ActorContext<Self>, has_failed: bool) {
-        let shared = ledger(context);
-        let mut ledger = shared.lock();
-        let Some(known) = ledger.wallets.get_mut(context.key()) else {
-            return;
-        };
-        known.total = self.total;
-        known.has_failed = has_failed;
-        let is_stale = known.token > context.token();
-        drop(ledger);
-        if is_stale {
-            let subject = format!("wallet {}", context.key());
-            let detail = format!("{} runs after a later instance has started", context.id());
-            violate(
-                simulator(context),
-                "a_child_never_acts_after_its_lease",
-                &subject,
-                detail,
-            );
-        }
-    }
-}
-
-type Row = ((FencingToken, u64), Option<Vec<u8>>);
-
-#[derive(Default)]
-struct Table {
-    rows: SortedMap<String, Row>,
-    saves: u64,
-    /// A save that has returned an error, and takes effect after the next one.
-    late: Vec<Checkpoint>,
-}
-
-/// A database outside the cluster, some of whose saves fail and arrive late.
-pub(super) struct Database(pub(super) SimRuntime);
-
-impl CheckpointStore for Database {
-    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
-        self.0.sleep(Duration::from_millis(2)).await;
-        let table = self.0.shared_state::<Mutex<Table>>();
-        let mut table = table.lock();
-        let row = table
-            .rows
-            .entry(key.to_owned())
-            .or_insert(((token, 0), None));
-        row.0 = row.0.max((token, 0));
-        Ok(row.1.clone())
-    }
-
-    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
-        self.0.sleep(Duration::from_millis(2)).await;
-        let table = self.0.shared_state::<Mutex<Table>>();
-        let table = &mut *table.lock();
-        table.saves += 1;
-        if table.saves.is_multiple_of(5) {
-            table.late = checkpoints.to_vec();
-            return Err("the connection was reset".into());
-        }
-        let mut write = |checkpoint: &Checkpoint| {
-            let version = (checkpoint.token, checkpoint.sequence);
-            let row = table.rows.get_mut(checkpoint.key.as_str());
-            let row = row.filter(|row| row.0 <= version);
-            row.map(|row| *row = (version, checkpoint.state.clone()))
-        };
-        let written = checkpoints.iter().filter_map(&mut write).count();
-        for checkpoint in &table.late {
-            write(checkpoint);
-        }
-        if written < checkpoints.len() {
-            return Err("a later instance has loaded the state".into());
+    async fn run(&mut self, steps: &[Step], context: &mut ActorContext<Self>) -> ActorResult {
+        for step in steps {
+            match *step {
+                Step::Tip => self.balances.total += 1,
+                Step::Deposit => {
+                    self.balances.deposit();
+                    context.checkpoint();
+                }
+                Step::Work(time) => context.sleep(time).await,
+                Step::CallLocal => {
+                    if let Some(clerk) = Handles::<ActorRef<Clerk>>::own(simulator(context)) {
+                        clerk.call(()).await?;
+                    }
+                }
+                Step::CallPeer => {
+                    let peer = format!("peer-of-{}", self.name(context));
+                    let peer = context.system()?.actor::<Self>(peer)?;
+                    peer.call(Order::Tip).await?;
+                }
+                Step::Spawn(shape) => {
+                    let body = move |context| run_shape(context, shape);
+                    context.spawn_child(ProcessSpec::new("helper"), body)?;
+                }
+                Step::Repeat(count, pace) => {
+                    self.chains += 1;
+                    self.repeating += 1;
+                    context.send_self(Order::Repeat(count, pace))?;
+                }
+                Step::SetTimer(delay) => {
+                    self.chains += 1;
+                    let at = context.runtime().now() + delay;
+                    context.send_after(delay, Order::Due(at.0))?;
+                }
+                Step::Grow(len) => self.padding = padding(len),
+                Step::Passivate => context.stop(),
+                Step::FailOn(node) if node != context.runtime().node() => {}
+                Step::Fail | Step::FailOn(_) => return Err("the wallet was told to fail".into()),
+            }
         }
         Ok(())
+    }
+
+    /// Checks that a timer has only waited for earlier messages to itself, which take turns with
+    /// the mailbox.
+    fn check_timer(&self, context: &ActorContext<Self>, due_at: Timestamp) {
+        let overtaken = self.begun.iter().filter(|begun| **begun > due_at).count();
+        if overtaken > 2 * self.chains + 2 {
+            let topic = Topic::Process(context.id());
+            let detail = format!("{overtaken} messages have overtaken a timer");
+            simulator(context).note(Excuse::Nothing.complaint("no_timer_starves", &topic, detail));
+        }
     }
 }

@@ -6,15 +6,16 @@ use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::process::{Node, ProcessSpec};
+use steadfast::registry::RegistryKey;
 use steadfast::runtime::{NodeId, timeout};
 use steadfast::store::{Revision, Store};
 use steadfast::{Context, Label, System};
 use steadfast_sim::{TestError, World};
 
-use super::excuses::{self, Excuse};
 use super::ledger::{SharedLedger, ledger, simulator};
+use super::notes::{Excuse, Note, Program, Topic};
 use super::operations;
-use super::sources::READS;
+use super::settings::Settings;
 use crate::common::Rng;
 
 /// The time within which every operation must return, whatever the faults.
@@ -30,8 +31,8 @@ pub(super) struct Call {
     pub(super) seed: u64,
     /// The members of the cluster.
     pub(super) nodes: Vec<NodeId>,
-    /// Whether the caller may be cancelled.
-    pub(super) may_give_up: bool,
+    /// Whether the faults have ended. Otherwise the caller may be cancelled.
+    pub(super) is_in_last_round: bool,
     /// Whether it may use short timeouts.
     pub(super) may_hurry: bool,
 }
@@ -55,13 +56,16 @@ pub(super) struct Caller {
     pub(super) nodes: Vec<NodeId>,
     /// The timeout of each request.
     pub(super) limit: Duration,
-    subject: String,
+    pub(super) settings: Settings,
+    pub(super) is_in_last_round: bool,
+    topic: Topic,
 }
 
 /// Starts a call in a process of its own, unless the node is stopping.
 pub(super) fn start(world: &World, system: &System, call: Call) {
     let own = system.clone();
-    let body = move |context| perform(context, own, call);
+    let settings = Settings::generate(world.plan());
+    let body = move |context| perform(context, own, settings, call);
     // A panic that no process awaits would fail the run.
     let parent = async move |context: Context| {
         if let Ok(caller) = context.spawn_child(ProcessSpec::new("call"), body) {
@@ -73,20 +77,23 @@ pub(super) fn start(world: &World, system: &System, call: Call) {
     }
 }
 
-async fn perform(context: Context, system: System, call: Call) {
+async fn perform(context: Context, system: System, settings: Settings, call: Call) {
     let Some(operation) = operations::find(&call.action) else {
         return;
     };
-    let mut caller = Caller::new(context, system, &call);
-    let runtime = caller.context.runtime().clone();
+    let mut caller = Caller::new(context, system, settings, &call);
+    let runtime = simulator(&caller.context).clone();
     let node = caller.system.node().clone();
     let process = caller.context.id();
     // The number of polls after which the call is cancelled.
-    let is_cancelled = call.may_give_up && caller.rng.chance(0.25);
+    let is_cancelled = !call.is_in_last_round && caller.rng.chance(0.25);
     let polls_max = caller.rng.one_of(&[2, 6, 20]);
     let mut polls = is_cancelled.then(|| caller.rng.between(1, polls_max));
     let cancellations = [Cancellation::Drop, Cancellation::Kill, Cancellation::Panic];
     let cancellation = caller.rng.one_of(&cancellations);
+    if is_cancelled {
+        caller.note(Note::Misbehaves(Program::Process(process)));
+    }
     let outcome = {
         let mut running = operation(&mut caller);
         let cancellable = poll_fn(|task| {
@@ -108,7 +115,8 @@ async fn perform(context: Context, system: System, call: Call) {
     };
     match outcome {
         Ok(Err(error)) if caller.limit == AMPLE => {
-            caller.complain(Excuse::Disturbance, "every_error_has_an_excuse", error);
+            let excuse = operations::excuse(&call.action, process.node);
+            caller.complain(excuse, "every_error_has_an_excuse", error);
         }
         Ok(_) => {}
         Err(elapsed) => caller.complain(Excuse::Nothing, "every_call_returns", elapsed),
@@ -116,7 +124,7 @@ async fn perform(context: Context, system: System, call: Call) {
 }
 
 impl Caller {
-    fn new(context: Context, system: System, call: &Call) -> Self {
+    fn new(context: Context, system: System, settings: Settings, call: &Call) -> Self {
         let ledger = ledger(&context);
         let id = {
             let (started, running) = &mut ledger.lock().calls;
@@ -124,13 +132,13 @@ impl Caller {
             *running += 1;
             *started
         };
-        let subject = format!("call {id}, {} in {}", call.action, context.id());
-        simulator(&context).note(excuses::beginning(&subject));
+        let topic = Topic::Call(id, call.action.clone(), context.id());
+        simulator(&context).note(Note::Begins(topic.clone()));
         let mut rng = Rng::new(call.seed, "call");
         let mut limit = AMPLE;
         if call.may_hurry && rng.chance(0.1) {
             limit = Duration::from_millis(rng.one_of(&[0, 1, 3, 10, 30]));
-            simulator(&context).note(excuses::HURRIES);
+            simulator(&context).note(Note::Hurries);
         }
         Self {
             context,
@@ -140,17 +148,31 @@ impl Caller {
             id,
             nodes: call.nodes.clone(),
             limit,
-            subject,
+            settings,
+            is_in_last_round: call.is_in_last_round,
+            topic,
+        }
+    }
+
+    pub(super) fn note(&self, note: Note) {
+        simulator(&self.context).note(note);
+    }
+
+    /// Records that a cluster child may fail or hang from now on.
+    pub(super) fn misbehaves(&self, child: RegistryKey) {
+        let is_new = self.ledger.lock().misbehaving.insert(child.clone());
+        if is_new {
+            self.note(Note::Misbehaves(Program::Child(child)));
         }
     }
 
     pub(super) fn complain(&self, excuse: Excuse, invariant: &str, detail: impl std::fmt::Display) {
-        simulator(&self.context).note(excuse.complaint(invariant, &self.subject, detail));
+        self.note(excuse.complaint(invariant, &self.topic, detail));
     }
 
     /// Notes a result that may contain the failure of a task.
     pub(super) fn read(&self, result: impl Debug) {
-        simulator(&self.context).note(format!("{READS}{result:?}"));
+        self.note(Note::Reads(format!("{result:?}")));
     }
 
     /// Checks a promise that holds under all faults.

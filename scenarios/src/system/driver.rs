@@ -1,9 +1,11 @@
 //! The phases of a run: random calls under faults, recovery, a round of all operations, and a
 //! power failure.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use steadfast::System;
+use steadfast::actor::ClusterActor as _;
 use steadfast::cluster::ChildLocation;
 use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::process::Node;
@@ -12,15 +14,18 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Start};
 use steadfast_sim::{Plan, TestError, World};
 
+use super::actors::Wallet;
 use super::caller::{self, CALL_MAX, Call};
-use super::excuses::{self, Excuse, OPERATOR_ACTS, OWN_STORE, RECOVERY};
+use super::disturbances::RECOVERY;
 use super::ledger::Ledger;
-use super::operations;
-use super::plan::{self, BUSY_UNTIL};
+use super::notes::{Excuse, Note, Topic};
+use super::plan::BUSY_UNTIL;
 use super::programs::{ACCOUNTS, NAMES, echo_name};
+use super::scripts::Script;
+use super::settings::{Deployment, Engine, Settings};
 use super::suspects::DELAY_MAX;
-use crate::common::Mutex;
-use crate::common::{Handles, Rng};
+use super::{operations, stops};
+use crate::common::{Handles, Mutex, Rng};
 
 /// The time within which all nodes must learn of a change.
 const PROPAGATION: Duration = Duration::from_secs(1);
@@ -30,14 +35,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The note at which some plans crash all nodes.
 pub(super) const POWER_FAILS: &str = "the power may fail";
 
-/// The subject that begins when the operator stops the node that it has removed.
-pub(super) const REMOVED_NODE_STOPS: &str = "the stop of the removed node";
+/// The number of recovery times within which all restarts must end.
+const RECOVERIES_MAX: u32 = 10;
 
 /// The time within which the operator must be able to remove a node after the last fault.
 const REMOVAL_MAX: Duration = Duration::from_secs(30);
 
 /// Returns the time by which the faults have ended, except those that a late event triggers.
-fn faults_end(plan: &Plan) -> Duration {
+pub(super) fn faults_end(plan: &Plan) -> Duration {
     let points = ExtendedFault::FaultPoints.into();
     let episodes = plan
         .episodes
@@ -52,40 +57,55 @@ fn faults_end(plan: &Plan) -> Duration {
 
 /// Returns the time by which [`drive`] returns.
 pub(super) fn length_max(plan: &Plan) -> Duration {
-    faults_end(plan) + REMOVAL_MAX + (RECOVERY + CALL_MAX) * 6
+    faults_end(plan) + REMOVAL_MAX + RECOVERY * RECOVERIES_MAX + (RECOVERY + CALL_MAX) * 6
 }
 
 pub(super) async fn drive(world: World) -> Result<(), TestError> {
     let plan = world.plan();
     let mut rng = Rng::new(plan.seed, "driver");
-    if plan::has_raft(plan) {
-        world.note(OWN_STORE);
+    let settings = Settings::generate(plan);
+    let has_raft = settings.engine == Engine::Raft;
+    if has_raft {
+        world.note(Note::OwnStore);
     }
-    let removes = plan::has_raft(plan) && plan.topology.nodes > 2 && rng.chance(0.25);
+    let removes = has_raft && plan.topology.nodes > 2 && rng.chance(0.25);
     let node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
     let removal_at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL);
+    // A learner would join again, and a node may be the only one that has the database.
+    let is_removable =
+        settings.learner.is_none() && settings.deployment != Deployment::AddsDatabase;
     let operate = async {
-        if removes {
+        if removes && is_removable {
             world.sleep_until(removal_at).await;
             remove(&world, node).await;
         }
+        world.sleep_until(faults_end(plan)).await;
+        await_recovery(&world).await;
     };
     futures_util::future::join(make_planned_calls(&world), operate).await;
-    world.sleep_until(faults_end(plan)).await;
-    await_recovery(&world).await;
     last_round(&world, &mut rng).await;
     survive_a_power_failure(&world).await;
+    world.shared_state::<Mutex<Ledger>>().lock().has_ended = true;
     Ok(())
+}
+
+/// Returns whether a member is down or stopping.
+fn is_restarting(world: &World) -> bool {
+    let ledger = world.shared_state::<Mutex<Ledger>>();
+    members(world).into_iter().any(|node| {
+        let node = world.node(node);
+        node.is_none_or(|node| ledger.lock().is_stopping(node.runtime()))
+    })
 }
 
 /// Waits until no node has started for the recovery time, because a stop can outlast its episode.
 async fn await_recovery(world: &World) {
     let incarnations =
         || Vec::from_iter(members(world).iter().map(|node| world.incarnation(*node)));
-    for _ in 0..3 {
+    for _ in 0..RECOVERIES_MAX {
         let before = incarnations();
         world.sleep(RECOVERY).await;
-        if incarnations() == before {
+        if incarnations() == before && !is_restarting(world) {
             return;
         }
     }
@@ -111,7 +131,7 @@ async fn make_planned_calls(world: &World) {
             action: operation.action.clone(),
             seed: operation.value,
             nodes: members(world),
-            may_give_up: true,
+            is_in_last_round: false,
             may_hurry: world.plan().seed.is_multiple_of(3),
         };
         if let Some(system) = system(world, operation.node) {
@@ -124,39 +144,66 @@ async fn make_planned_calls(world: &World) {
 async fn remove(world: &World, node: NodeId) {
     loop {
         for (_, system) in Handles::<System>::running(world) {
-            world.note(OPERATOR_ACTS);
+            world.note(Note::OperatorActs);
             let removal = System::remove_node(&system, node.0);
-            if let Some(Ok(())) = world.within(PROPAGATION * 2, removal).await {
+            let removed = world.within(PROPAGATION * 2, removal).await;
+            world.note(Note::OperatorActs);
+            if let Some(Ok(())) = removed {
                 world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
-                world.note(excuses::beginning(REMOVED_NODE_STOPS));
-                if let Some(system) = self::system(world, node) {
-                    world.within(RECOVERY, System::stop(&system)).await;
-                } else if let Some(node) = world.node(node) {
-                    world
-                        .within(RECOVERY, Node::stop(&node, PROPAGATION * 2))
-                        .await;
-                }
-                return world.note(OPERATOR_ACTS);
+                world.within(CALL_MAX, stop_removed(world, node)).await;
+                world.note(Note::Recovered(node));
+                return world.note(Note::OperatorActs);
             }
         }
         world.sleep(POLL_INTERVAL).await;
     }
 }
 
+/// Stops a node, and returns when it has stopped or crashed.
+async fn stop_removed(world: &World, id: NodeId) {
+    let Some(node) = world.node(id) else { return };
+    let stop = async {
+        let Some(system) = system(world, id) else {
+            Node::stop(&node, PROPAGATION * 2).await;
+            return;
+        };
+        let stop = async {
+            let is_clean = System::stop(&system).await;
+            is_clean
+                .then_some(())
+                .ok_or_else(|| "it is not clean".to_owned())
+        };
+        stops::checked(node.runtime(), stop).await;
+    };
+    let incarnation = world.incarnation(id);
+    let watch = async {
+        while world.is_up(id) && world.incarnation(id) == incarnation {
+            world.note(Note::OperatorActs);
+            world.sleep(PROPAGATION / 2).await;
+        }
+    };
+    futures_util::future::select(pin!(stop), pin!(watch)).await;
+}
+
 /// Runs every operation to its end, and then calls every object from every node. Compares the
 /// views of the nodes before and afterwards.
 async fn last_round(world: &World, rng: &mut Rng) {
-    const SUBJECT: &str = "the last round";
     let complain = |invariant, detail: String| {
-        world.note(Excuse::Disturbance.complaint(invariant, SUBJECT, detail));
+        world.note(Excuse::Disturbance.complaint(invariant, &Topic::LastRound, detail));
     };
-    world.note(excuses::beginning(SUBJECT));
+    world.note(Note::Begins(Topic::LastRound));
     let nodes = members(world);
     let anywhere = operations::names().into_iter();
     let all_operations = Vec::from_iter(anywhere.map(|action| (rng.one_of(&nodes), action)));
     let all_objects = Vec::from_iter(nodes.iter().map(|node| (*node, operations::EVERY_OBJECT)));
     let ledger = world.shared_state::<Mutex<Ledger>>();
-    for calls in [Vec::new(), all_operations, all_objects] {
+    ledger.lock().scripts.values_mut().for_each(Script::calm);
+    let has_small_quota = Settings::generate(world.plan()).has_small_quota();
+    let fill = has_small_quota.then(|| vec![(nodes[0], operations::FILL_THE_STORE)]);
+    for calls in [Vec::new(), all_operations, all_objects]
+        .into_iter()
+        .chain(fill)
+    {
         let is_first = calls.is_empty();
         for (node, action) in calls {
             let Some(system) = system(world, node) else {
@@ -166,7 +213,7 @@ async fn last_round(world: &World, rng: &mut Rng) {
                 action: action.into(),
                 seed: rng.between(0, u32::MAX.into()),
                 nodes: nodes.clone(),
-                may_give_up: false,
+                is_in_last_round: true,
                 may_hurry: false,
             };
             caller::start(world, &system, call);
@@ -195,9 +242,6 @@ async fn last_round(world: &World, rng: &mut Rng) {
 /// an excuse, so only a child that lost several nodes can postpone the last calls.
 async fn await_suspects(world: &World) {
     let mut waiting = pending_children(world);
-    for child in &waiting {
-        world.note(excuses::beginning(&child.to_string()));
-    }
     let deadline = world.time() + DELAY_MAX + PROPAGATION;
     while !waiting.is_empty() && world.time() < deadline {
         let have_started = || {
@@ -207,29 +251,35 @@ async fn await_suspects(world: &World) {
         };
         world.until(PROPAGATION, have_started).await;
         for child in &waiting {
-            let child = child.to_string();
+            let topic = Topic::Child(child.clone());
+            world.note(Note::Begins(topic.clone()));
             let detail = "the child is pending on all nodes";
-            world.note(Excuse::Suspicion.complaint("views_agree", &child, detail));
+            world.note(Excuse::Disturbance.complaint("views_agree", &topic, detail));
         }
     }
 }
 
-/// Returns the children that are pending in the views of all running members.
+/// Returns the children that are pending in the views of all running members, except for actors
+/// that misbehave.
 fn pending_children(world: &World) -> SortedSet<RegistryKey> {
+    let ledger = world.shared_state::<Mutex<Ledger>>();
+    let is_expected =
+        |key: &RegistryKey| key.scope != Wallet::NAME || !ledger.lock().misbehaving.contains(key);
     let views = members(world).into_iter().filter_map(|node| {
         let mut children = system(world, node)?.cluster().ok()?.children();
         children.retain(|child| child.location == ChildLocation::Pending);
         let keys = children
             .into_iter()
             .map(|child| RegistryKey::new(child.child_type, child.name));
-        Some(SortedSet::from_iter(keys))
+        Some(SortedSet::from_iter(keys.filter(is_expected)))
     });
     views
         .reduce(|all, view| all.intersection(&view).cloned().collect())
         .unwrap_or_default()
 }
 
-/// Checks that the files of every node load, and that the last acknowledged write survives.
+/// Checks that the files of every node load, and that the last acknowledged write and the removal of
+/// a node survive.
 async fn survive_a_power_failure(world: &World) {
     const KEY: &str = "last";
     let nodes = members(world);
@@ -256,10 +306,16 @@ async fn survive_a_power_failure(world: &World) {
             }
         };
         let found = world.within(CALL_MAX, read).await;
+        let topic = Topic::Start(node);
         if found.is_none_or(|found| found < written) {
             let detail = format!("reads {found:?} after a write at {written:?}");
-            let subject = node.to_string();
-            return world.note(Excuse::Nothing.complaint("every_node_recovers", &subject, detail));
+            return world.note(Excuse::Nothing.complaint("every_node_recovers", &topic, detail));
+        }
+        let status = system(world, node).and_then(|system| system.raft().ok()?.status());
+        let voters = status.map(|status| status.voters).unwrap_or_default();
+        if voters.iter().any(|voter| !members(world).contains(voter)) {
+            let detail = format!("the voters are {voters:?}");
+            world.note(Excuse::Nothing.complaint("a_confirmed_change_holds", &topic, detail));
         }
     }
 }

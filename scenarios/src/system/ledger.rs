@@ -4,12 +4,17 @@ use std::sync::Arc;
 
 use steadfast::Context;
 use steadfast::collections::{SortedMap, SortedSet};
-use steadfast::coordination::FencingToken;
+use steadfast::coordination::{FencingToken, Session};
+use steadfast::membership::Member;
 use steadfast::process::ProcessId;
-use steadfast::runtime::NodeId;
+use steadfast::registry::RegistryKey;
+use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::store::Revision;
 use steadfast_sim::SimRuntime;
 
+use super::history::History;
+use super::programs::Stamp;
+use super::scripts::Script;
 use crate::common::Mutex;
 
 /// The record that all nodes share. It survives their crashes.
@@ -26,9 +31,27 @@ pub(super) struct Ledger {
     /// The healthy cluster children, by name.
     pub(super) accounts: SortedMap<String, Account>,
     /// The cluster actors, by key.
-    pub(super) wallets: SortedMap<String, WalletHistory>,
+    pub(super) wallets: SortedMap<String, History>,
     /// The node that the operator has removed.
     pub(super) removed: Option<NodeId>,
+    /// The keys whose only write has failed with an error that rules out any effect.
+    pub(super) denied: Vec<String>,
+    /// Sessions that outlive their calls.
+    pub(super) sessions: Vec<Session>,
+    /// The scripts of actors, by key.
+    pub(super) scripts: SortedMap<String, Script>,
+    /// The cluster children that may fail or hang.
+    pub(super) misbehaving: SortedSet<RegistryKey>,
+    /// The number of drains that have begun, and their nodes.
+    pub(super) drains: u64,
+    pub(super) drained: SortedSet<NodeId>,
+    /// The number of attempts to start a system.
+    pub(super) starts: u64,
+    /// The incarnations that run the second release, and those that have begun to stop.
+    pub(super) upgraded: SortedSet<Member>,
+    pub(super) stopping: SortedSet<Member>,
+    /// Whether the workload has ended.
+    pub(super) has_ended: bool,
 }
 
 /// The history of one cluster child, whose state is a balance that only grows.
@@ -46,19 +69,15 @@ pub(super) struct Account {
     pub(super) returned: SortedSet<u64>,
 }
 
-/// The history of one cluster actor.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct WalletHistory {
-    /// The token of its latest instance.
-    pub(super) token: Option<FencingToken>,
-    /// The number of deposits that a caller knows to have a checkpoint.
-    pub(super) acknowledged: u64,
-    /// The total that its latest instance has reached.
-    pub(super) total: u64,
-    /// Whether that instance has failed on request.
-    pub(super) has_failed: bool,
-    /// Whether that instance has yet to run its `stop` hook.
-    pub(super) awaits_stop: bool,
+impl Ledger {
+    pub(super) fn record_handled(&mut self, stamp: Stamp) {
+        let handled = self.handled.entry(stamp.call).or_default();
+        handled.push(stamp.number);
+    }
+
+    pub(super) fn is_stopping(&self, runtime: &SimRuntime) -> bool {
+        self.stopping.contains(&member(runtime))
+    }
 }
 
 pub(super) type SharedLedger = Arc<Mutex<Ledger>>;
@@ -75,4 +94,11 @@ pub(super) fn simulator(context: &Context) -> &SimRuntime {
 
 pub(super) fn ledger(context: &Context) -> SharedLedger {
     simulator(context).shared_state()
+}
+
+pub(super) fn member(runtime: &SimRuntime) -> Member {
+    Member {
+        node: runtime.node(),
+        incarnation: runtime.incarnation(),
+    }
 }

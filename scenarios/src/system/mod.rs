@@ -6,30 +6,39 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `plan.rs` | the configuration of the nodes, and the faults |
-//! | `driver.rs` | the phases of a run |
+//! | `settings.rs`, `plan.rs` | the configuration and releases of the nodes; the calls and faults |
+//! | `node.rs`, `driver.rs` | the start and stop of a node; the phases of a run |
 //! | `caller.rs` | one call of an operation: its process, arguments and cancellation |
 //! | `operations/` | the operations, by component |
 //! | `programs.rs` | workers, tasks and cluster children, both correct and misbehaving |
-//! | `actors.rs` | an actor, and a database for its states |
-//! | `ledger.rs` | what the nodes have been promised so far |
-//! | `excuses.rs` | the checker that matches errors with faults |
-//! | `suspects.rs` | the children whose start may be delayed because they lost several nodes |
-//! | `sources.rs`, `views.rs` | the checkers of returned errors, and of the nodes' views of the store |
+//! | `actors.rs`, `scripts.rs`, `database.rs` | an actor, its random programs, and a database for its states |
+//! | `ledger.rs`, `history.rs` | what the nodes have been promised so far |
+//! | `notes.rs` | what the workload passes to the checkers |
+//! | `excuses.rs` | the checker that matches errors with their causes |
+//! | `disturbances.rs`, `misbehaviour.rs`, `suspects.rs` | those causes: faults, programs, and delayed starts |
+//! | `sources.rs`, `stops.rs`, `views.rs` | the checkers of returned errors, of the results of stops, and of the nodes' views of the store |
 //!
 //! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
 //! reason why there is none. It looks for the form `Type::method(`.
 
 mod actors;
 mod caller;
+mod database;
+mod disturbances;
 mod driver;
 mod excuses;
+mod history;
 mod ledger;
+mod misbehaviour;
+mod node;
+mod notes;
 mod operations;
 mod plan;
 mod programs;
-
+mod scripts;
+mod settings;
 mod sources;
+mod stops;
 mod suspects;
 mod views;
 
@@ -39,6 +48,7 @@ use steadfast_sim::Scenario;
 
 use self::excuses::Excuses;
 use self::sources::Sources;
+use self::stops::Stops;
 use self::views::Views;
 use crate::common::panics;
 
@@ -48,14 +58,15 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
         "whole_system",
         "complete systems run random operations and misbehaving programs; faults must explain errors",
     )
-    .plan(plan::plan)
-    .boot(plan::boot)
+    .plan(plan::generate)
+    .boot(node::boot)
     .drive(driver::drive)
     .ends_with_drive(true)
     .drive_must_end(true)
     .simulated_only("its nodes share one record of acknowledged operations")
     .checker(Excuses::default)
     .checker(Sources::default)
+    .checker(Stops::default)
     .checker(Views::default)
     .build()
 }

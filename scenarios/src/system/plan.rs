@@ -1,32 +1,24 @@
-//! The configuration of the nodes and the faults of a run, both drawn from its seed.
+//! The calls and faults of a run, drawn from its seed.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::actor::ActorType;
-use steadfast::cluster::ChildType;
 use steadfast::collections::CompactSort;
-use steadfast::process::{FullPolicy, Node, ProcessSpec};
-use steadfast::registry::consistent::ConsistentConfig;
-use steadfast::registry::{BackendConfig, RegistryConfig};
-use steadfast::runtime::{Clock as _, Identity as _};
-use steadfast::{System, SystemBuilder, SystemConfig};
+use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{
     Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Swarm, Target, Trigger,
 };
-use steadfast_sim::{Plan, SimRuntime, TestError};
+use steadfast_sim::{Operation, Plan};
 
-use super::actors::{Database, Wallet};
-use super::excuses::{self, Excuse};
-use super::ledger::Ledger;
-use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
-use super::{driver, operations};
-use crate::common::Mutex;
-use crate::common::{Handles, Rng, fault_profiles, generate_latency};
-use crate::store::scenarios::registers::start_etcd;
+use super::disturbances::RECOVERY;
+use super::settings::{Deployment, Engine, Settings};
+use super::{driver, node, operations};
+use crate::common::{Rng, fault_profiles, generate_latency};
 
-/// The time until which calls and faults begin.
+/// The time until which faults and most calls begin.
 pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
+
+/// A time that outlasts a stop which waits for the store.
+const STOP_MAX: Duration = Duration::from_secs(50);
 
 /// The events that trigger faults.
 const EVENTS: [&str; 10] = [
@@ -42,73 +34,7 @@ const EVENTS: [&str; 10] = [
     "node.stopping",
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Engine {
-    Memory,
-    Raft,
-    Etcd,
-}
-
-/// The choices that all nodes share.
-struct Settings {
-    engine: Engine,
-    config: SystemConfig,
-    mailbox_len: usize,
-    /// The time after which an actor is passivated.
-    idle_limit: Duration,
-    has_database: bool,
-}
-
-impl Settings {
-    fn generate(plan: &Plan) -> Self {
-        let mut rng = Rng::new(plan.seed, "settings");
-        let engines = [Engine::Memory, Engine::Raft, Engine::Raft, Engine::Etcd];
-        let engine = rng.one_of(&engines[usize::from(plan.topology.nodes > 1)..]);
-        let mut config = SystemConfig::default();
-        config.session_ttl = Duration::from_secs(rng.between(2, 4));
-        config.stop_limit = Duration::from_secs(rng.one_of(&[1, 5]));
-        config.start_limit = Duration::from_secs(3_600);
-        config.snapshot_entries = rng.one_of(&[None, Some(10), Some(100)]);
-        if plan.topology.nodes > 1 && rng.chance(0.4) {
-            let backend = BackendConfig::consistent(ConsistentConfig::default());
-            config.registry = Some(RegistryConfig::new().backend(backend));
-        }
-        let mailbox_len = rng.one_of(&[1, 2, 1_024]);
-        Self {
-            engine,
-            config,
-            mailbox_len,
-            idle_limit: Duration::from_millis(rng.one_of(&[5, 200, 120_000])),
-            has_database: rng.chance(0.3),
-        }
-    }
-
-    fn builder(&self, runtime: &SimRuntime) -> SystemBuilder {
-        let mut wallets = ActorType::<Wallet>::new().passivate_after(self.idle_limit);
-        if self.has_database {
-            wallets = wallets.checkpoints(Database(runtime.clone()));
-        }
-        let accounts = ChildType::new(ACCOUNTS, programs::account);
-        let accounts = accounts.mailbox(self.mailbox_len, FullPolicy::Wait);
-        System::from_config(self.config.clone())
-            .names(NAMES)
-            .groups(GROUPS)
-            .child_type(accounts)
-            .actors_with(wallets)
-            .child_type(ChildType::new(ROGUES, programs::rogue))
-            .singleton(SINGLETON, programs::account)
-            .task(programs::run_shape)
-            .task(programs::look_up)
-            .worker("echo", programs::echo)
-    }
-}
-
-/// Returns whether the system's own Raft cluster holds the store.
-pub(super) fn has_raft(plan: &Plan) -> bool {
-    Settings::generate(plan).engine == Engine::Raft
-}
-
-pub(super) fn plan(plan: &mut Plan) {
+pub(super) fn generate(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "system");
     plan.topology.nodes = rng.one_of(&[1, 2, 3, 3, 3, 3, 4, 5]);
     // Without a quorum, each component waits for the store before it stops.
@@ -119,8 +45,22 @@ pub(super) fn plan(plan: &mut Plan) {
     let actions = actions(&mut rng);
     plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
     plan.episodes = swarm(plan, &mut rng).draw(plan.seed, &plan.topology);
+    if Settings::generate(plan).engine != Engine::Memory {
+        add_restarts(plan, &mut rng);
+    }
     gather_operations(plan, &mut rng);
     fault_profiles::limit_drift(&mut plan.episodes);
+    if rng.chance(0.2) {
+        add_revocation(plan, &mut rng);
+    }
+    // Calls continue at a lower rate until the system has recovered.
+    let rest = driver::faults_end(plan) + RECOVERY / 2 - BUSY_UNTIL;
+    for mut operation in rng.operations(count / 4, rest, nodes, &actions, u32::MAX.into()) {
+        operation.at += BUSY_UNTIL;
+        plan.operations.push(operation);
+    }
+    plan.operations
+        .compact_sort_by_key(|operation| operation.at);
     if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
         plan.episodes.push(Episode {
             fault: Fault::Crash { wipe_disk: false },
@@ -141,6 +81,88 @@ pub(super) fn plan(plan: &mut Plan) {
     }
 }
 
+/// Adds deployments, stops of the whole cluster, and crashes during the first start.
+fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
+    let settings = Settings::generate(plan);
+    let stop = Fault::from(ExtendedFault::Stop);
+    let second = Duration::from_secs(1);
+    let mut episodes = Vec::new();
+    let mut add = |fault, target, at: Duration, rng: &mut Rng| {
+        // A stop of all nodes must also succeed if none of them returns in time to help.
+        let stays_down = fault == stop && target == Target::All && rng.chance(0.6);
+        let (shortest, longest) = if stays_down {
+            (STOP_MAX, STOP_MAX)
+        } else {
+            (second / 100, second)
+        };
+        let until = at + rng.time(shortest, longest);
+        episodes.push(Episode::during(fault, target, at..until));
+    };
+    if settings.deployment != Deployment::None {
+        let interval = (BUSY_UNTIL - second) / plan.topology.nodes;
+        for node in plan.topology.ids() {
+            add(
+                stop,
+                Target::Node(node),
+                second + interval * (node.0 - 1),
+                rng,
+            );
+        }
+    }
+    if rng.chance(0.2) {
+        add(stop, Target::All, rng.time(second, BUSY_UNTIL), rng);
+    }
+    if rng.chance(0.1) {
+        let node = NodeId(rng.between(1, plan.topology.nodes.into()) as u32);
+        let target = if rng.chance(0.3) {
+            Target::All
+        } else {
+            Target::Node(node)
+        };
+        let at = rng.time(Duration::ZERO, second * 6 / 10);
+        add(Fault::Crash { wipe_disk: false }, target, at, rng);
+    }
+    plan.episodes.extend(episodes);
+    plan.episodes
+        .extend(settings.failing_start.map(|_| Episode {
+            fault: stop,
+            target: Target::Node(Target::EVENT_NODE),
+            start: Start::On {
+                event: Trigger::Note(node::START_FAILED.into()),
+                count: 1,
+            },
+            duration: Some(second / 2),
+        }));
+}
+
+/// Ends leases while the watches of one node may lag, and lets that node use them.
+fn add_revocation(plan: &mut Plan, rng: &mut Rng) {
+    let at = rng.time(BUSY_UNTIL / 4, BUSY_UNTIL * 3 / 4);
+    let nodes = u64::from(plan.topology.nodes);
+    let lagging = NodeId(rng.between(1, nodes) as u32);
+    let operator = NodeId(rng.between(1, nodes) as u32);
+    let errors = ExtendedFault::StoreErrors.into();
+    let lag = at..at + BUSY_UNTIL / 4;
+    plan.episodes
+        .push(Episode::during(errors, Target::Node(lagging), lag));
+    let [revoke_lease, revoke_session] = operations::REVOCATIONS;
+    let before = at - BUSY_UNTIL / 40;
+    for (at, node, action) in [
+        (before, lagging, "actor.call"),
+        (at, operator, revoke_lease),
+        (at, lagging, revoke_session),
+        (at, lagging, "actor.call"),
+        (at, operator, "actor.call"),
+    ] {
+        plan.operations.push(Operation {
+            at,
+            node,
+            action: action.into(),
+            value: rng.between(0, u32::MAX.into()),
+        });
+    }
+}
+
 /// Returns the number of calls that the system can serve while they are made, even if all of them
 /// use the same objects. With more, a queue that is making progress could exceed a timeout.
 fn capacity(plan: &Plan) -> u64 {
@@ -156,10 +178,12 @@ fn actions(rng: &mut Rng) -> Vec<&'static str> {
     let mut names = operations::names();
     let example = rng.one_of(&names);
     let component = |name: &'static str| name.split('.').next();
-    match rng.between(0, 3) {
+    let is_of_children = |name| matches!(component(name), Some("cluster" | "actor" | "scripted"));
+    match rng.between(0, 4) {
         0 => {}
         1 => names.retain(|name| component(name) == component(example)),
-        2 => names.retain(|name| name.starts_with("cluster.") || name.starts_with("actor.")),
+        2 => names.retain(|name| is_of_children(name)),
+        3 => names = vec![example, "actor.call", "scripted.in_cluster"],
         _ => names = vec![example, rng.one_of(&names), rng.one_of(&names)],
     }
     names
@@ -182,8 +206,6 @@ fn gather_operations(plan: &mut Plan, rng: &mut Rng) {
             operation.at = rng.time(edge.saturating_sub(distance), edge + distance / 3);
         }
     }
-    plan.operations
-        .compact_sort_by_key(|operation| operation.at);
 }
 
 fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
@@ -210,62 +232,10 @@ fn swarm(plan: &Plan, rng: &mut Rng) -> Swarm {
         3 => Swarm::of(&[FaultKind::Pause, FaultKind::Cut]).intensity(3.0),
         _ => accidents.extended(1.5, &[Stop, Kill, StoreErrors]),
     };
-    let longest = Duration::from_secs(rng.one_of(&[1, 3, 6]));
-    // Long faults outlast sessions and links.
+    let longest = Duration::from_secs(rng.one_of(&[1, 1, 3, 3, 6, 6, 20]));
+    // Long faults outlast sessions and links, and the longest outlast the retries of a checkpoint.
     let shortest = longest / rng.one_of(&[50, 50, 2]);
     swarm
         .between(Duration::ZERO, BUSY_UNTIL)
         .lengths(shortest, longest)
-}
-
-pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let ledger = node.runtime().shared_state::<Mutex<Ledger>>();
-    if ledger.lock().removed == Some(node.runtime().node()) {
-        return Ok(());
-    }
-    let own = node.clone();
-    node.start(ProcessSpec::new("main"), async move |_| {
-        run(&own, &plan).await
-    })?;
-    Ok(())
-}
-
-/// Starts the node's system, which waits for a quorum of the store, and watches it.
-async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let settings = Settings::generate(plan);
-    let nodes = plan.topology.nodes;
-    let mut builder = settings.builder(node.runtime()).id(node.runtime().node().0);
-    if nodes > 1 || settings.engine == Engine::Raft {
-        builder = builder.nodes(1..=nodes);
-    }
-    if settings.engine == Engine::Etcd {
-        let store = start_etcd(node, nodes).await?;
-        builder = builder.store_from(move |_| store.clone());
-    }
-    let runtime = node.runtime();
-    let subject = format!("the start of {}", runtime.node());
-    let system = loop {
-        runtime.note(excuses::beginning(&subject));
-        match SystemBuilder::start_on(builder.clone(), node).await {
-            Ok(system) => break system,
-            Err(error) => {
-                runtime.note(Excuse::Disturbance.complaint("every_node_starts", &subject, error));
-                // A service manager starts the program again.
-                runtime.sleep(Duration::from_secs(1)).await;
-            }
-        }
-    };
-    Handles::publish(node.runtime(), system.clone());
-    if let Err(error) = System::ended(&system).await {
-        // The stop of a removed node kills what a fault delays beyond `stop_limit`.
-        let is_removed =
-            runtime.shared_state::<Mutex<Ledger>>().lock().removed == Some(runtime.node());
-        let (excuse, subject) = if is_removed {
-            (Excuse::Accident, driver::REMOVED_NODE_STOPS)
-        } else {
-            (Excuse::Nothing, "the system")
-        };
-        runtime.note(excuse.complaint("the_system_keeps_running", subject, error));
-    }
-    Ok(())
 }

@@ -7,14 +7,13 @@ use serde::{Deserialize, Serialize};
 use steadfast::Context;
 use steadfast::cluster::{Child, ClusterAddress, Message, Task};
 use steadfast::process::{FullPolicy, Mailbox, Next, ProcessId, ProcessSpec, Reply};
-use steadfast::registry::Registry;
+use steadfast::registry::{Registry, RegistryKey};
 use steadfast::runtime::{BoxFuture, Identity as _, NodeId, timeout};
 use steadfast_sim::TestError;
 
 use super::caller::AMPLE;
-use super::excuses::{self, Excuse, violate};
-use super::ledger::{ledger, simulator};
-use super::sources::RETURNS;
+use super::ledger::{Account, ledger, simulator};
+use super::notes::{Excuse, Note, Program, Topic};
 use crate::common::Rng;
 use crate::common::panics::PanicOnDrop;
 
@@ -76,6 +75,11 @@ impl Shape {
         }
     }
 
+    /// Returns whether it neither fails nor delays its parent's exit.
+    pub(super) const fn is_harmless(self) -> bool {
+        self.is_childless() && matches!(self.ending, Ending::Returns | Ending::Hangs)
+    }
+
     /// Returns whether its result depends on its ending alone.
     pub(super) const fn is_childless(self) -> bool {
         self.child.is_none()
@@ -95,11 +99,14 @@ pub(super) async fn run_shape(context: Context, shape: Shape) -> Result<(), Test
     let runtime = simulator(&context).clone();
     let process = context.id();
     let result = behave(context, shape).await;
-    result.inspect_err(|error| runtime.note(format!("{process}{RETURNS}{error}")))
+    result.inspect_err(|error| runtime.note(Note::Returns(process, error.to_string())))
 }
 
 /// Behaves as the shape says.
 pub(super) fn behave(context: Context, shape: Shape) -> BoxFuture<'static, Result<(), TestError>> {
+    if !shape.is_harmless() {
+        simulator(&context).note(Note::Misbehaves(Program::Process(context.id())));
+    }
     Box::pin(async move {
         if let Some(seed) = shape.child {
             let child = Shape::draw(&mut Rng::new(seed, "child"));
@@ -205,78 +212,84 @@ pub(super) fn check_order(context: &Context, stamp: Stamp) {
         } else {
             "messages_arrive_once_and_in_order"
         };
-        let subject = format!("call {}", stamp.call);
+        // Two instances that run at the same time do not keep an order.
+        let excuse = if is_repeated {
+            Excuse::Nothing
+        } else {
+            Excuse::Revocation
+        };
         let detail = format!(
             "{} receives message {} after {last:?}",
             context.id(),
             stamp.number
         );
-        violate(simulator(context), invariant, &subject, detail);
+        simulator(context).note(excuse.complaint(invariant, &Topic::Messages(stamp.call), detail));
     }
+}
+
+/// Returns the topic of the account with this name.
+fn account_topic(name: &str) -> Topic {
+    let child_type = if name == SINGLETON {
+        SINGLETON
+    } else {
+        ACCOUNTS
+    };
+    Topic::Child(RegistryKey::new(child_type, name))
 }
 
 /// Checks the state with which an instance of an account starts.
 fn open_account(context: &Context, child: &Child<Request, u64>) {
     let runtime = simulator(context);
     let ledger = ledger(context);
-    let subject = format!("account {}", child.name);
+    let topic = account_topic(&child.name);
     let state = child.state;
-    let mut notes = Vec::new();
-    {
-        let mut ledger = ledger.lock();
-        let removed = ledger.removed;
-        let account = ledger.accounts.entry(child.name.to_string()).or_default();
-        let last = account.process.replace(context.id());
-        let loss = if last.is_some_and(|last| Some(last.node) == removed) {
+    let mut ledger = ledger.lock();
+    let removed = ledger.removed;
+    let account = ledger.accounts.entry(child.name.to_string()).or_default();
+    let last = account.process;
+    let detail = |before: u64| {
+        let process = context.id();
+        let token = child.token;
+        let last = last.map_or_else(|| "no process".to_owned(), |last| last.to_string());
+        format!("{process} starts with {state} and {token}, after {before} in {last}")
+    };
+    let complain = |excuse: Excuse, invariant, before| {
+        runtime.note(excuse.complaint(invariant, &topic, detail(before)));
+    };
+    if let Some(token) = account.token.filter(|token| *token >= child.token) {
+        return complain(Excuse::Revocation, "tokens_increase", token.0.0);
+    }
+    let is_known = state == account.opening || account.returned.contains(&state);
+    if !is_known || state < account.opening {
+        let invariant = "a_stored_state_arrives_intact";
+        complain(Excuse::Nothing, invariant, account.opening);
+    } else if let Some(last) = last.filter(|_| state < account.balance) {
+        let invariant = if Some(last.node) == removed {
             "a_removed_node_hands_over_its_children"
         } else {
             "state_is_lost_only_by_accident"
         };
-        let last = last.map_or_else(|| "no process".to_owned(), |last| last.to_string());
-        let mut complain = |excuse: Excuse, invariant, before: u64| {
-            let process = context.id();
-            let token = child.token;
-            let detail =
-                format!("{process} starts with {state} and {token}, after {before} in {last}");
-            notes.push(excuse.complaint(invariant, &subject, detail));
-        };
-        if let Some(token) = account.token.filter(|token| *token >= child.token) {
-            complain(Excuse::Nothing, "tokens_increase", token.0.0);
-        }
-        let is_known = state == account.opening || account.returned.contains(&state);
-        if !is_known || state < account.opening {
-            complain(
-                Excuse::Nothing,
-                "a_stored_state_arrives_intact",
-                account.opening,
-            );
-        } else if state < account.balance {
-            complain(Excuse::Accident, loss, account.balance);
-        }
-        account.token = Some(child.token);
-        account.opening = state;
-        account.balance = state;
+        complain(Excuse::Accident, invariant, account.balance);
+        runtime.note(Note::Lost(last, detail(account.balance)));
     }
-    notes.push(excuses::beginning(&subject));
-    notes.into_iter().for_each(|note| runtime.note(note));
+    account.token = Some(child.token);
+    account.process = Some(context.id());
+    account.opening = state;
+    account.balance = state;
+    runtime.note(Note::Begins(topic));
 }
 
-/// Checks that no later instance of an account has started.
-fn check_tenure(context: &Context, name: &str) {
+/// Changes the history of an account, and checks that no later instance has started.
+fn update_account(context: &Context, name: &str, change: impl FnOnce(&mut Account)) {
     let ledger = ledger(context);
-    let latest = ledger
-        .lock()
-        .accounts
-        .get(name)
-        .and_then(|account| account.process);
-    if let Some(latest) = latest
-        && latest != context.id()
-    {
-        let subject = format!("account {name}");
-        let detail = format!("{} runs after {latest} has started", context.id());
-        let invariant = "a_child_never_acts_after_its_lease";
-        violate(simulator(context), invariant, &subject, detail);
-    }
+    let mut ledger = ledger.lock();
+    let account = ledger.accounts.entry(name.to_owned()).or_default();
+    let Some(latest) = account.process.filter(|latest| *latest != context.id()) else {
+        return change(account);
+    };
+    let detail = format!("{} runs after {latest} has started", context.id());
+    let invariant = "a_child_never_acts_after_its_lease";
+    simulator(context).note(Excuse::Revocation.complaint(invariant, &account_topic(name), detail));
 }
 
 /// Complains if an account is killed while it waits for another, or for itself.
@@ -294,9 +307,9 @@ impl Drop for Calling<'_> {
     fn drop(&mut self) {
         if let Some(name) = self.1 {
             let invariant = "children_can_call_each_other_while_they_move";
-            let subject = format!("account {name}");
+            let topic = account_topic(name);
             let detail = format!("{} is killed during a call", self.0.id());
-            simulator(self.0).note(Excuse::Accident.complaint(invariant, &subject, detail));
+            simulator(self.0).note(Excuse::Accident.complaint(invariant, &topic, detail));
         }
     }
 }
@@ -308,7 +321,6 @@ pub(super) async fn account(
 ) -> Result<u64, TestError> {
     open_account(&context, &child);
     let cluster = context.system()?.cluster()?.clone();
-    let ledger = ledger(&context);
     let name = child.name.to_string();
     loop {
         let next = timeout(
@@ -317,19 +329,14 @@ pub(super) async fn account(
             Mailbox::receive(&mut child.mailbox),
         )
         .await;
-        check_tenure(&context, &name);
+        update_account(&context, &name, |_| {});
         let Some(request) = next.unwrap_or(Some(Request::Reminder)) else {
             break;
         };
         match request {
             Request::Deposit(reply) => {
                 child.state += 1;
-                ledger
-                    .lock()
-                    .accounts
-                    .entry(name.clone())
-                    .or_default()
-                    .balance = child.state;
+                update_account(&context, &name, |account| account.balance = child.state);
                 reply.answer(child.state);
             }
             Request::Stamped(stamp, _) => check_order(&context, stamp),
@@ -347,17 +354,15 @@ pub(super) async fn account(
             }
             Request::Work(time) => context.sleep(time).await,
             Request::Fail => {
-                let mut ledger = ledger.lock();
-                let account = ledger.accounts.entry(name).or_default();
-                account.balance = account.opening;
+                update_account(&context, &name, |account| account.balance = account.opening);
                 return Err("the account was told to fail".into());
             }
             Request::Reminder | Request::Misbehave(_) => {}
         }
     }
-    let mut ledger = ledger.lock();
-    let account = ledger.accounts.entry(name).or_default();
-    account.returned.insert(child.state);
+    update_account(&context, &name, |account| {
+        account.returned.insert(child.state);
+    });
     Ok(child.state)
 }
 
@@ -397,6 +402,7 @@ pub(super) async fn echo(context: Context) -> Result<(), TestError> {
             context.sleep(pause).await;
         }
     }
+    simulator(&context).note(Note::Recovered(context.runtime().node()));
     while let Next::Message(request) = Context::next(&context, &mut requests).await {
         match request {
             Request::Deposit(reply) => reply.answer(0),

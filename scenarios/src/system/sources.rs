@@ -5,47 +5,40 @@ use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast_sim::check::{Checker, Findings, Subject};
-use steadfast_sim::trace::{NodeEvent, Record, RunEvent, TraceEvent};
+use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
-/// Separates the ID of a process from its error in a note.
-pub(super) const RETURNS: &str = " returns the error: ";
-/// Follows the ID of a task that has a handle.
-pub(super) const IS_A_TASK: &str = " is a task";
-/// Precedes a result that a caller has received.
-pub(super) const READS: &str = "the caller reads ";
+use super::notes::Note;
 
 #[derive(Default)]
 pub(super) struct Sources {
-    /// The errors of the processes that have yet to exit, by process ID.
-    errors: SortedMap<String, String>,
-    tasks: SortedSet<String>,
+    /// The errors of the processes that have yet to exit.
+    errors: SortedMap<ProcessId, String>,
+    tasks: SortedSet<ProcessId>,
     /// The panics of tasks that have neither been read nor reported.
     panics: SortedMap<ProcessId, String>,
 }
 
 impl Sources {
-    fn note(&mut self, text: &str) {
-        if let Some((process, error)) = text.split_once(RETURNS) {
-            self.errors.insert(process.to_owned(), error.to_owned());
-        } else if let Some(task) = text.strip_suffix(IS_A_TASK) {
-            self.tasks.insert(task.to_owned());
-        } else if let Some(result) = text.strip_prefix(READS) {
-            self.panics.retain(|_, panic| !result.contains(&**panic));
+    fn note(&mut self, note: Option<Note>) {
+        match note {
+            Some(Note::Returns(process, error)) => self.errors.extend([(process, error)]),
+            Some(Note::Task(task)) => self.tasks.extend([task]),
+            Some(Note::Reads(result)) => self.panics.retain(|_, panic| !result.contains(&**panic)),
+            Some(_) | None => {}
         }
     }
 
     fn exited(&mut self, process: ProcessId, reason: &ExitReason, findings: &mut Findings) {
-        let id = process.to_string();
-        if let Some(error) = self.errors.remove(&id)
+        if let Some(error) = self.errors.remove(&process)
             && !reason.to_string().contains(&error)
         {
             let detail = format!("{process} exited with `{reason}` after it returned: {error}");
             let subjects = [Subject::Process(process)];
             findings.violated_by("a_returned_error_is_the_exit_reason", detail, subjects);
         }
-        if self.tasks.remove(&id)
+        if self.tasks.remove(&process)
             && let ExitReason::Panic(text) = reason
-            && text.contains(&id)
+            && text.contains(&process.to_string())
         {
             self.panics.insert(process, text.to_string());
         }
@@ -64,7 +57,7 @@ impl Checker for Sources {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let is_local = |task: &ProcessId, _: &mut String| Some(task.node) == record.node;
         match &record.event {
-            TraceEvent::Run(RunEvent::Note { text }) => self.note(text),
+            TraceEvent::Run(_) => self.note(Note::of(record)),
             TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, reason })) => {
                 self.exited(*process, reason, findings);
             }
@@ -82,7 +75,6 @@ impl Checker for Sources {
                 }
             }
             TraceEvent::Core(_)
-            | TraceEvent::Run(_)
             | TraceEvent::Node(_)
             | TraceEvent::Task(_)
             | TraceEvent::Net(_)

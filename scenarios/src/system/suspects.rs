@@ -9,6 +9,8 @@ use steadfast::Label;
 use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
+use super::notes::Topic;
+
 /// The number of lost nodes from which a start is delayed, according to `docs/cluster.md`.
 const LOST_NODES_MIN: usize = 3;
 
@@ -35,6 +37,7 @@ pub(super) struct Suspects {
     /// The time at which the newest host appeared. Each host times the delay from its own start.
     joined_at: u64,
     children: SortedMap<String, Child>,
+    last_delay_ended_at: Option<u64>,
 }
 
 impl Suspects {
@@ -75,14 +78,28 @@ impl Suspects {
             child.lost_hosts += lost_hosts;
             if child.revision != *revision {
                 child.revision = *revision;
-                child.delayed_at = None;
+                if child.delayed_at.take().is_some() && child.lost_hosts >= LOST_NODES_MIN {
+                    self.last_delay_ended_at = Some(now);
+                }
             }
             self.children.insert(name, child);
         }
     }
 
+    /// Returns whether a delay at `time` or later may affect a topic. A call may use any child.
+    pub(super) fn delay(&self, topic: &Topic, time: u64) -> bool {
+        if let Topic::Child(child) = topic {
+            return self.is_delayed(&child.to_string(), time);
+        }
+        self.last_delay_ended_at >= Some(time)
+            || self
+                .children
+                .keys()
+                .any(|child| self.is_delayed(child, time))
+    }
+
     /// Returns whether a child, named as in `wallets:2`, is a suspect whose delay may still last.
-    pub(super) fn is_delayed(&self, child: &str, now: u64) -> bool {
+    fn is_delayed(&self, child: &str, now: u64) -> bool {
         self.children
             .get(child)
             .filter(|child| child.lost_hosts >= LOST_NODES_MIN)

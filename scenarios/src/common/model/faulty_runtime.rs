@@ -9,6 +9,7 @@ use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::event::Event;
 use steadfast::process::ProcessId;
+use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{
     AnyRuntime, BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, InboxSender,
     Incarnation, Network, NodeId, Observer, Port, SendError, Spawner, Storage, StorageError,
@@ -85,6 +86,18 @@ impl Observer for FaultyRuntime {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         self.inner.unseen_panic(process, path, text);
+    }
+
+    fn sometimes(&self, name: &'static str, condition: bool) {
+        self.inner.sometimes(name, condition);
+    }
+
+    fn is_audited(&self) -> bool {
+        self.inner.is_audited()
+    }
+
+    fn audit(&self, evidence: &Evidence) {
+        self.inner.audit(evidence);
     }
 }
 

@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use steadfast::System;
-use steadfast::actor::{ActorError, ActorRef};
+use steadfast::actor::{ActorError, ActorRef, ClusterActor as _};
 use steadfast::cluster::Rejection;
 use steadfast_sim::TestError;
 
 use super::Outcome;
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
-use crate::system::excuses::Excuse;
+use crate::system::history::{self, Balances};
+use crate::system::notes::Excuse;
 use crate::system::programs::Stamp;
+use crate::system::scripts::Step;
 
 /// The number of wallets that all calls share.
 pub(super) const WALLETS: u64 = 4;
@@ -28,19 +30,22 @@ fn any_key(caller: &mut Caller) -> String {
 }
 
 /// Calls a wallet, and checks that the reply includes all deposits that were acknowledged before.
-async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Wallet, TestError> {
+async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balances, TestError> {
     let known = caller.ledger.lock().wallets.get(key).copied();
-    let added = u64::from(matches!(order, Order::Deposit | Order::Promise(_)));
-    let least = known.unwrap_or_default().acknowledged + added;
+    let adds = matches!(order, Order::Deposit | Order::Promise(_));
+    let least = known.unwrap_or_default().acknowledged + u64::from(adds);
+    // Without a checkpoint, an instance cannot know that its lease was revoked.
+    let excuse = if adds || matches!(order, Order::Confirm) {
+        Excuse::Nothing
+    } else {
+        Excuse::Revocation
+    };
     let state = ActorRef::call(&wallet(caller, key)?, order).await?;
-    caller.ensure(
-        state.saved >= least,
-        "a_checkpoint_is_never_lost",
-        (key, state, least),
-    );
-    let mut ledger = caller.ledger.lock();
-    let known = ledger.wallets.entry(key.to_owned()).or_default();
-    known.acknowledged = known.acknowledged.max(state.saved);
+    if state.saved < least {
+        let detail = format!("{key} has {state:?}, after {least} deposits");
+        caller.complain(excuse, "a_checkpoint_is_never_lost", detail);
+    }
+    history::acknowledge(&caller.context, key, state);
     Ok(state)
 }
 
@@ -78,7 +83,8 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     let key = any_key(caller);
     let address = wallet(caller, &key)?;
     let len = caller.rng.one_of(&[0, 20_000]);
-    address.send(Order::Work(Duration::from_millis(5))).await?;
+    let work = Step::Work(Duration::from_millis(5));
+    address.send(Order::Run(vec![work])).await?;
     if caller.rng.chance(0.5) {
         ActorRef::stop(&address).await?;
     }
@@ -108,9 +114,11 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     Ok(())
 }
 
-/// Calls a wallet at up to five times its capacity. A call that it rejects must not be handled.
+/// Calls a wallet at up to five times its capacity. A call that it rejects must not be handled, and a
+/// send that it accepts must be.
 pub(super) async fn overload(caller: &mut Caller) -> Outcome {
     const CALLS: u32 = 80;
+    const SEND_INTERVAL: u32 = 9;
     let key = format!("wallet-{}", caller.id);
     let address = wallet(caller, &key)?;
     address.call(Order::Read).await?;
@@ -124,19 +132,28 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
             number: number.into(),
             is_concurrent: true,
         };
-        hurried.call(Order::Serve(pace, stamp)).await
+        let order = Order::Serve(pace, stamp);
+        if number.is_multiple_of(SEND_INTERVAL) {
+            hurried.send(order).await
+        } else {
+            hurried.call(order).await.map(drop)
+        }
     }))
     .await;
     address.call(Order::Read).await?;
     let handled = caller.ledger.lock().handled.get(&caller.id).cloned();
-    for number in handled.unwrap_or_default() {
-        let result = &results[number as usize];
+    for (number, result) in (0..CALLS).zip(&results) {
+        let is_handled = handled
+            .iter()
+            .flatten()
+            .any(|other| *other == u64::from(number));
         let is_rejected = matches!(result, Err(ActorError::NotDelivered(_)));
-        caller.ensure(
-            !is_rejected,
-            "a_rejected_message_never_arrives",
-            (number, result),
-        );
+        let invariant = "a_rejected_message_never_arrives";
+        caller.ensure(!(is_handled && is_rejected), invariant, (number, result));
+        if result.is_ok() && !is_handled {
+            let detail = format!("message {number} is missing");
+            caller.complain(Excuse::Accident, "an_accepted_message_is_handled", detail);
+        }
     }
     Ok(())
 }
@@ -148,26 +165,46 @@ pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
     } else {
         Order::Panic
     };
+    caller.misbehaves(Wallet::key(FLAKY));
     let orders = [Order::Deposit, Order::Tip, failure, Order::Deposit];
     join_all(orders.map(|order| checked_call(caller, FLAKY, order))).await;
     Ok(())
 }
 
-/// Keeps a state through a passivation, and then deletes it.
+/// Keeps a state through a passivation or a move, and then deletes it.
 pub(super) async fn delete(caller: &mut Caller) -> Outcome {
     let key = format!("wallet-{}", caller.id);
     let address = wallet(caller, &key)?;
     for (order, expected) in [(Order::Deposit, 1), (Order::Delete, 0)] {
-        address.call(order).await?;
-        address.stop().await?;
+        let stored = address.call(order).await?;
+        if let Some(known) = caller.ledger.lock().wallets.get_mut(&key) {
+            known.ceiling = known.ceiling.min(stored.total * 2);
+        }
+        if caller.id.is_multiple_of(2) {
+            address.stop().await?;
+        } else {
+            let node = caller.any_node();
+            let cluster = caller.system.cluster()?;
+            // The operation `restart` checks the result.
+            drop(
+                cluster
+                    .move_child(Wallet::NAME, &*key, node, caller.limit)
+                    .await,
+            );
+        }
         caller.linger().await;
-        let state = address.call(Order::Read).await?;
+        let state = address.call(Order::Confirm).await?;
         caller.ensure(
             state.saved == expected,
             "a_checkpoint_is_never_lost",
             (&key, state),
         );
     }
+    // A late write would show in the state with which the next instance starts.
+    address.stop().await?;
+    let pause = Duration::from_millis(caller.rng.one_of(&[0, 300, 3_000]));
+    caller.context.sleep(pause).await;
+    address.call(Order::Read).await?;
     Ok(())
 }
 

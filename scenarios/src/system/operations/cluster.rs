@@ -8,12 +8,14 @@ use steadfast::cluster::{
     ChildError, ChildLocation, Cluster, ClusterAddress, ClusterChild, Down, ReceiverError,
     RemoteError,
 };
+use steadfast::registry::RegistryKey;
+use steadfast::store::{KeyRange, Read};
 use steadfast_sim::TestError;
 
-use super::{Outcome, actor};
+use super::{Outcome, actor, store};
 use crate::system::actors::Wallet;
 use crate::system::caller::Caller;
-use crate::system::excuses::Excuse;
+use crate::system::notes::{Excuse, Note, Topic};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
     Stamp, echo_name,
@@ -97,6 +99,7 @@ pub(super) async fn call_every_object(caller: &mut Caller) -> Outcome {
         let address = healthy(caller, ACCOUNTS, name).await?;
         address.call(caller.limit, Request::Deposit).await?;
     }
+    store::check_denied(caller).await?;
     actor::call_all(caller).await?;
     call_all(caller).await
 }
@@ -104,6 +107,7 @@ pub(super) async fn call_every_object(caller: &mut Caller) -> Outcome {
 /// Makes an account fail while messages wait for it. Only the last round checks its recovery.
 pub(super) async fn flaky(caller: &mut Caller) -> Outcome {
     let name = caller.rng.one_of(&FLAKY);
+    caller.misbehaves(RegistryKey::new(ACCOUNTS, name));
     let address = healthy(caller, ACCOUNTS, name).await?;
     let messages = (0..caller.rng.one_of(&[1, 3, 10])).map(|_| {
         if caller.rng.chance(0.3) {
@@ -218,7 +222,13 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     let cluster = caller.system.cluster()?;
     let monitor = cluster.monitor(process);
     address.call(limit, Request::Deposit).await?;
-    Cluster::stop_child(cluster, ACCOUNTS, name, limit).await?;
+    Cluster::stop_child(cluster, ACCOUNTS, &*name, limit).await?;
+    let found = cluster.find_child(ACCOUNTS, name, limit).await?;
+    // The write that created it may arrive once more.
+    if let Some(child) = found {
+        let detail = format!("it has stopped {child:?}");
+        caller.complain(Excuse::Accident, "a_confirmed_change_holds", detail);
+    }
     let down = caller.within(monitor).await?;
     if !matches!(down, Down::Exited(_)) {
         return Err(format!("the monitor reports {down:?}").into());
@@ -234,10 +244,24 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
     let cluster = caller.system.cluster()?;
     let limit = caller.limit;
     let found = Cluster::find_child(cluster, child_type, &*name, limit).await?;
+    let account = caller
+        .ledger
+        .lock()
+        .accounts
+        .get(&name)
+        .map(|account| account.process);
+    let earlier = account.flatten().filter(|_| child_type == ACCOUNTS);
     let restarted = match node {
-        Some(node) => Cluster::move_child(cluster, child_type, name, node, limit).await,
-        None => Cluster::restart_child(cluster, child_type, name, limit).await,
+        Some(node) => Cluster::move_child(cluster, child_type, &*name, node, limit).await,
+        None => Cluster::restart_child(cluster, child_type, &*name, limit).await,
     };
+    if let (Ok(()), Some(earlier)) = (&restarted, earlier) {
+        let address: Address = cluster.address(ACCOUNTS, name);
+        if address.process(limit).await? == earlier {
+            let detail = format!("{earlier} still runs after its restart");
+            caller.complain(Excuse::Revocation, "a_confirmed_change_holds", detail);
+        }
+    }
     // An account is never stopped, but an actor may be passivated.
     let may_be_missing = found.is_none() || child_type == Wallet::NAME;
     match restarted {
@@ -251,34 +275,62 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
 pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let node = caller.any_node();
     let cluster = caller.system.cluster()?.clone();
-    let was_drained = cluster.drained().contains(&node);
+    // The loss of an earlier drain is returned again until the node is undrained.
+    let topic = Topic::Drain(node);
+    caller.ledger.lock().drains += 1;
+    let is_first = caller.ledger.lock().drained.insert(node);
+    if is_first {
+        caller.note(Note::Begins(topic.clone()));
+    }
     let drained = Cluster::drain(&cluster, node, caller.limit).await;
-    let is_rogue_here = |child: &ClusterChild| {
-        child.child_type == ROGUES && child.location == ChildLocation::Node(node)
+    let may_take_long = |child: &ClusterChild| {
+        let is_scripted = caller.ledger.lock().scripts.contains_key(&*child.name);
+        child.location == ChildLocation::Node(node) && (child.child_type == ROGUES || is_scripted)
     };
-    let has_rogue = cluster.children().iter().any(is_rogue_here);
+    let has_slow_child = cluster.children().iter().any(may_take_long);
     caller.linger().await;
     if caller.rng.chance(0.8) {
         Cluster::undrain(&cluster, node, caller.limit).await?;
     }
     match drained {
         Ok(()) | Err(ChildError::NoOtherNode(_) | ChildError::Undrained(_)) => Ok(()),
-        // A drain gives a child that hangs more time than a run has.
-        Err(ChildError::TimedOut(_)) if has_rogue => Ok(()),
-        // The loss of an earlier drain is returned again until the node is undrained.
-        Err(ChildError::HandoverFailed(_)) if was_drained => Ok(()),
-        Err(ChildError::HandoverFailed(child))
-            if child.scope == ROGUES || child.name.starts_with("flaky") =>
-        {
+        // A drain gives a child more time than a call has.
+        Err(ChildError::TimedOut(_)) if has_slow_child => Ok(()),
+        Err(ChildError::HandoverFailed(child)) => {
+            if !caller.ledger.lock().misbehaving.contains(&child) {
+                let detail = format!("the handover of {child} has failed");
+                caller.note(Excuse::Accident.complaint(
+                    "every_error_has_an_excuse",
+                    &topic,
+                    detail,
+                ));
+            }
             Ok(())
         }
         Err(error) => Err(error.into()),
     }
 }
 
+/// Revokes the leases of some running hosts.
+pub(super) async fn revoke_lease(caller: &mut Caller) -> Outcome {
+    let store = caller.store()?;
+    let hosts = Read::new(KeyRange::prefix("steadfast-cluster/hosts/"));
+    let hosts = store.read(hosts).await?.entries;
+    for lease in hosts.iter().filter_map(|host| host.lease) {
+        if caller.rng.chance(0.6) {
+            caller.note(Note::Revokes);
+            // Even a request that fails may take effect.
+            drop(store.revoke(lease).await);
+            caller.note(Note::Revokes);
+        }
+    }
+    Ok(())
+}
+
 /// Starts, provokes or stops a misbehaving child. It must not affect the healthy ones.
 pub(super) async fn rogue(caller: &mut Caller) -> Outcome {
     let name = caller.shared_name("rogue");
+    caller.misbehaves(RegistryKey::new(ROGUES, &*name));
     let shape = Shape::draw(&mut caller.rng);
     let cluster = caller.system.cluster()?;
     drop(cluster.start_child(ROGUES, &*name, SHORT, shape).await);

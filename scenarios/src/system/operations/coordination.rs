@@ -13,12 +13,43 @@ use steadfast_sim::TestError;
 use super::{Outcome, unless};
 use crate::system::caller::Caller;
 
+/// The number of sessions that stay open until their node stops.
+const KEPT_MAX: usize = 12;
+
 async fn session(caller: &mut Caller) -> Result<Session, TestError> {
-    if caller.rng.chance(0.5) {
-        return Ok(System::session(&caller.system).await?);
+    let session = if caller.rng.chance(0.5) {
+        System::session(&caller.system).await?
+    } else {
+        let options = SessionOptions::ttl(caller.system.config().session_ttl);
+        Coordinator::session(caller.system.coordinator()?, options).await?
+    };
+    // Otherwise, the end of its session would clean up after every call.
+    let kept = &mut caller.ledger.lock().sessions;
+    if caller.id.is_multiple_of(2) && !caller.is_in_last_round {
+        kept.retain(Session::is_alive);
+        kept.extend((kept.len() < KEPT_MAX).then(|| session.clone()));
     }
-    let options = SessionOptions::ttl(caller.system.config().session_ttl);
-    Ok(Coordinator::session(caller.system.coordinator()?, options).await?)
+    Ok(session)
+}
+
+/// Revokes the lease of a session that is in use. Only the store's fences can stop it at once.
+pub(super) async fn revoke_session(caller: &mut Caller) -> Outcome {
+    let session = System::session(&caller.system).await?;
+    let name = caller.own_name();
+    let election = Election::new(&session, &*name);
+    let leadership = election.campaign("", caller.limit).await?;
+    let mutex = Mutex::new(&session, &*name);
+    caller.store()?.revoke(session.id()).await?;
+    let has_succeeded = match caller.rng.between(0, 2) {
+        0 => leadership
+            .transact([Operation::put(name, "")])
+            .await
+            .is_ok(),
+        1 => leadership.proclaim(name).await.is_ok(),
+        _ => mutex.try_lock().await.is_ok(),
+    };
+    caller.ensure(!has_succeeded, "a_revoked_session_is_fenced", session.id());
+    Ok(())
 }
 
 /// Holds a lock for a moment, and releases it in one of the possible ways.

@@ -5,19 +5,27 @@ mod actor;
 mod cluster;
 mod coordination;
 mod registry;
+mod scripted;
 mod store;
 mod supervision;
 
-use steadfast::runtime::BoxFuture;
+use steadfast::runtime::{BoxFuture, NodeId};
 use steadfast_sim::TestError;
 
 use super::caller::Caller;
+use super::notes::Excuse;
 
 type Outcome = Result<(), TestError>;
 type Operation = fn(&mut Caller) -> BoxFuture<'_, Outcome>;
 
 /// The operation that calls every service and every account, after all others have ended.
 pub(super) const EVERY_OBJECT: &str = "cluster.call_every_object";
+
+/// The operation that follows it, if the store has a small quota.
+pub(super) const FILL_THE_STORE: &str = "scripted.fill_the_store";
+
+/// The operations that act as faults. The standard checkers verify less after them.
+pub(super) const REVOCATIONS: [&str; 2] = ["cluster.revoke_lease", "coordination.revoke_session"];
 
 macro_rules! operations {
     ($($module:ident: $($name:ident),+;)+) => {
@@ -32,18 +40,32 @@ const OPERATIONS: &[(&str, Operation)] = operations! {
     store: put, read, transact, lease, lease_lasts, keep_alive, watch, mirror, compact, transfer_leadership, back_up,
         probe;
     coordination: mutex, system_lock, read_write_lock, semaphore, multi_lock, lose_session,
-        election, counter, consensus, barrier, double_barrier;
+        election, counter, consensus, barrier, double_barrier, revoke_session;
     registry: register, register_many, watch, lock, scope, via;
     supervision: tree, dynamic_children, tasks;
     cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
-        dispatch, restart, drain, call_every_object;
+        dispatch, restart, drain, call_every_object, revoke_lease;
     actor: call, stream, overload, flaky, delete, local;
+    scripted: local, in_cluster, broken_node, repair, convert, fill_the_store;
 };
 
 /// Returns the operations that may run at the same time.
 pub(super) fn names() -> Vec<&'static str> {
     let names = OPERATIONS.iter().map(|(name, _)| *name);
-    names.filter(|name| *name != EVERY_OBJECT).collect()
+    let special = [[EVERY_OBJECT, FILL_THE_STORE], REVOCATIONS].concat();
+    names.filter(|name| !special.contains(name)).collect()
+}
+
+/// Returns the excuse that an error of an operation needs, if it runs on `node`.
+pub(super) fn excuse(name: &str, node: NodeId) -> Excuse {
+    match name.split_once('.') {
+        Some(("store", "probe")) => Excuse::Disturbance,
+        Some(("store", _) | ("coordination", "counter" | "consensus" | "lose_session")) => {
+            Excuse::Store(node)
+        }
+        Some(("supervision", _) | ("actor", "local")) => Excuse::Node(node),
+        Some(_) | None => Excuse::Disturbance,
+    }
 }
 
 pub(super) fn find(name: &str) -> Option<Operation> {

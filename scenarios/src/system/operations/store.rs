@@ -8,7 +8,8 @@ use steadfast::collections::SortedMap;
 use steadfast::runtime::Clock as _;
 use steadfast::store::{
     Change, CompactError, Compare, Entry, KeepAlive, KeyRange, LeaseError, LeaseHandle, LeaseId,
-    Operation, RaftStore, Read, ReadError, Store, Transaction, Watch, WatchError,
+    Operation, RaftStore, Read, ReadError, Revision, Store, TransactError, Transaction, Watch,
+    WatchError,
 };
 
 use super::{Outcome, unless};
@@ -28,6 +29,16 @@ pub(super) async fn put(caller: &mut Caller) -> Outcome {
     });
     let found = entry.map(|entry| entry.mod_revision);
     caller.ensure(is_visible, "a_write_is_visible", (revision, found));
+    Ok(())
+}
+
+/// Checks that no write has taken effect whose error has ruled that out.
+pub(super) async fn check_denied(caller: &Caller) -> Outcome {
+    let denied = std::mem::take(&mut caller.ledger.lock().denied);
+    for key in denied {
+        let entry = caller.store()?.get(key).await?;
+        caller.ensure(entry.is_none(), "a_rejected_write_has_no_effect", entry);
+    }
     Ok(())
 }
 
@@ -51,7 +62,11 @@ pub(super) async fn transact(caller: &mut Caller) -> Outcome {
     for expected in [true, false] {
         let create = Transaction::when([Compare::missing(&*key)]).then([Operation::put(&*key, "")]);
         let known = caller.known_revision();
-        let done = Store::transact(&store, create).await?;
+        let done = Store::transact(&store, create).await;
+        if expected && matches!(done, Err(TransactError::Unavailable(_))) {
+            caller.ledger.lock().denied.push(key.clone());
+        }
+        let done = done?;
         caller.saw_revision(known, done.revision);
         caller.ensure(done.succeeded == expected, "a_write_is_applied_once", done);
     }
@@ -182,6 +197,11 @@ pub(super) async fn compact(caller: &mut Caller) -> Outcome {
     let revision = store.put("compaction", "").await?;
     let compacted = Store::compact(&store, revision).await;
     unless!(compacted, CompactError::Compacted { .. });
+    let earlier = Read::new(KeyRange::key("compaction")).at(Revision(revision.0 - 1));
+    if revision.0 > 1 {
+        let reading = unless!(store.read(earlier).await, ReadError::Compacted { .. });
+        caller.ensure(false, "a_confirmed_change_holds", (revision, reading));
+    }
     Ok(())
 }
 

@@ -17,8 +17,8 @@ use super::{Outcome, unless};
 use crate::common::Rng;
 use crate::system::caller::Caller;
 use crate::system::ledger::simulator;
+use crate::system::notes::{Note, Program};
 use crate::system::programs::{Shape, behave, run_shape};
-use crate::system::sources::IS_A_TASK;
 
 const SHORT: Duration = Duration::from_millis(20);
 const CHILDREN: [&str; 3] = ["a", "b", "c"];
@@ -49,6 +49,8 @@ fn supervisor(rng: &mut Rng) -> SupervisorSpec {
 /// Adds a child to the system's supervisor, whose failure does not affect the system.
 async fn adopt(caller: &Caller, child: ChildSpec) -> Outcome {
     let root = caller.system.supervisor()?;
+    let path = format!("app/{}", child.id());
+    caller.note(Note::Misbehaves(Program::Path(path.into())));
     SupervisorRef::start_child(root, child.restart(Restart::Temporary)).await?;
     Ok(())
 }
@@ -58,6 +60,16 @@ async fn dismiss(caller: &Caller) -> Outcome {
     let terminated = SupervisorRef::terminate_child(root, &caller.own_name()).await;
     unless!(terminated, TerminateChildError::NotFound);
     Ok(())
+}
+
+/// Terminates a child, whose process must have exited if that succeeds.
+async fn terminate(caller: &Caller, supervisor: &SupervisorRef, id: &str) {
+    let child = supervisor.which_child(id).await;
+    let process = child.ok().and_then(|child| child.process);
+    if let (Ok(_), Some(process)) = (supervisor.terminate_child(id).await, process) {
+        let has_exited = !caller.system.node().is_alive(process);
+        caller.ensure(has_exited, "a_confirmed_change_holds", process);
+    }
 }
 
 pub(super) async fn tree(caller: &mut Caller) -> Outcome {
@@ -74,7 +86,7 @@ pub(super) async fn tree(caller: &mut Caller) -> Outcome {
         let id = rng.one_of(&CHILDREN);
         match rng.between(0, 10) {
             0 => drop(own.start_child(child(rng, id)).await),
-            1 => drop(own.terminate_child(id).await),
+            1 => terminate(caller, &own, id).await,
             2 => drop(SupervisorRef::restart_child(&own, id).await),
             3 => drop(SupervisorRef::delete_child(&own, id).await),
             4 => drop(SupervisorRef::restart_group(&own, id).await),
@@ -121,7 +133,7 @@ pub(super) async fn dynamic_children(caller: &mut Caller) -> Outcome {
 }
 
 async fn task_body(context: Context, shape: Shape) -> bool {
-    simulator(&context).note(format!("{}{IS_A_TASK}", context.id()));
+    simulator(&context).note(Note::Task(context.id()));
     behave(context, shape).await.is_ok()
 }
 
@@ -129,6 +141,8 @@ pub(super) async fn tasks(caller: &mut Caller) -> Outcome {
     let options = TaskSupervisorOptions::default().shutdown(shutdown_policy(&mut caller.rng));
     let (spec, tasks) = TaskSupervisor::child_spec(caller.own_name(), options);
     adopt(caller, spec).await?;
+    // It drops the errors of its tasks.
+    caller.note(Note::Misbehaves(Program::Process(caller.context.id())));
     let context = &caller.context;
     let rng = &mut Rng::new(caller.rng.between(0, u32::MAX.into()), "tasks");
     let mut kept = Vec::new();

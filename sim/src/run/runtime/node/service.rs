@@ -5,6 +5,7 @@
 //! an error. A permanent fault is never healed earlier for a waiting client, because that would
 //! hide a lack of fault tolerance.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::Label;
@@ -12,7 +13,7 @@ use steadfast::runtime::{BoxFuture, NodeId};
 
 use crate::run::injector::NodeFaults;
 use crate::run::runtime::state::NodeState;
-use crate::run::runtime::{QueuedEvent, State, nanoseconds};
+use crate::run::runtime::{QueuedEvent, SimRuntime, State, nanoseconds};
 
 /// The time that a restarted program must run without faults to count as recovered.
 const PROBATION: Duration = Duration::from_secs(2);
@@ -66,6 +67,39 @@ pub(crate) trait ManagedSystem: Send + Sync {
 
     /// Stops it. Returns whether that completed in time, and the error that `run` would return.
     fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)>;
+}
+
+/// A scenario's own way to stop a node.
+struct StopFunction(Box<dyn Fn(Duration) -> BoxFuture<'static, bool> + Send + Sync>);
+
+impl ManagedSystem for StopFunction {
+    fn end(&self) -> Option<Result<(), String>> {
+        None
+    }
+
+    fn stop_limit(&self) -> Duration {
+        Duration::MAX
+    }
+
+    fn stop(&self, limit: Duration) -> BoxFuture<'static, (bool, Result<(), String>)> {
+        let stopping = self.0(limit);
+        Box::pin(async move { (stopping.await, Ok(())) })
+    }
+}
+
+impl SimRuntime {
+    /// Makes a graceful stop of this incarnation call `stop` with its timeout, instead of
+    /// `Node::stop`. The future returns whether it was in time. `stop` is dropped under the world's
+    /// lock, so it must own nothing of the node. For `steadfast-scenarios`.
+    #[doc(hidden)]
+    pub fn __stop_with(
+        &self,
+        stop: impl Fn(Duration) -> BoxFuture<'static, bool> + Send + Sync + 'static,
+    ) {
+        let mut state = self.0.shared.lock();
+        let program = &mut state.node_mut(self.0.node).program;
+        program.system = Some(Arc::new(StopFunction(Box::new(stop))));
+    }
 }
 
 /// Applies the restart policy to a program that has exited with an error. Returns whether

@@ -1,0 +1,107 @@
+//! A database for the states of actors.
+
+use std::time::Duration;
+
+use steadfast::actor::{ActorResult, Checkpoint, CheckpointStore};
+use steadfast::collections::SortedMap;
+use steadfast::coordination::FencingToken;
+use steadfast::runtime::{Clock as _, Observer as _};
+use steadfast_sim::SimRuntime;
+
+use super::ledger::Ledger;
+use super::notes::Note;
+use crate::common::Mutex;
+
+const LATENCY: Duration = Duration::from_millis(2);
+
+/// The token and sequence number of a row, and its state.
+type Row = ((FencingToken, u64), Option<Vec<u8>>);
+
+#[derive(Default)]
+struct Table {
+    rows: SortedMap<String, Row>,
+    saves: u64,
+    /// A save that has returned an error, and takes effect after the next one.
+    late: Vec<Checkpoint>,
+}
+
+/// A database outside the cluster. Some of its saves fail and arrive late, and it rejects the rows
+/// that a [script](super::scripts::Script) selects.
+pub(super) struct Database(pub(super) SimRuntime);
+
+impl Database {
+    /// Returns the time after which a batch fails, if one of its rows is to be rejected.
+    fn rejection(&self, checkpoints: &[Checkpoint]) -> Option<Duration> {
+        let ledger = self.0.shared_state::<Mutex<Ledger>>();
+        let scripts = &mut ledger.lock().scripts;
+        checkpoints.iter().find_map(|checkpoint| {
+            let script = scripts.get_mut(checkpoint.key.as_str())?;
+            script.rejections = script.rejections.checked_sub(1)?;
+            Some(script.rejection_delay)
+        })
+    }
+}
+
+impl CheckpointStore for Database {
+    async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        self.0.sleep(LATENCY).await;
+        let table = self.0.shared_state::<Mutex<Table>>();
+        let mut table = table.lock();
+        let row = table
+            .rows
+            .entry(key.to_owned())
+            .or_insert(((token, 0), None));
+        row.0 = row.0.max((token, 0));
+        Ok(row.1.clone())
+    }
+
+    async fn save(&self, checkpoints: &[Checkpoint]) -> ActorResult {
+        self.0.sleep(LATENCY).await;
+        let rejection = self.rejection(checkpoints);
+        let has_others = rejection.is_some() && checkpoints.len() > 1;
+        self.0
+            .sometimes("a rejected row shares its batch", has_others);
+        if let Some(delay) = rejection {
+            self.0.sleep(delay).await;
+            if !delay.is_zero() {
+                // The saves behind it have no time left for a retry before a passivation.
+                self.0.note(Note::Hurries);
+            }
+            return Err("a row violates a constraint".into());
+        }
+        let table = self.0.shared_state::<Mutex<Table>>();
+        let table = &mut *table.lock();
+        table.saves += 1;
+        if table.saves.is_multiple_of(5) {
+            table.late = checkpoints.to_vec();
+            return Err("the connection was reset".into());
+        }
+        let mut write = |checkpoint: &Checkpoint| {
+            let version = (checkpoint.token, checkpoint.sequence);
+            let row = table.rows.get_mut(checkpoint.key.as_str());
+            let row = row.filter(|row| row.0 <= version);
+            row.map(|row| *row = (version, checkpoint.state.clone()))
+        };
+        let written = checkpoints.iter().filter_map(&mut write).count();
+        for checkpoint in &table.late {
+            write(checkpoint);
+        }
+        let is_fenced = written < checkpoints.len();
+        self.0.sometimes("the database fences a save", is_fenced);
+        if is_fenced {
+            return Err("a later instance has loaded the state".into());
+        }
+        Ok(())
+    }
+
+    async fn list(&self, after: &str, limit: usize) -> ActorResult<Vec<Checkpoint>> {
+        self.0.sleep(LATENCY).await;
+        let table = self.0.shared_state::<Mutex<Table>>();
+        let table = table.lock();
+        let rows = table.rows.iter().filter(|(key, _)| key.as_str() > after);
+        let checkpoints = rows.map(|(key, ((token, sequence), state))| {
+            Checkpoint::new(key, *token, *sequence, state.clone())
+        });
+        Ok(checkpoints.take(limit).collect())
+    }
+}

@@ -1,0 +1,143 @@
+//! The checks that relate each instance of a cluster actor to the earlier ones.
+
+use serde::{Deserialize, Serialize};
+use steadfast::Context;
+use steadfast::actor::{ActorContext, Resumed};
+use steadfast::coordination::FencingToken;
+use steadfast::process::ProcessId;
+
+use super::actors::Wallet;
+use super::ledger::{ledger, simulator};
+use super::notes::{Excuse, Note, Topic};
+
+/// The state of a wallet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Balances {
+    /// The number of deposits with a checkpoint.
+    pub(super) saved: u64,
+    /// The number of all deposits.
+    pub(super) total: u64,
+}
+
+impl Balances {
+    pub(super) const fn deposit(&mut self) {
+        self.saved += 1;
+        self.total += 1;
+    }
+}
+
+/// The history of one cluster actor.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct History {
+    /// The token of its latest instance, and that instance.
+    token: Option<FencingToken>,
+    pub(super) process: Option<ProcessId>,
+    /// The number of deposits that a caller knows to have a checkpoint.
+    pub(super) acknowledged: u64,
+    /// The total that its latest instance has now.
+    total: u64,
+    /// The highest total that this instance can have stored.
+    pub(super) ceiling: u64,
+    /// Whether it has failed on request, or follows a script that misbehaves.
+    pub(super) may_lose: bool,
+    /// Whether it has yet to run its `stop` hook.
+    pub(super) awaits_stop: bool,
+    /// Whether an operator has begun to delete the state.
+    pub(super) is_repaired: bool,
+}
+
+/// Changes the history of a cluster actor, unless a later instance has started.
+pub(super) fn update(context: &ActorContext<Wallet>, change: impl FnOnce(&mut History)) {
+    let ledger = ledger(context);
+    let mut ledger = ledger.lock();
+    let known = ledger.wallets.get_mut(context.key());
+    if let Some(known) = known.filter(|known| known.token == context.token()) {
+        change(known);
+    }
+}
+
+/// Records that a caller has seen a state with a checkpoint.
+pub(super) fn acknowledge(context: &Context, key: &str, balances: Balances) {
+    let ledger = ledger(context);
+    let mut ledger = ledger.lock();
+    let known = ledger.wallets.entry(key.to_owned()).or_default();
+    known.acknowledged = known.acknowledged.max(balances.saved);
+}
+
+fn complain(context: &ActorContext<Wallet>, excuse: Excuse, invariant: &str, detail: &str) {
+    let topic = Topic::Child(Wallet::key(context.key()));
+    simulator(context).note(excuse.complaint(invariant, &topic, detail));
+}
+
+/// Checks the state with which an instance starts.
+pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
+    let Some(token) = context.token() else { return };
+    let process = context.id();
+    let resumed = context.resumed();
+    let ledger = ledger(context);
+    let before = ledger.lock().wallets.get(context.key()).copied();
+    let before = before.unwrap_or_default();
+    let detail =
+        || format!("{process} starts from {resumed:?} with {balances:?}, after {before:?}");
+    if before.token >= Some(token) {
+        return complain(context, Excuse::Revocation, "tokens_increase", &detail());
+    }
+    let history = History {
+        token: Some(token),
+        process: Some(process),
+        total: balances.total,
+        ceiling: balances.total,
+        may_lose: false,
+        awaits_stop: false,
+        ..before
+    };
+    let key = context.key().to_owned();
+    ledger.lock().wallets.insert(key, history);
+    let is_lost = balances.total < before.total;
+    for (is_wrong, excuse, invariant) in [
+        (
+            balances.saved < before.acknowledged,
+            Excuse::Nothing,
+            "a_checkpoint_is_never_lost",
+        ),
+        (
+            balances.total > before.ceiling || balances.saved > balances.total,
+            Excuse::Nothing,
+            "a_stored_state_arrives_intact",
+        ),
+        (
+            (is_lost || before.awaits_stop) && resumed == Resumed::Handover,
+            Excuse::Nothing,
+            "a_handover_is_complete",
+        ),
+        (
+            is_lost && !before.may_lose,
+            Excuse::Accident,
+            "state_is_lost_only_by_accident",
+        ),
+    ] {
+        if is_wrong && !before.is_repaired {
+            complain(context, excuse, invariant, &detail());
+        }
+    }
+    let runtime = simulator(context);
+    if let Some(previous) = before.process.filter(|_| is_lost && !before.is_repaired) {
+        runtime.note(Note::Lost(previous, detail()));
+    }
+    runtime.note(Note::Begins(Topic::Child(Wallet::key(context.key()))));
+}
+
+/// Records the state of a cluster actor, and checks that no later instance has started.
+pub(super) fn record(context: &ActorContext<Wallet>, balances: Balances) {
+    let mut is_latest = context.token().is_none();
+    update(context, |known| {
+        is_latest = true;
+        known.total = balances.total;
+        known.ceiling = known.ceiling.max(balances.total);
+    });
+    if !is_latest {
+        let detail = format!("{} runs after a later instance has started", context.id());
+        let invariant = "a_child_never_acts_after_its_lease";
+        complain(context, Excuse::Revocation, invariant, &detail);
+    }
+}

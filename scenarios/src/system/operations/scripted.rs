@@ -1,0 +1,173 @@
+//! Actors that follow scripts, and the operator's work on their states.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use steadfast::actor::{ActorRef, ClusterActor as _};
+use steadfast::cluster::Cluster;
+use steadfast::runtime::timeout;
+
+use super::Outcome;
+use crate::system::actors::{Order, Wallet};
+use crate::system::caller::Caller;
+use crate::system::notes::{Excuse, Note};
+use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
+use crate::system::settings::{Deployment, SMALL_QUOTA};
+
+/// The time within which a healthy script ends, and the default timeout of an actor's address.
+const SCRIPT_MAX: Duration = Duration::from_secs(60);
+const DEFAULT_LIMIT: Duration = Duration::from_secs(30);
+
+const SHORT_IDLE: Duration = Duration::from_millis(100);
+
+/// The reserve beyond a small quota, according to `docs/operating.md`.
+const RESERVE: u64 = 4 << 20;
+
+/// Assigns a script to the actor with this key.
+fn install(caller: &Caller, key: &str, script: Script) {
+    if script.misbehaves {
+        caller.misbehaves(Wallet::key(key));
+    }
+    caller.ledger.lock().scripts.insert(key.to_owned(), script);
+}
+
+async fn play(caller: &mut Caller, is_local: bool) -> Outcome {
+    let bounds = Bounds {
+        stop_limit: caller.system.config().stop_limit,
+        is_local,
+        has_database: caller.settings.has_database,
+        // A state that is too large is encoded again at each attempt to passivate it.
+        may_grow: !caller.settings.has_small_quota() && caller.settings.idle_limit > SHORT_IDLE,
+        is_wild: !caller.is_in_last_round,
+    };
+    let script = Script::draw(&mut caller.rng, bounds);
+    let key = caller.own_name();
+    install(caller, &key, script.clone());
+    let address: ActorRef<Wallet> = if is_local {
+        let new = move || Wallet::named(key.clone());
+        caller.system.spawn(new).await?
+    } else {
+        caller.system.actor(key)?
+    };
+    let must_stop = caller.rng.chance(0.7);
+    let run = async {
+        for steps in script.messages {
+            address.send(Order::Run(steps)).await?;
+        }
+        if must_stop {
+            address.stop().await?;
+        }
+        if !must_stop || !is_local {
+            address.within(SCRIPT_MAX).call(Order::Read).await?;
+        }
+        Ok(())
+    };
+    if script.misbehaves {
+        // The standard checkers verify that its failures are reported.
+        drop(caller.within(run).await);
+        return Ok(());
+    }
+    timeout(caller.context.runtime(), SCRIPT_MAX, run).await?
+}
+
+pub(super) async fn local(caller: &mut Caller) -> Outcome {
+    play(caller, true).await
+}
+
+pub(super) async fn in_cluster(caller: &mut Caller) -> Outcome {
+    play(caller, false).await
+}
+
+/// Calls an actor that cannot start on one node, and so must be tried on another.
+pub(super) async fn broken_node(caller: &mut Caller) -> Outcome {
+    let key = caller.own_name();
+    let script = Script {
+        start: vec![Step::FailOn(caller.any_node())],
+        misbehaves: true,
+        ..Script::default()
+    };
+    install(caller, &key, script);
+    let drains = caller.ledger.lock().drains;
+    let may_lack_a_host = caller.nodes.len() < 2 || !caller.system.cluster()?.drained().is_empty();
+    let address = caller.system.actor::<Wallet>(key)?.within(caller.limit);
+    let result = address.call(Order::Deposit).await;
+    if !may_lack_a_host && drains == caller.ledger.lock().drains {
+        result?;
+    }
+    Ok(())
+}
+
+/// Deletes a state as `steadfastctl` does, while its actor is busy or inactive.
+pub(super) async fn repair(caller: &mut Caller) -> Outcome {
+    let name = caller.own_name();
+    let key = Wallet::key(&name);
+    let address = caller.system.actor::<Wallet>(&name)?.within(caller.limit);
+    for _ in 0..3 {
+        address.call(Order::Deposit).await?;
+    }
+    // It loses its queued messages, and stays pending if the repair is interrupted.
+    caller.misbehaves(key.clone());
+    let promise = Order::Promise(Duration::from_millis(100));
+    match caller.rng.between(0, 2) {
+        0 => address.stop().await?,
+        1 => address.send(promise).await?,
+        _ => {}
+    }
+    caller.linger().await;
+    if let Some(known) = caller.ledger.lock().wallets.get_mut(&name) {
+        known.is_repaired = true;
+    }
+    let deleted = Cluster::__delete_state(caller.system.cluster()?, &key, caller.limit);
+    caller.within(deleted).await??;
+    let state = address.call(Order::Confirm).await?;
+    // The last message may have been on its way.
+    caller.ensure(state.saved <= 1, "a_deleted_state_stays_deleted", state);
+    Ok(())
+}
+
+/// Converts all states while they are in use. The checks of later instances verify the result.
+pub(super) async fn convert(caller: &mut Caller) -> Outcome {
+    if caller.settings.deployment == Deployment::AddsDatabase {
+        return Ok(());
+    }
+    let cluster = caller.system.cluster()?;
+    let reports = [
+        Cluster::convert_states(cluster, Wallet::NAME, DEFAULT_LIMIT).await?,
+        Cluster::check_states(cluster, Wallet::NAME, DEFAULT_LIMIT).await?,
+    ];
+    for report in reports {
+        let is_readable = report.unreadable == 0;
+        caller.ensure(is_readable, "a_stored_state_arrives_intact", report);
+    }
+    Ok(())
+}
+
+/// Passivates actors whose states need half to twice the quota and its reserve, and deletes them.
+pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
+    let len = STATE_LEN_MAX * 3 / 4;
+    let fitting = (SMALL_QUOTA as u64 + RESERVE) / len;
+    let mut addresses = Vec::new();
+    let large = (0..caller.rng.between(fitting / 2, fitting * 2)).map(|_| len);
+    // Ever smaller states take the room that remains.
+    let smaller = (2..32).map(|step| len >> (step / 2));
+    for (number, len) in large.chain(smaller).enumerate() {
+        let key = format!("large-{number}");
+        let address = caller.system.actor::<Wallet>(&key)?;
+        caller.note(Note::OperatorActs);
+        let steps = vec![Step::Tip, Step::Grow(len), Step::Passivate];
+        addresses.push(address.clone());
+        if let Err(error) = address.call(Order::Run(steps)).await {
+            caller.complain(Excuse::Accident, "a_full_store_can_be_emptied", error);
+        }
+    }
+    let deletions = addresses.iter().map(|address| address.call(Order::Delete));
+    for error in join_all(deletions)
+        .await
+        .into_iter()
+        .filter_map(Result::err)
+    {
+        caller.complain(Excuse::Accident, "a_full_store_can_be_emptied", error);
+    }
+    caller.note(Note::OperatorActs);
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! The configuration of the nodes, and the two releases of their service.
+
+use std::time::Duration;
+
+use steadfast::actor::ActorType;
+use steadfast::cluster::ChildType;
+use steadfast::process::FullPolicy;
+use steadfast::registry::consistent::ConsistentConfig;
+use steadfast::registry::{BackendConfig, RegistryConfig};
+use steadfast::runtime::NodeId;
+use steadfast::{System, SystemBuilder, SystemConfig};
+use steadfast_sim::{Plan, SimRuntime};
+
+use super::actors::Wallet;
+use super::database::Database;
+use super::ledger::{Ledger, member};
+use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
+use crate::common::{Mutex, Rng};
+
+/// The quota of a store that the run fills at its end.
+pub(super) const SMALL_QUOTA: usize = 1 << 20;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Engine {
+    Memory,
+    Raft,
+    Etcd,
+}
+
+/// The release that a node runs after a restart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deployment {
+    None,
+    /// Either one, so nodes are upgraded and rolled back.
+    Mixed,
+    /// The second one, which moves the states of actors to a database and cannot be rolled back.
+    AddsDatabase,
+}
+
+/// Returns whether the calling node runs the second release. That has another layout of the wallets'
+/// states, and other limits.
+pub(super) fn is_second_release() -> bool {
+    SimRuntime::current().is_some_and(|runtime| {
+        let ledger = runtime.shared_state::<Mutex<Ledger>>();
+        ledger.lock().upgraded.contains(&member(&runtime))
+    })
+}
+
+/// The choices that all nodes share.
+pub(super) struct Settings {
+    pub(super) engine: Engine,
+    config: SystemConfig,
+    mailbox_len: usize,
+    /// The time after which an actor is passivated.
+    pub(super) idle_limit: Duration,
+    pub(super) has_database: bool,
+    pub(super) deployment: Deployment,
+    /// The node that never votes.
+    pub(super) learner: Option<NodeId>,
+    /// The number of the start, among those of all nodes, at which the application fails.
+    pub(super) failing_start: Option<u64>,
+}
+
+impl Settings {
+    pub(super) fn generate(plan: &Plan) -> Self {
+        let mut rng = Rng::new(plan.seed, "settings");
+        let nodes = plan.topology.nodes;
+        let engines = [Engine::Memory, Engine::Raft, Engine::Raft, Engine::Etcd];
+        let engine = rng.one_of(&engines[usize::from(nodes > 1)..]);
+        let mut config = SystemConfig::default();
+        config.session_ttl = Duration::from_secs(rng.between(2, 4));
+        config.stop_limit = Duration::from_secs(rng.one_of(&[1, 5]));
+        config.start_limit = Duration::from_secs(3_600);
+        config.snapshot_entries = rng.one_of(&[None, Some(10), Some(100)]);
+        if nodes > 1 && rng.chance(0.4) {
+            let backend = BackendConfig::consistent(ConsistentConfig::default());
+            config.registry = Some(RegistryConfig::new().backend(backend));
+        }
+        let mailbox_len = rng.one_of(&[1, 2, 1_024]);
+        let idle_limit = Duration::from_millis(rng.one_of(&[5, 200, 120_000]));
+        let has_database = rng.chance(0.3);
+        let deployment = match rng.between(0, 9) {
+            _ if engine == Engine::Memory => Deployment::None,
+            0..=3 => Deployment::Mixed,
+            4 if !has_database => Deployment::AddsDatabase,
+            _ => Deployment::None,
+        };
+        let stores_states = !has_database && deployment != Deployment::AddsDatabase;
+        if rng.chance(0.03) && engine == Engine::Raft && stores_states {
+            config.quota_bytes = Some(SMALL_QUOTA);
+            config.snapshot_entries = None;
+        }
+        let has_learner = rng.chance(0.4) && engine == Engine::Raft && nodes > 3;
+        let failing_start = rng.between(1, u64::from(nodes) + 2);
+        let has_failing_start = rng.chance(0.15) && engine != Engine::Memory;
+        Self {
+            engine,
+            config,
+            mailbox_len,
+            idle_limit,
+            has_database,
+            deployment,
+            learner: has_learner.then_some(NodeId(nodes)),
+            failing_start: has_failing_start.then_some(failing_start),
+        }
+    }
+
+    pub(super) const fn has_small_quota(&self) -> bool {
+        self.config.quota_bytes.is_some()
+    }
+
+    /// Returns the builder of a node that is starting.
+    pub(super) fn builder(&self, runtime: &SimRuntime, plan: &Plan) -> SystemBuilder {
+        let member = member(runtime);
+        let is_upgraded = member.incarnation.0 > 1
+            && match self.deployment {
+                Deployment::None => false,
+                Deployment::Mixed => Rng::new(plan.seed, &member.to_string()).chance(0.6),
+                Deployment::AddsDatabase => true,
+            };
+        let mut wallets = ActorType::<Wallet>::new();
+        let mut accounts = ChildType::new(ACCOUNTS, programs::account);
+        if is_upgraded {
+            let ledger = runtime.shared_state::<Mutex<Ledger>>();
+            ledger.lock().upgraded.insert(member);
+        } else {
+            wallets = wallets.passivate_after(self.idle_limit);
+            accounts = accounts.mailbox(self.mailbox_len, FullPolicy::Wait);
+        }
+        if self.has_database || is_upgraded && self.deployment == Deployment::AddsDatabase {
+            wallets = wallets.checkpoints(Database(runtime.clone()));
+        }
+        let mut builder = System::from_config(self.config.clone()).id(member.node.0);
+        if plan.topology.nodes > 1 || self.engine == Engine::Raft {
+            // The others bootstrap without the learner.
+            let is_listed = |node: &u32| self.learner != Some(NodeId(*node));
+            builder = builder.nodes((1..=plan.topology.nodes).filter(is_listed));
+        }
+        if self.learner == Some(member.node) {
+            builder = builder.learner();
+        }
+        builder
+            .names(NAMES)
+            .groups(GROUPS)
+            .child_type(accounts)
+            .actors_with(wallets)
+            .child_type(ChildType::new(ROGUES, programs::rogue))
+            .singleton(SINGLETON, programs::account)
+            .task(programs::run_shape)
+            .task(programs::look_up)
+            .worker("echo", programs::echo)
+    }
+}

@@ -1,0 +1,100 @@
+//! The check of a stop's result: a clean stop has lost nothing, and an unclean one has a cause.
+
+use steadfast::collections::{SortedMap, SortedSet};
+use steadfast::event::{Event, ProcessEvent};
+use steadfast::membership::Member;
+use steadfast::process::ProcessId;
+use steadfast_sim::SimRuntime;
+use steadfast_sim::check::{Checker, Findings, Subject};
+use steadfast_sim::trace::{Record, TraceEvent};
+
+use super::ledger::{Ledger, member};
+use super::notes::{Excuse, Note, Topic};
+use crate::common::Mutex;
+
+/// Awaits the stop of a node's system, and notes its result, unless the node was already stopping.
+pub(super) async fn checked(runtime: &SimRuntime, stop: impl Future<Output = Result<(), String>>) {
+    let member = member(runtime);
+    let ledger = runtime.shared_state::<Mutex<Ledger>>();
+    let is_first = ledger.lock().stopping.insert(member);
+    if !is_first {
+        return drop(stop.await);
+    }
+    let topic = Topic::Stop(member.node);
+    runtime.note(Note::Begins(topic.clone()));
+    runtime.note(Note::Stops(member));
+    runtime.note(match stop.await {
+        Ok(()) => Note::StoppedCleanly(member),
+        Err(error) => Excuse::Misbehaviour.complaint("an_unclean_stop_has_a_cause", &topic, error),
+    });
+}
+
+const fn member_of(process: ProcessId) -> Member {
+    Member {
+        node: process.node,
+        incarnation: process.incarnation,
+    }
+}
+
+/// Compares the clean stops with the losses, which may become known before or after them.
+#[derive(Default)]
+pub(super) struct Stops {
+    stopping: SortedSet<Member>,
+    clean: SortedSet<Member>,
+    /// The processes that have exited during the stop of their node.
+    stopped: SortedSet<ProcessId>,
+    /// The actors that have yet to complete their `stop` hook.
+    unfinished: SortedSet<ProcessId>,
+    losses: SortedMap<ProcessId, String>,
+}
+
+impl Stops {
+    fn compare(&self, findings: &mut Findings) {
+        for (process, loss) in &self.losses {
+            if self.stopped.contains(process) && self.clean.contains(&member_of(*process)) {
+                let detail = format!("the stop of {} is clean, but {loss}", process.node);
+                let subjects = [Subject::Process(*process)];
+                return findings.violated_by("a_clean_stop_loses_nothing", detail, subjects);
+            }
+        }
+    }
+}
+
+impl Checker for Stops {
+    fn name(&self) -> &'static str {
+        "whole_system"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) =
+            &record.event
+            && self.stopping.contains(&member_of(*process))
+        {
+            self.stopped.insert(*process);
+            if self.unfinished.contains(process) {
+                let loss = format!("{process} has not completed its `stop` hook");
+                self.losses.insert(*process, loss);
+            }
+        }
+        match Note::of(record) {
+            Some(Note::Stops(member)) => self.stopping.extend([member]),
+            Some(Note::NeedsStopHook(process)) => self.unfinished.extend([process]),
+            Some(Note::RanStopHook(process)) => {
+                self.unfinished.remove(&process);
+            }
+            Some(Note::StoppedCleanly(member)) => {
+                self.clean.insert(member);
+                self.compare(findings);
+            }
+            Some(Note::Lost(process, loss)) => {
+                self.losses.insert(process, loss);
+                self.compare(findings);
+            }
+            Some(_) | None => {}
+        }
+    }
+}
