@@ -307,7 +307,8 @@ impl<A: ClusterActor> Instance<A> {
     async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
         self.storage().converted = None;
         self.storage().awaited = 0;
-        self.activity.is_saved.store(false, Ordering::Relaxed);
+        let was_saved = self.activity.is_saved.swap(false, Ordering::Relaxed);
+        self.activity.was_saved.store(was_saved, Ordering::Relaxed);
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
         let step = self.step().value("handles", &request.message);
         step.attest(&self.runner.context);
@@ -320,6 +321,9 @@ impl<A: ClusterActor> Instance<A> {
             let mut save = pin!(self.save_as_requested());
             let saved = poll_fn(|task| request.reply.poll_handler(save.as_mut(), task)).await;
             result = saved.and(result);
+        }
+        if result.is_ok() {
+            self.activity.was_saved.store(false, Ordering::Relaxed);
         }
         if result.is_ok() && request.is_external {
             self.activity.has_served.store(true, Ordering::Relaxed);

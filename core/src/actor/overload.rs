@@ -17,6 +17,8 @@ const SAMPLES_MAX: usize = 32;
 const RECOVERY: Duration = Duration::from_secs(10);
 /// The time without a message after which its pace is outdated.
 const IDLE_MAX: Duration = Duration::from_secs(1);
+/// The factor by which the last message before a pause must beat the pace to replace it.
+const SPEEDUP: u32 = 4;
 /// The pause after a review of the mailbox for each of its messages, which bounds the overhead.
 const REVIEW_PAUSE: Duration = Duration::from_nanos(500);
 
@@ -52,6 +54,11 @@ impl Overload {
 
     /// Records that the mailbox is empty.
     pub(super) fn emptied(&mut self, now: Timestamp) {
+        let last = self.taken_at.map(|taken_at| now.since(taken_at));
+        // The actor has become much faster, and is idle because it has rejected too much.
+        if last.is_some_and(|last| Some(last * SPEEDUP) < self.pace()) {
+            self.intervals.clear();
+        }
         self.end_interval(now);
         self.emptied_at.get_or_insert(now);
     }
@@ -63,19 +70,23 @@ impl Overload {
         })
     }
 
-    /// Returns a forecast for a review of the mailbox, if one is due.
-    pub(super) fn forecast(&self, now: Timestamp) -> Option<Forecast> {
-        if now < self.review_at || self.intervals.len() < SAMPLES_MIN {
+    /// Returns the usual time for one message, if enough are known.
+    fn pace(&self) -> Option<Duration> {
+        if self.intervals.len() < SAMPLES_MIN {
             return None;
         }
         // One stall must not condemn a whole mailbox.
         let longest = self.intervals.iter().max()?;
-        let total = self
-            .intervals
-            .iter()
-            .sum::<Duration>()
-            .saturating_sub(*longest);
-        let pace = total / (self.intervals.len() as u32 - 1);
+        let total = self.intervals.iter().sum::<Duration>();
+        Some(total.saturating_sub(*longest) / (self.intervals.len() as u32 - 1))
+    }
+
+    /// Returns a forecast for a review of the mailbox, if one is due.
+    pub(super) fn forecast(&self, now: Timestamp) -> Option<Forecast> {
+        if now < self.review_at {
+            return None;
+        }
+        let pace = self.pace()?;
         Some(Forecast {
             pace,
             // The next handler may take twice as long as usual.
@@ -164,19 +175,16 @@ mod tests {
     }
 
     #[test]
-    fn slow_pace_is_forgotten_after_quick_messages_or_a_pause() {
+    fn slow_pace_is_forgotten_after_a_quick_message_or_a_pause() {
         let mut overload = Overload::default();
         for time in [0, 400, 800, 1_200] {
             overload.taken(at(time));
         }
-        for burst in 13..45 {
-            overload.taken(at(burst * 100));
-            overload.emptied(at(burst * 100 + 1));
-        }
-        let mut forecast = overload.forecast(at(4_500)).unwrap();
-        assert!((0..10).all(|_| !forecast.rejects(at(4_600), false)));
-        assert!(!overload.has_ended(at(4_500)));
-        assert!(overload.has_ended(at(5_500)));
+        assert!(overload.forecast(at(1_200)).is_some());
+        overload.emptied(at(1_201));
+        assert!(overload.forecast(at(1_500)).is_none());
+        assert!(!overload.has_ended(at(1_500)));
+        assert!(overload.has_ended(at(2_500)));
     }
 
     #[test]

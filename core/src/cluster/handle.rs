@@ -485,6 +485,13 @@ impl Cluster {
         .await
     }
 
+    /// Returns the actor types that this node runs. For the simulator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __actor_types(&self) -> Vec<Label> {
+        self.actor_types()
+    }
+
     pub(crate) fn actor_types(&self) -> Vec<Label> {
         let types = self
             .0

@@ -29,6 +29,8 @@ enum Job {
     Chain(u32),
     /// Sends this many messages to itself after 2 seconds.
     Burst(u32),
+    /// Sleeps, and requests a checkpoint.
+    Checkpoint(Duration),
     /// Awaits a checkpoint and then sleeps for this time, this many times.
     Save(u32, Duration),
     /// Always has a timer that is due.
@@ -70,6 +72,10 @@ impl Actor for Worker {
             Job::Burst(count) => {
                 context.sleep(SECOND * 2).await;
                 (0..count).try_for_each(|_| context.send_self(Job::Chain(0)))?;
+            }
+            Job::Checkpoint(duration) => {
+                context.sleep(duration).await;
+                context.checkpoint();
             }
             Job::Save(count, pause) => {
                 for _ in 0..count {
@@ -360,6 +366,27 @@ fn stop_that_ends_the_quorum_is_clean_while_actors_are_activated() {
         };
         let (is_clean, _) = join(all[1].stop(), join_all((0..10).map(activate))).await;
         assert!(is_clean, "{:?}", world.incidents());
+        Ok(())
+    });
+}
+
+#[test]
+fn failure_during_a_stop_loses_a_state_only_if_it_had_unsaved_changes() {
+    nodes("failing_stop", 1).seeds(0..2).run(async |world| {
+        let (all, worker) = on_first_node(&world).await?;
+        let has_changes = world.plan().seed == 0;
+        let before = if has_changes {
+            Job::Sleep(SECOND * 2)
+        } else {
+            Job::Checkpoint(SECOND * 2)
+        };
+        send_all(&worker, [before, Job::Fail]).await;
+        assert!(!all[0].stop().await);
+        let incidents = world.incidents();
+        let is_lost = incidents
+            .iter()
+            .any(|incident| incident.what.contains("is lost"));
+        assert_eq!(is_lost, has_changes, "{incidents:?}");
         Ok(())
     });
 }

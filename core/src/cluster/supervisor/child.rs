@@ -72,6 +72,8 @@ pub(crate) struct Activity {
     pub(crate) is_starting: AtomicBool,
     /// Whether its state is known to be stored.
     pub(crate) is_saved: AtomicBool,
+    /// Whether it is in a handler before which that was the case.
+    pub(crate) was_saved: AtomicBool,
     /// Whether it only waits for a save.
     pub(crate) is_saving: AtomicBool,
     /// The number of handlers and hooks that it has begun.

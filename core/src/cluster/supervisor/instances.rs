@@ -78,6 +78,15 @@ impl Instance {
         !self.is_passive && !self.activity.is_saved.load(Ordering::Relaxed)
     }
 
+    /// Records that the changes of a handler that has failed are not meant to be stored.
+    fn discard_failed_changes(&self, reason: &ExitReason) {
+        if matches!(reason, ExitReason::Error(_) | ExitReason::Panic(_))
+            && self.activity.was_saved.load(Ordering::Relaxed)
+        {
+            self.activity.is_saved.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Returns `true` if it has a state that may differ from the stored one.
     fn is_unsaved(&self) -> bool {
         match &self.termination {
@@ -373,6 +382,7 @@ impl<'a> Instances<'a> {
             return None;
         };
         self.stopping -= usize::from(instance.stop.is_some());
+        instance.discard_failed_changes(&reason);
         let termination = self.termination(&key, &mut instance, mailbox, reason);
         let is_interrupted = matches!(
             termination,

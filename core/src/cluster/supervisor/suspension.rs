@@ -36,7 +36,9 @@ enum SuspensionError {
     TimedOut(Duration),
     #[error("this node stops waiting for other nodes, because its view has stalled for {0:?}")]
     Stalled(Duration),
-    #[error("at least {0} children of other nodes did not complete their handover")]
+    #[error(
+        "at least {0} children of other nodes did not complete their handover: see their incidents"
+    )]
     Lost(usize),
 }
 
