@@ -416,7 +416,7 @@ impl Store {
     pub(crate) fn wrapped(self, wrap: impl FnOnce(Arc<dyn Engine>) -> Arc<dyn Engine>) -> Self {
         Self {
             engine: wrap(self.engine),
-            limit: self.limit,
+            ..self
         }
     }
 }

@@ -152,13 +152,15 @@ impl Driver<'_> {
 
     /// Watches all keys of the registry, and resynchronizes whenever the watch ends.
     async fn watch_store(&self) -> Infallible {
-        loop {
+        'resynchronize: loop {
             let why = match self.read_all().await {
                 Ok(mut watch) => {
                     self.context.ready();
                     loop {
                         match watch.next().await {
                             Ok(changes) => self.apply(&changes),
+                            // This is routine for a quiet range, and the store is available.
+                            Err(store::WatchError::Compacted { .. }) => continue 'resynchronize,
                             Err(error) => break error.to_string(),
                         }
                     }
