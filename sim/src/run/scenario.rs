@@ -286,6 +286,23 @@ impl ScenarioBuilder {
         self
     }
 
+    /// Runs `check` once the [liveness check](Self::settle) has completed.
+    #[cfg(not(steadfast_minimal))]
+    pub(crate) fn after_settle<F>(mut self, check: fn(World) -> F) -> Self
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        let settle = self.0.settle;
+        self.0.settle = Box::new(move |world| {
+            let settling = settle(world.clone());
+            Box::pin(async move {
+                settling.await?;
+                check(world).await
+            })
+        });
+        self
+    }
+
     /// See [`Scenario::nodes_min`].
     pub const fn nodes_min(mut self, nodes: u32) -> Self {
         self.0.nodes_min = nodes;

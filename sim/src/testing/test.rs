@@ -414,6 +414,8 @@ impl Test {
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
+        #[cfg(not(steadfast_minimal))]
+        self.upgrade.assert_absent("boot");
         self.scenario = self.scenario.boot(move |node, _plan| boot(node));
         self.services.boot = Boot::Function;
         self
@@ -514,6 +516,7 @@ impl Test {
         mut self,
         service: impl Fn(NodeId, SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
+        self.upgrade.assert_absent("system");
         let service: Arc<Configure> = Arc::new(service);
         let boot = move |node, plan| start(node, plan, service.clone());
         self.scenario = self.scenario.boot(boot);
@@ -916,6 +919,8 @@ impl Test {
         };
         let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
         let scenario = scenario.controls_faults(self.services.controls_faults);
+        #[cfg(not(steadfast_minimal))]
+        let scenario = upgrade.check_in(scenario);
         let install = self.services.installer(host_names, nodes);
         let file_system = self.file_system;
         let prepare = move |runtime: &SimRuntime| {

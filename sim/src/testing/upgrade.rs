@@ -6,16 +6,19 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use steadfast::SystemBuilder;
+use steadfast::cluster::{ChildError, ChildLocation};
 use steadfast::collections::{CompactSort, SortedMap};
 use steadfast::runtime::{NodeId, Observer as _};
+use steadfast::store::{KeyRange, Read, Store};
+use steadfast::{System, SystemBuilder};
 
 use super::Test;
 use super::actors::{self, DURATION};
 use crate::fault::{Episode, ExtendedFault, Target};
 use crate::plan::{Key, Operation, Plan};
-use crate::run::World;
 use crate::run::runtime::SimRuntime;
+use crate::run::runtime::ownership::Site;
+use crate::run::{ScenarioBuilder, TestError, World};
 
 /// The actions of deployments. They cannot be mistaken for those of clients.
 const UPGRADE: &str = "@upgrade";
@@ -23,6 +26,13 @@ const ROLL_BACK: &str = "@rollback";
 
 /// The longest time for which a deployment keeps a node down.
 const DOWNTIME_MAX: Duration = Duration::from_secs(1);
+
+/// The timeout of one attempt to check the stored states.
+const CHECK_LIMIT: Duration = Duration::from_secs(5);
+
+/// The range of the keys of actors' states.
+const STATES: &str = "steadfast-actors/";
+const STATES_END: &str = "steadfast-actors0";
 
 /// The deployments that a test has requested.
 #[derive(Clone, Copy, Default)]
@@ -36,6 +46,23 @@ pub(super) struct Upgrade {
 struct Upgraded(Mutex<SortedMap<NodeId, bool>>);
 
 impl Upgrade {
+    /// Panics if `method` would replace the releases.
+    pub(super) fn assert_absent(self, method: &str) {
+        assert!(
+            !self.is_requested,
+            "`{method}` would replace the releases of `rolling_upgrade`: remove one of the calls"
+        );
+    }
+
+    /// Adds the check of the stored states.
+    pub(super) fn check_in(self, scenario: ScenarioBuilder) -> ScenarioBuilder {
+        if self.is_requested {
+            scenario.after_settle(check_states)
+        } else {
+            scenario
+        }
+    }
+
     /// Adds the deployments to a plan, and the default faults unless the test has its own.
     pub(super) fn add_to(self, plan: &mut Plan, has_faults: bool) {
         if !self.is_requested {
@@ -83,6 +110,100 @@ impl Upgrade {
     }
 }
 
+/// Fails if the release that all nodes run at the end cannot serve a stored actor or child. Calls
+/// alone would not show that, because an error is always linearizable.
+async fn check_states(world: World) -> Result<(), TestError> {
+    let nodes = world.core();
+    let is_upgraded = world.is_upgraded(nodes[0]);
+    let mut releases = world.plan().topology.ids();
+    if releases.any(|node| world.is_upgraded(node) != is_upgraded) {
+        return Ok(());
+    }
+    let check = async {
+        loop {
+            for node in &nodes {
+                let system = world.within(CHECK_LIMIT, world.system(*node)).await;
+                let Some(system) = system else { continue };
+                let found = find_problem(&world, &system, is_upgraded);
+                if let Some(Ok(problem)) = world.within(CHECK_LIMIT, found).await {
+                    return problem;
+                }
+            }
+            world.sleep(World::POLL_INTERVAL).await;
+        }
+    };
+    // A quorum may lack a store for reasons that the test allows, such as wiped disks.
+    let checked = world.within(world.plan().limits.liveness / 2, check).await;
+    if let Some(runtime) = SimRuntime::current() {
+        runtime.sometimes("the stored states are checked", checked.is_some());
+    }
+    match checked.flatten() {
+        None => Ok(()),
+        Some(problem) if is_upgraded => Err(format!("after the upgrade, {problem}").into()),
+        Some(problem) => Err(format!(
+            "after the rollback, {problem}\nif a rollback is not supported, add `.without_rollback()`"
+        )
+        .into()),
+    }
+}
+
+/// Describes a stored actor or child that this node cannot serve.
+async fn find_problem(
+    world: &World,
+    system: &System,
+    is_upgraded: bool,
+) -> Result<Option<String>, TestError> {
+    let (Ok(cluster), Ok(store)) = (system.cluster(), system.store()) else {
+        return Ok(None);
+    };
+    let known = cluster.__actor_types();
+    for actor_type in &known {
+        let report = match cluster.check_states(actor_type, CHECK_LIMIT).await {
+            // Its database cannot list the states.
+            Err(ChildError::States(_)) => continue,
+            report => report?,
+        };
+        if let Some((key, cause)) = report.problems.first() {
+            return Ok(Some(format!(
+                "the state of {actor_type}/{key} cannot be read: {cause}"
+            )));
+        }
+    }
+    // An earlier release cannot be expected to have the types of a later one.
+    let policy = world.shared().lock().findings.policy.clone();
+    let mut start = STATES.to_owned();
+    while is_upgraded
+        && let Some(entry) = first_state(store, &start).await?
+        && let Some((name, _)) = entry.split_once('/')
+    {
+        let site = Site::named(name.to_owned());
+        let is_allowed = policy.as_ref().is_some_and(|policy| policy.allows(&site));
+        if !is_allowed && !known.iter().any(|known| known == name) {
+            return Ok(Some(format!(
+                "no node runs the actor type {name:?}, which has states\n\
+                 if it is retired, add `.allow_site({name:?})`"
+            )));
+        }
+        start = format!("{STATES}{name}0");
+    }
+    let mut children = cluster.children().into_iter();
+    Ok(children.find_map(|child| {
+        let problem = child
+            .problem
+            .filter(|_| !known.contains(&child.child_type))?;
+        let name = format!("{}/{}", child.child_type, child.name);
+        let is_pending = child.location == ChildLocation::Pending;
+        is_pending.then(|| format!("{name} cannot start: {problem}"))
+    }))
+}
+
+/// Returns `TYPE/KEY` of the first state whose key in the store is not before `start`.
+async fn first_state(store: &Store, start: &str) -> Result<Option<String>, TestError> {
+    let range = KeyRange::between(start, STATES_END);
+    let entry = store.read(Read::new(range).limit(1)).await?.into_first();
+    Ok(entry.map(|entry| String::from_utf8_lossy(&entry.key[STATES.len()..]).into_owned()))
+}
+
 /// Returns whether a node that is starting runs the new release, and records that.
 fn starts_upgraded(node: NodeId) -> bool {
     let Some(runtime) = SimRuntime::current() else {
@@ -111,6 +232,9 @@ impl Test {
     /// stopped gracefully one after another, and start again with `new`. In odd seeds, some or all
     /// of them are upgraded and then rolled back; see [`without_rollback`](Self::without_rollback).
     ///
+    /// At the end, the test fails if the release that all nodes run cannot read a stored state, or
+    /// if the new one lacks an actor type that has states.
+    ///
     /// Unless the test sets them, it gets the duration and the faults of
     /// [`run_actor`](Self::run_actor). Pass `|_| Vec::new()` to [`faults`](Self::faults) for none.
     ///
@@ -133,20 +257,28 @@ impl Test {
     ///         Ok(())
     ///     });
     /// ```
+    ///
+    /// # Panics
+    ///
+    /// A later call of `system`, `app` or `boot` panics.
     pub fn rolling_upgrade(
         mut self,
         old: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
         new: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
-        self.upgrade.is_requested = true;
         self.duration.get_or_insert(DURATION);
-        self.system_per_node(move |node, builder| {
+        self = self.system_per_node(move |node, builder| {
+            // Even a single node needs a store that survives its restart.
+            let nodes = SimRuntime::current().map(|runtime| runtime.0.shared.plan.topology.nodes);
+            let builder = builder.nodes(1..=nodes.unwrap_or(1));
             if starts_upgraded(node) {
                 new(builder)
             } else {
                 old(builder)
             }
-        })
+        });
+        self.upgrade.is_requested = true;
+        self
     }
 
     /// Makes every seed of a [rolling upgrade](Self::rolling_upgrade) complete it, for a release

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use steadfast::SystemBuilder;
 use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, StoredState};
 use steadfast::runtime::NodeId;
 
@@ -43,8 +44,8 @@ fn upgrade() -> Test {
         .seeds(0..2)
         .shrink(Duration::ZERO)
         .rolling_upgrade(
-            |old| old.raft().actors::<Counter<1>>(),
-            |new| new.raft().actors::<Counter<2>>(),
+            SystemBuilder::actors::<Counter<1>>,
+            SystemBuilder::actors::<Counter<2>>,
         )
         .faults(|_| Vec::new())
 }
@@ -73,6 +74,26 @@ fn release_that_cannot_be_rolled_back_fails_in_an_odd_seed() {
     let report = failure(|| upgrade().run(count));
     assert!(report.contains("seed 1: violated"), "{report}");
     assert!(report.contains("of a later release"), "{report}");
+}
+
+#[test]
+fn stranded_state_fails_although_no_call_needs_it() {
+    let store_a_state = async |world: World| {
+        let system = world.system(NodeId(1)).await;
+        system.actor::<Counter<2>>("a")?.call(()).await?;
+        Ok(())
+    };
+    let upgrade_to = |new: fn(SystemBuilder) -> SystemBuilder| {
+        let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
+        let test = test.rolling_upgrade(SystemBuilder::actors::<Counter<2>>, new);
+        test.faults(|_| Vec::new())
+    };
+    let report = failure(|| upgrade_to(SystemBuilder::actors::<Counter<1>>).run(store_a_state));
+    assert!(report.contains("counter/a cannot be read"), "{report}");
+    let retire = |builder: SystemBuilder| builder.messaging().store();
+    let report = failure(|| upgrade_to(retire).run(store_a_state));
+    assert!(report.contains("no node runs the actor type"), "{report}");
+    upgrade_to(retire).allow_site("counter").run(store_a_state);
 }
 
 #[test]
