@@ -2,6 +2,6 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    let level = std::env::var("OPT_LEVEL").unwrap_or_default();
-    println!("cargo::rustc-env=STEADFAST_OPT_LEVEL={level}");
+    let level = std::env::var_os("OPT_LEVEL").unwrap_or_default();
+    println!("cargo::rustc-env=STEADFAST_OPT_LEVEL={}", level.display());
 }

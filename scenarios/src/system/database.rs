@@ -13,6 +13,8 @@ use super::notes::Note;
 use crate::common::Mutex;
 
 const LATENCY: Duration = Duration::from_millis(2);
+/// The unit of the time for which a rejected save stalls.
+const STALL_STEP: Duration = Duration::from_millis(500);
 
 /// The token and sequence number of a row, and its state.
 type Row = ((FencingToken, u64), Option<Vec<u8>>);
@@ -62,8 +64,8 @@ impl CheckpointStore for Database {
         self.0
             .sometimes("a rejected row shares its batch", has_others);
         if let Some(delay) = rejection {
-            self.0.sleep(delay).await;
-            if !delay.is_zero() {
+            for _ in 0..delay.div_duration_f64(STALL_STEP) as u32 {
+                self.0.sleep(STALL_STEP).await;
                 // The saves behind it have no time left for a retry before a passivation.
                 self.0.note(Note::Hurries);
             }

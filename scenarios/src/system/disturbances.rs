@@ -91,6 +91,8 @@ impl Disturbances {
         } else if let Some(Note::Revokes) = note {
             self.begin(Cause::Revocation, Disturbance::new(Vec::new(), true));
             self.end(Cause::Revocation, now);
+        } else if let Some(Note::Restarts(node)) = note {
+            self.begin(Cause::Restart(*node), Disturbance::new(vec![*node], false));
         } else if let Some(Note::Recovered(node)) = note {
             self.end(Cause::Restart(*node), now);
         }
@@ -131,7 +133,7 @@ impl Disturbances {
                 self.fired.remove(episode);
                 self.end(Cause::Episode(*episode), now);
             }
-            _ => {}
+            FaultEvent::Armed { .. } | FaultEvent::Fired { .. } => {}
         }
     }
 
@@ -149,6 +151,15 @@ impl Disturbances {
         } else {
             self.end(Cause::NoQuorum, now);
         }
+    }
+
+    /// Returns a node that has yet to recover from a restart.
+    pub(super) fn restarting_node(&self) -> Option<NodeId> {
+        let mut nodes = self.is_up.keys().copied();
+        nodes.find(|node| {
+            let restart = self.latest.get(&Cause::Restart(*node));
+            restart.is_some_and(|restart| restart.ended_at.is_none())
+        })
     }
 
     fn since(&self, time: u64) -> impl Iterator<Item = &Disturbance> {

@@ -291,6 +291,10 @@ async fn survive_a_power_failure(world: &World) {
             .await
             .and_then(Result::ok);
     }
+    if written.is_none() {
+        let detail = "the last write has failed";
+        world.note(Excuse::Disturbance.complaint("every_node_recovers", &Topic::LastRound, detail));
+    }
     world.note(POWER_FAILS);
     world.sleep(POLL_INTERVAL).await;
     for node in nodes {

@@ -68,6 +68,13 @@ impl Excuses {
 
     fn observe_note(&mut self, now: u64, note: Note, findings: &mut Findings) {
         if let Note::Begins(topic) = note {
+            // Otherwise, such a node would excuse every later error.
+            if topic == Topic::LastRound
+                && let Some(node) = self.disturbances.restarting_node()
+            {
+                let detail = format!("{node} does not serve its names after its restart");
+                findings.violated_by("every_node_recovers", detail, [Subject::Node(node)]);
+            }
             self.began.insert(topic, now);
         } else if let Note::Hurries = note {
             self.hurried_until = now + HURRY.as_nanos() as u64;
@@ -170,8 +177,9 @@ mod tests {
             .drive(move |world| async move {
                 world.note(Note::OwnStore);
                 world.sleep_until(Duration::from_millis(millis)).await;
-                world.note(Note::Begins(Topic::LastRound));
-                world.note(excuse.complaint("invariant", &Topic::LastRound, "detail"));
+                let topic = Topic::Messages(1);
+                world.note(Note::Begins(topic.clone()));
+                world.note(excuse.complaint("invariant", &topic, "detail"));
                 Ok(())
             })
             .checker(Excuses::default)

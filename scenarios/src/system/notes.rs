@@ -101,6 +101,8 @@ pub(super) enum Note {
     OperatorActs,
     /// The operator revokes the lease of a host.
     Revokes,
+    /// The application of a node fails to start.
+    Restarts(NodeId),
     /// A node that has restarted serves its names again, or has been removed.
     Recovered(NodeId),
     /// A call has too little time from now on, which may cause incidents.

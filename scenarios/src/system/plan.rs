@@ -148,7 +148,8 @@ fn add_revocation(plan: &mut Plan, rng: &mut Rng) {
     let [revoke_lease, revoke_session] = operations::REVOCATIONS;
     let before = at - BUSY_UNTIL / 40;
     for (at, node, action) in [
-        (before, lagging, "actor.call"),
+        (before, lagging, "actor.confirm"),
+        (at, lagging, "actor.confirm"),
         (at, operator, revoke_lease),
         (at, lagging, revoke_session),
         (at, lagging, "actor.call"),

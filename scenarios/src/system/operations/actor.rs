@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use steadfast::System;
 use steadfast::actor::{ActorError, ActorRef, ClusterActor as _};
 use steadfast::cluster::Rejection;
@@ -66,6 +66,19 @@ pub(super) async fn call(caller: &mut Caller) -> Outcome {
         };
         checked_call(caller, &number.to_string(), order).await?;
         caller.linger().await;
+    }
+    Ok(())
+}
+
+/// Keeps requesting checkpoints of unchanged states from all wallets.
+pub(super) async fn confirm(caller: &mut Caller) -> Outcome {
+    let keys = Vec::from_iter((0..WALLETS).map(|number| number.to_string()));
+    for _ in 0..8 {
+        let calls = keys
+            .iter()
+            .map(|key| checked_call(caller, key, Order::Confirm));
+        try_join_all(calls).await?;
+        caller.context.sleep(Duration::from_millis(50)).await;
     }
     Ok(())
 }

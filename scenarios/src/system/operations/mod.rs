@@ -45,7 +45,7 @@ const OPERATIONS: &[(&str, Operation)] = operations! {
     supervision: tree, dynamic_children, tasks;
     cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
         dispatch, restart, drain, call_every_object, revoke_lease;
-    actor: call, stream, overload, flaky, delete, local;
+    actor: call, confirm, stream, overload, flaky, delete, local;
     scripted: local, in_cluster, broken_node, repair, convert, fill_the_store;
 };
 
