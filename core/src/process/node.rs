@@ -604,23 +604,29 @@ impl Node {
                     guard.1 = None;
                 }
                 self.0.stop.set_final();
-                let mut exited = self.watch(root, Watcher::Stop);
-                self.exit(root, &ExitReason::SHUTDOWN);
-                let mut wait = limit;
-                while timeout(self.runtime(), wait, &mut exited).await.is_err() {
-                    // A limit of zero must not make an extension spin.
-                    wait = limit.max(Duration::from_millis(100));
-                    if !self.0.stop.is_extended() {
-                        orderly = false;
-                        self.kill(root);
-                        exited.await;
-                        break;
-                    }
-                }
+                orderly &= self.stop_root(root, limit).await;
             }
             self.0.stopped.store(true, Ordering::Release);
             orderly
         })
+    }
+
+    /// Stops a top-level process. Kills it and returns `false` if it exceeds `limit`, unless a
+    /// handover is in progress.
+    pub(crate) async fn stop_root(&self, root: ProcessId, limit: Duration) -> bool {
+        let mut exited = self.watch(root, Watcher::Stop);
+        self.exit(root, &ExitReason::SHUTDOWN);
+        let mut wait = limit;
+        while timeout(self.runtime(), wait, &mut exited).await.is_err() {
+            // A limit of zero must not make an extension spin.
+            wait = limit.max(Duration::from_millis(100));
+            if !self.0.stop.is_extended() {
+                self.kill(root);
+                exited.await;
+                return false;
+            }
+        }
+        true
     }
 
     /// Inserts a process into the table. Returns its context and whether it is a system

@@ -47,6 +47,7 @@ impl Stop {
     /// Starts to count losses, and returns the hook.
     pub(super) fn begin(&self, limit: Duration) -> Option<Arc<dyn StopHook>> {
         let mut state = self.0.lock();
+        state.was_extended &= state.limit.is_some();
         state.limit = Some(limit);
         state.hook.as_ref()?.upgrade()
     }
@@ -97,6 +98,6 @@ impl Drop for StopExtension {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.extensions -= 1;
-        state.was_extended = state.limit.is_some();
+        state.was_extended = true;
     }
 }

@@ -448,8 +448,8 @@ impl SystemBuilder {
             };
             let result = self.start_each(&node, &mut guard).await;
             if let (Err(_), Some(supervisor)) = (&result, &guard.supervisor) {
-                // The supervisor is killed if it does not stop in time.
-                drop(supervisor.stop(limit).await);
+                // The node may already run children, whose handover can exceed the limit.
+                node.stop_root(supervisor.id(), limit).await;
             }
             guard.supervisor = None;
             result
