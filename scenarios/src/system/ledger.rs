@@ -42,7 +42,7 @@ pub(super) struct Ledger {
     pub(super) scripts: SortedMap<String, Script>,
     /// The cluster children that may fail or hang.
     pub(super) misbehaving: SortedSet<RegistryKey>,
-    /// The number of drains that have begun, and their nodes.
+    /// The number of calls that drain or undrain a node, and the drained nodes.
     pub(super) drains: u64,
     pub(super) drained: SortedSet<NodeId>,
     /// The number of attempts to start a system.

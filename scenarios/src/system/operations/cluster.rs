@@ -290,6 +290,7 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     let has_slow_child = cluster.children().iter().any(may_take_long);
     caller.linger().await;
     if caller.rng.chance(0.8) {
+        caller.ledger.lock().drains += 1;
         Cluster::undrain(&cluster, node, caller.limit).await?;
     }
     match drained {

@@ -91,6 +91,8 @@ pub(super) async fn broken_node(caller: &mut Caller) -> Outcome {
     let may_lack_a_host = caller.nodes.len() < 2 || !caller.system.cluster()?.drained().is_empty();
     let address = caller.system.actor::<Wallet>(key)?.within(caller.limit);
     let result = address.call(Order::Deposit).await;
+    // A drain that began before the call may have taken effect during it.
+    let may_lack_a_host = may_lack_a_host || !caller.system.cluster()?.drained().is_empty();
     if !may_lack_a_host && drains == caller.ledger.lock().drains {
         result?;
     }
