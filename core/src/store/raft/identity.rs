@@ -202,10 +202,15 @@ impl Identity {
         self.write(self.get()).await
     }
 
+    /// Makes the file durable. The previous run may have ended between a write and its sync.
+    pub(crate) async fn sync(&self) -> Result<(), StorageError> {
+        self.storage.sync(&self.file).await
+    }
+
     async fn write(&self, affiliation: Affiliation) -> Result<(), StorageError> {
         let bytes = file_format::encode(VERSION, &affiliation);
         self.storage.replace(&self.file, &bytes).await?;
-        self.storage.sync(&self.file).await
+        self.sync().await
     }
 
     /// Reads the file. Returns `None` if it does not exist.

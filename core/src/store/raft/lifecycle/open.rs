@@ -126,6 +126,8 @@ async fn resume(
         let file = files.name("cluster")?;
         node.failure(Problem::Rewritten { node: own, file })
             .report(Severity::Warning);
+    } else if data.affiliation.is_some() {
+        identity.sync().await?;
     }
     for file in std::mem::take(&mut data.log.damaged) {
         node.failure(Problem::Obsolete { node: own, file })
