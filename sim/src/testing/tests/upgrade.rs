@@ -73,7 +73,7 @@ async fn count(world: World) -> Result<(), TestError> {
 fn release_that_cannot_be_rolled_back_fails_in_an_odd_seed() {
     let report = failure(|| upgrade().run(count));
     assert!(report.contains("seed 1: violated"), "{report}");
-    assert!(report.contains("of a later release"), "{report}");
+    assert!(report.contains("state version 2 to 1"), "{report}");
 }
 
 #[test]

@@ -161,6 +161,11 @@ fn store_errors_are_those_that_an_engine_may_return() {
                     }
                 }
                 (Ok(_), Some(Ok(_))) => "ok",
+                (Ok(revision), None) => {
+                    assert!(watch.position() <= revision);
+                    assert!(world.within(ms(300), watch.next()).await.is_some());
+                    "watch lags"
+                }
                 other => panic!("{other:?}"),
             };
             assert_eq!(is_applied, !["unavailable", "lost"].contains(&word));
@@ -174,5 +179,5 @@ fn store_errors_are_those_that_an_engine_may_return() {
         plan.seed = seed;
         script.run_passing(&plan);
     }
-    assert_eq!(seen.lock().unwrap().len(), 6, "{seen:?}");
+    assert_eq!(seen.lock().unwrap().len(), 7, "{seen:?}");
 }
