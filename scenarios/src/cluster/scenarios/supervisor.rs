@@ -233,7 +233,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 
 /// Waits until a node can call the singleton and every counter that must exist.
 async fn settle(world: World) -> Result<(), TestError> {
-    Handles::<Cluster>::retry_on_quorum(&world, async |_, cluster: Cluster| {
+    let reaches_all = async |cluster: Cluster| {
         let mut addresses = Vec::new();
         let counters = (0..KEPT).map(|number| (COUNTERS, number.to_string()));
         for (child_type, name) in counters.chain([(SINGLETON, SINGLETON.to_owned())]) {
@@ -253,8 +253,11 @@ async fn settle(world: World) -> Result<(), TestError> {
             }
         }
         true
-    })
-    .await;
+    };
+    // A node may still be stopping, and its timeouts then end with it.
+    let probe =
+        async |_, cluster| world.within(TIMEOUT * 5, reaches_all(cluster)).await == Some(true);
+    Handles::<Cluster>::retry_on_quorum(&world, probe).await;
     Ok(())
 }
 
