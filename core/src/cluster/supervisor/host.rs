@@ -43,6 +43,8 @@ const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
 /// The least time for which a stopping node waits for the store to confirm a handover.
 const ABANDON_MIN: Duration = Duration::from_secs(5);
+/// The time after which a leaving host reloads a view that does not show its writes.
+const RELOAD_AFTER: Duration = Duration::from_millis(200);
 /// The times for which a host that has handed over waits for its view, and retries its writes.
 const LAST_VIEW_LIMIT: Duration = Duration::from_millis(500);
 const LAST_WRITES_LIMIT: Duration = Duration::from_millis(1_500);
@@ -269,6 +271,7 @@ impl<'a> Host<'a> {
         if lagging_since.is_some_and(|since| now >= since + self.settings.session_ttl) {
             self.leave(Cause::Lagging);
         }
+        let reload_at = self.reload_lagging_view(now, lagging_since);
         self.complete_round();
         let end_at = self.end_at(now).min(self.abandon_at);
         if now >= end_at {
@@ -276,13 +279,29 @@ impl<'a> Host<'a> {
         }
         let next_timer = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
         let deadline = next_timer.min(self.moves.deadline()).min(self.rebalance_at);
-        let deadline = deadline.min(self.contact_at).min(end_at);
+        let deadline = deadline.min(self.contact_at).min(reload_at).min(end_at);
         if self.timer.poll(runtime, deadline, task).is_ready()
             || self.can_plan() && !self.due.is_empty()
         {
             task.waker().wake_by_ref();
         }
         Poll::Pending
+    }
+
+    /// Reloads the view of a leaving host if its watch lags. Children may have been assigned to the
+    /// host just before it withdrew, and only it can release them. Returns the next time to check.
+    fn reload_lagging_view(&self, now: Timestamp, lagging_since: Option<Timestamp>) -> Timestamp {
+        let Some(since) = lagging_since else {
+            return Timestamp::MAX;
+        };
+        if self.leaving.is_none() || self.is_withdrawn() {
+            return Timestamp::MAX;
+        }
+        if now < since + RELOAD_AFTER {
+            return since + RELOAD_AFTER;
+        }
+        self.settings.directory.request_reload();
+        Timestamp::MAX
     }
 
     /// Returns the reason why a child hands over.
@@ -341,7 +360,7 @@ impl<'a> Host<'a> {
             return Timestamp::MAX;
         }
         let since = *self.handed_over_at.get_or_insert(now);
-        if self.is_lagging {
+        if self.is_lagging && self.is_withdrawn() {
             now
         } else if !self.writes.are_all_seen() {
             since + LAST_VIEW_LIMIT
@@ -352,14 +371,22 @@ impl<'a> Host<'a> {
         }
     }
 
+    /// Returns `true` if the view shows that this host accepts no child.
+    fn is_withdrawn(&self) -> bool {
+        let view = self.settings.directory.view.lock();
+        let record = view.hosts.record(self.session.id());
+        record.is_none_or(|record| record.child_types.is_empty())
+    }
+
     /// Returns `true` if the view shows that this host accepts no child, and owns none.
     fn is_vacant(&self) -> bool {
+        if !self.is_withdrawn() {
+            return false;
+        }
         let own = self.session.id();
         let view = self.settings.directory.view.lock();
-        let record = view.hosts.record(own);
         let mut children = view.children.values();
-        record.is_none_or(|record| record.child_types.is_empty())
-            && children.all(|child| child.record.owner != Some(own))
+        children.all(|child| child.record.owner != Some(own))
     }
 
     fn has_handed_over(&self) -> bool {
