@@ -58,7 +58,11 @@ pub(super) async fn claim(
     let ours = (storage.node(), config.cluster.clone());
     let repaired = match storage.read(&file).await {
         Ok(bytes) => match file_format::decode(VERSION, &bytes) {
-            Ok(theirs) if theirs == ours => return Ok(None),
+            Ok(theirs) if theirs == ours => {
+                // The previous run may have ended between the write and its sync.
+                storage.sync(&file).await?;
+                return Ok(None);
+            }
             Ok(theirs) => return Err(DirectoryError::OtherNode { theirs, ours }),
             Err(FormatError::Version(found)) => return Err(DirectoryError::Version { found }),
             Err(FormatError::Damaged) => Some(Repaired),
