@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
+use super::survey;
 use crate::cluster::{Fence, batch_len_max};
 use crate::label::Label;
 use crate::process::reply::{ReplySender, reply};
@@ -98,7 +99,7 @@ impl Saver {
     }
 
     pub(super) fn store_key(&self, key: &str) -> store::Key {
-        format!("steadfast-actors/{}/{key}", self.actor_type).into()
+        (survey::prefix(&self.actor_type) + key).into()
     }
 
     /// Makes one attempt. Each batch ahead of it ends within a timeout.

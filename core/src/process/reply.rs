@@ -38,15 +38,8 @@ pub(crate) fn reply<T>() -> (ReplySender<T>, ReplyReceiver<T>) {
 }
 
 impl<T> ReplySender<T> {
-    /// Returns `true` if the receiver is still waiting.
+    /// Returns `true` if the receiver has not been dropped. Takes no lock.
     pub(crate) fn is_awaited(&self) -> bool {
-        let shared = self.0.as_ref();
-        shared.is_some_and(|shared| matches!(&*shared.lock(), State::Waiting(_)))
-    }
-
-    /// Returns `true` if the receiver has not been dropped, without taking the lock.
-    #[cfg(not(steadfast_minimal))]
-    pub(crate) fn has_receiver(&self) -> bool {
         let shared = self.0.as_ref();
         shared.is_some_and(|shared| Arc::strong_count(shared) > 1)
     }

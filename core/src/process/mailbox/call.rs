@@ -25,7 +25,7 @@ impl<T> Reply<T> {
     /// Returns `true` if the caller is still waiting.
     #[cfg(not(steadfast_minimal))]
     pub(crate) fn is_awaited(&self) -> bool {
-        self.0.has_receiver()
+        self.0.is_awaited()
     }
 
     /// Sends the reply. If the caller has stopped waiting, the reply is dropped.
