@@ -11,12 +11,14 @@ use super::entry::Revision;
 use super::error::{Unavailable, Unknown, WatchError};
 use super::transaction::Transaction;
 use super::watch::{Changes, Watch, WatchSource};
-use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Observer as _};
+use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Entropy as _, Observer as _, Timestamp};
 use crate::sync::Mutex;
 
 const REASON: &str = "injected by the simulator";
 /// The number of transactions that are held back at a time.
 const LATE_MAX: usize = 16;
+/// The times for which one is held back at least. It arrives with the next request after that.
+const LATE_DELAYS_MS: [u64; 6] = [0, 10, 100, 300, 1_000, 2_500];
 /// The time by which a watch lags, each time that its fault point fires.
 const LAG: Duration = Duration::from_millis(250);
 
@@ -61,8 +63,9 @@ pub(super) fn after_write(engine: &dyn Engine) -> Result<(), Unknown> {
 }
 
 /// The transactions that have failed with an unknown outcome, and have yet to reach the engine.
+/// Each has the time from which it may.
 #[derive(Default)]
-pub(super) struct LateWrites(Mutex<Vec<Transaction>>);
+pub(super) struct LateWrites(Mutex<Vec<(Timestamp, Transaction)>>);
 
 impl LateWrites {
     /// Returns `None` unless the engine is simulated.
@@ -72,23 +75,31 @@ impl LateWrites {
 
     /// Returns an error if the transaction is held back instead of being sent.
     pub(super) fn hold(&self, engine: &dyn Engine, write: &Transaction) -> Result<(), Unknown> {
-        if self.0.lock().len() < LATE_MAX && fires(engine, "store.error.late") {
-            self.0.lock().push(write.clone());
+        if self.0.lock().len() < LATE_MAX
+            && let Some((runtime, _)) = engine.audited()
+            && runtime.fault_point("store.error.late")
+        {
+            let now = runtime.now();
+            let mut entropy = runtime.stream(&format!("store: late write at {}", now.0));
+            let index = entropy.below(LATE_DELAYS_MS.len() as u64) as usize;
+            let due_at = now + Duration::from_millis(LATE_DELAYS_MS[index]);
+            self.0.lock().push((due_at, write.clone()));
             return Err(connection_lost());
         }
         Ok(())
     }
 
-    /// Returns a future that sends the oldest transaction, if it is to arrive now.
+    /// Returns a future that sends the oldest transaction that is due, if there is one.
     pub(super) fn release<'a>(
         &self,
         engine: &'a dyn Engine,
         limit: Duration,
     ) -> Option<BoxFuture<'a, ()>> {
-        if self.0.lock().is_empty() || !fires(engine, "store.error.late_arrival") {
-            return None;
-        }
-        let write = self.0.lock().remove(0);
+        let (runtime, _) = engine.audited()?;
+        let mut held = self.0.lock();
+        let is_due = |(due_at, _): &(Timestamp, _)| *due_at <= runtime.now();
+        let index = held.iter().position(is_due)?;
+        let (_, write) = held.remove(index);
         // Its caller has already received an error.
         Some(Box::pin(async move {
             drop(engine.transact(write, limit).await);
