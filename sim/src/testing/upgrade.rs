@@ -14,7 +14,7 @@ use steadfast::{System, SystemBuilder};
 
 use super::Test;
 use super::actors::{self, DURATION};
-use crate::fault::{Episode, ExtendedFault, Target};
+use crate::fault::{Episode, ExtendedFault, Fault, Start, Target};
 use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::ownership::Site;
@@ -115,8 +115,9 @@ impl Upgrade {
 async fn check_states(world: World) -> Result<(), TestError> {
     let nodes = world.core();
     let is_upgraded = world.is_upgraded(nodes[0]);
-    let mut releases = world.plan().topology.ids();
-    if releases.any(|node| world.is_upgraded(node) != is_upgraded) {
+    // Only shrinking, which removes deployments, leaves the healed nodes on different releases.
+    let has_other_release = |node: &NodeId| world.is_upgraded(*node) != is_upgraded;
+    if nodes.iter().any(has_other_release) {
         return Ok(());
     }
     let check = async {
@@ -132,12 +133,22 @@ async fn check_states(world: World) -> Result<(), TestError> {
             world.sleep(World::POLL_INTERVAL).await;
         }
     };
-    // A quorum may lack a store for reasons that the test allows, such as wiped disks.
-    let checked = world.within(world.plan().limits.liveness / 2, check).await;
+    let limit = world.plan().limits.liveness / 2;
+    let checked = world.within(limit, check).await;
     if let Some(runtime) = SimRuntime::current() {
         runtime.sometimes("the stored states are checked", checked.is_some());
     }
-    match checked.flatten() {
+    let Some(problem) = checked else {
+        if may_lose_the_store(world.plan()) {
+            return Ok(());
+        }
+        let error = format!(
+            "after the deployments, no node could read the stored states within {limit:?}: half of \
+             plan.limits.liveness"
+        );
+        return Err(error.into());
+    };
+    match problem {
         None => Ok(()),
         Some(problem) if is_upgraded => Err(format!("after the upgrade, {problem}").into()),
         Some(problem) => Err(format!(
@@ -145,6 +156,19 @@ async fn check_states(world: World) -> Result<(), TestError> {
         )
         .into()),
     }
+}
+
+/// Returns whether the faults may leave the healed nodes without a quorum of voters that have data.
+fn may_lose_the_store(plan: &Plan) -> bool {
+    plan.episodes.iter().any(|episode| {
+        let outlasts_the_test = match (&episode.start, episode.duration) {
+            (Start::At(at), Some(duration)) => *at + duration > plan.limits.safety,
+            (Start::At(_) | Start::On { .. }, _) => episode.is_permanent(),
+        };
+        outlasts_the_test
+            || episode.fault == Fault::Crash { wipe_disk: true }
+            || matches!(episode.fault.extended(), Some(ExtendedFault::Corrupt(_)))
+    })
 }
 
 /// Describes a stored actor or child that this node cannot serve.

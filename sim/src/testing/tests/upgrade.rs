@@ -1,10 +1,15 @@
 //! A rolling upgrade finds a release that cannot be deployed or rolled back.
 
+use std::future::pending;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use steadfast::SystemBuilder;
-use steadfast::actor::{Actor, ActorContext, ActorResult, ClusterActor, StoredState};
+use steadfast::actor::{
+    Actor, ActorContext, ActorResult, ActorType, Checkpoint, CheckpointStore, ClusterActor,
+    StoredState,
+};
+use steadfast::coordination::FencingToken;
 use steadfast::runtime::NodeId;
 
 use super::failure;
@@ -94,6 +99,33 @@ fn stranded_state_fails_although_no_call_needs_it() {
     let report = failure(|| upgrade_to(retire).run(store_a_state));
     assert!(report.contains("no node runs the actor type"), "{report}");
     upgrade_to(retire).allow_site("counter").run(store_a_state);
+}
+
+/// A database that never responds.
+struct Unresponsive;
+
+impl CheckpointStore for Unresponsive {
+    async fn load(&self, _: &str, _: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        pending().await
+    }
+
+    async fn save(&self, _: &[Checkpoint]) -> ActorResult {
+        pending().await
+    }
+
+    async fn list(&self, _: &str, _: usize) -> ActorResult<Vec<Checkpoint>> {
+        pending().await
+    }
+}
+
+#[test]
+fn release_that_cannot_reach_its_states_fails() {
+    let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
+    let test = test.rolling_upgrade(SystemBuilder::actors::<Counter<1>>, |new| {
+        new.actors_with(ActorType::<Counter<1>>::new().checkpoints(Unresponsive))
+    });
+    let report = failure(|| test.faults(|_| Vec::new()).run(async |_| Ok(())));
+    assert!(report.contains("could read the stored states"), "{report}");
 }
 
 #[test]
