@@ -1,7 +1,9 @@
 //! Handles that the nodes of a run expose to its workload.
 
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use steadfast::collections::SortedMap;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::RaftStore;
@@ -11,6 +13,9 @@ use super::mutex::Mutex;
 
 /// Polling interval, in simulated time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The interval at which a probe's node is checked for a restart.
+const PROBE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The handle of each node's latest incarnation.
 pub(crate) struct Handles<T>(Mutex<SortedMap<NodeId, (Incarnation, T)>>);
@@ -55,7 +60,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
 
     /// Calls `probe` on each node of the healed quorum in turn, until it succeeds on one.
     ///
-    /// Handles of dead incarnations are skipped, because a call on one could block forever.
+    /// A probe fails when its incarnation ends, because its timeouts end with that.
     ///
     /// One success is enough: a leader outside the quorum may be connected to only one of
     /// its nodes, and the others can then neither reach nor replace that leader.
@@ -67,10 +72,20 @@ impl<T: Clone + Send + 'static> Handles<T> {
         while !lacks_voters(world) {
             for node in world.core() {
                 let handle = handles.0.lock().get(&node).cloned();
-                if let Some((incarnation, handle)) = handle
-                    && world.incarnation(node) == Some(incarnation)
-                    && probe(node, handle).await
-                {
+                let Some((incarnation, handle)) = handle else {
+                    continue;
+                };
+                let is_current = || world.incarnation(node) == Some(incarnation);
+                if !is_current() {
+                    continue;
+                }
+                let replaced = async {
+                    while is_current() {
+                        world.sleep(PROBE_CHECK_INTERVAL).await;
+                    }
+                };
+                let probed = pin!(probe(node, handle));
+                if let Either::Left((true, _)) = select(probed, pin!(replaced)).await {
                     return;
                 }
             }

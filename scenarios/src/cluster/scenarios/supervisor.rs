@@ -161,10 +161,14 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, SystemErr
     (config.session_ttl, config.stop_limit) = (TIMEOUT * 2, TIMEOUT);
     config.start_limit = Duration::from_secs(3_600);
     let length = plan.limits.safety;
+    // Several panics may be queued for a counter, and their backoffs must fit the liveness phase.
+    let counters = ChildType::new(COUNTERS, counter)
+        .intensity(1_000, TIMEOUT)
+        .backoff(TIMEOUT / 5, TIMEOUT * 2);
     System::from_config(config)
         .id(node.runtime().node().0)
         .nodes(1..=plan.topology.nodes)
-        .child_type(ChildType::new(COUNTERS, counter).intensity(1_000, TIMEOUT))
+        .child_type(counters)
         .child_type(ChildType::new(POISON, poison).intensity(2, Duration::from_secs(3_600)))
         .singleton(SINGLETON, counter)
         .worker("client", move |context| client(context, length))
@@ -233,7 +237,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 
 /// Waits until a node can call the singleton and every counter that must exist.
 async fn settle(world: World) -> Result<(), TestError> {
-    let reaches_all = async |cluster: Cluster| {
+    let reaches_all = async |_, cluster: Cluster| {
         let mut addresses = Vec::new();
         let counters = (0..KEPT).map(|number| (COUNTERS, number.to_string()));
         for (child_type, name) in counters.chain([(SINGLETON, SINGLETON.to_owned())]) {
@@ -254,10 +258,7 @@ async fn settle(world: World) -> Result<(), TestError> {
         }
         true
     };
-    // A node may still be stopping, and its timeouts then end with it.
-    let probe =
-        async |_, cluster| world.within(TIMEOUT * 5, reaches_all(cluster)).await == Some(true);
-    Handles::<Cluster>::retry_on_quorum(&world, probe).await;
+    Handles::<Cluster>::retry_on_quorum(&world, reaches_all).await;
     Ok(())
 }
 
