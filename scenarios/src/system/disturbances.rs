@@ -64,6 +64,7 @@ pub(super) struct Disturbances {
     /// The time until which each node has led the store.
     led_until: SortedMap<NodeId, u64>,
     has_own_store: bool,
+    removed: SortedSet<NodeId>,
 }
 
 /// Returns the time `margin` before `time`.
@@ -91,10 +92,12 @@ impl Disturbances {
         } else if let Some(Note::Revokes) = note {
             self.begin(Cause::Revocation, Disturbance::new(Vec::new(), true));
             self.end(Cause::Revocation, now);
-        } else if let Some(Note::Restarts(node)) = note {
+        } else if let Some(Note::StartFails(node)) = note {
             self.begin(Cause::Restart(*node), Disturbance::new(vec![*node], false));
         } else if let Some(Note::Recovered(node)) = note {
             self.end(Cause::Restart(*node), now);
+        } else if let Some(Note::Removed(node)) = note {
+            self.removed.insert(*node);
         }
     }
 
@@ -184,7 +187,8 @@ impl Disturbances {
         let nodes = self.is_up.keys().copied();
         let affected = SortedSet::from_iter(nodes.filter(|node| self.affect_node(*node, time)));
         let has_led = |node| self.led_until.get(node) >= Some(&before(time, AFTERMATH));
-        let tolerated = usize::from(self.has_own_store && self.is_up.len() > 2);
+        let members = self.is_up.len() - self.removed.len();
+        let tolerated = usize::from(self.has_own_store && members > 2);
         affected.len() > tolerated || affected.iter().any(has_led)
     }
 

@@ -150,6 +150,7 @@ async fn remove(world: &World, node: NodeId) {
             world.note(Note::OperatorActs);
             if let Some(Ok(())) = removed {
                 world.shared_state::<Mutex<Ledger>>().lock().removed = Some(node);
+                world.note(Note::Removed(node));
                 world.within(CALL_MAX, stop_removed(world, node)).await;
                 world.note(Note::Recovered(node));
                 return world.note(Note::OperatorActs);

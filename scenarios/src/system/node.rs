@@ -41,7 +41,7 @@ fn failing_worker(delay: Duration) -> ChildSpec {
         let runtime = simulator(&context);
         runtime.note(Note::Misbehaves(Program::Process(context.id())));
         context.sleep(delay).await;
-        runtime.note(Note::Restarts(runtime.node()));
+        runtime.note(Note::StartFails(runtime.node()));
         Err::<(), _>("the worker was told not to start")
     };
     ChildSpec::worker("failing", body).acknowledged(AMPLE)

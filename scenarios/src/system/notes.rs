@@ -1,4 +1,7 @@
 //! The facts that the workload passes to its checkers, as notes of the trace.
+//!
+//! A note is a record, so it has its place among the events, appears in reports, and is stored in
+//! trace files. [`Note`]'s derived encoding is its only format.
 
 use std::fmt::{self, Display};
 
@@ -102,9 +105,11 @@ pub(super) enum Note {
     /// The operator revokes the lease of a host.
     Revokes,
     /// The application of a node fails to start.
-    Restarts(NodeId),
+    StartFails(NodeId),
     /// A node that has restarted serves its names again, or has been removed.
     Recovered(NodeId),
+    /// The operator has removed a node from the store.
+    Removed(NodeId),
     /// A call has too little time from now on, which may cause incidents.
     Hurries,
     Misbehaves(Program),

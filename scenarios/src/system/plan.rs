@@ -59,6 +59,7 @@ pub(super) fn generate(plan: &mut Plan) {
         operation.at += BUSY_UNTIL;
         plan.operations.push(operation);
     }
+    add_backlogs(plan);
     plan.operations
         .compact_sort_by_key(|operation| operation.at);
     if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
@@ -133,6 +134,33 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
             },
             duration: Some(second / 2),
         }));
+}
+
+/// Gives actors a backlog shortly before some graceful stops.
+fn add_backlogs(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "backlogs");
+    let lead = Duration::from_millis(100) + plan.topology.delay_max * 8;
+    for episode in &plan.episodes {
+        let Start::At(stop_at) = episode.start else {
+            continue;
+        };
+        let probability = if episode.target == Target::All {
+            0.7
+        } else {
+            0.2
+        };
+        if episode.fault != ExtendedFault::Stop.into() || !rng.chance(probability) {
+            continue;
+        }
+        for node in plan.topology.ids() {
+            plan.operations.push(Operation {
+                at: stop_at.saturating_sub(lead),
+                node,
+                action: operations::BACKLOG.into(),
+                value: rng.between(0, u32::MAX.into()),
+            });
+        }
+    }
 }
 
 /// Ends leases while the watches of one node may lag, and lets that node use them.

@@ -98,6 +98,17 @@ impl Script {
         script
     }
 
+    /// Returns a healthy script whose messages together take from half to twice the stop limit.
+    pub(super) fn backlog(rng: &mut Rng, bounds: Bounds) -> Self {
+        // They fit into the smallest mailbox, so all of them are accepted at once.
+        const MESSAGES: u32 = 4;
+        let pace = around(rng, bounds.stop_limit, true) / MESSAGES;
+        Self {
+            messages: vec![vec![Step::Tip, Step::Work(pace)]; MESSAGES as usize],
+            ..Self::default()
+        }
+    }
+
     /// Ends its hooks and the rejections. Its actor may still have messages of it.
     pub(super) fn calm(&mut self) {
         *self = Self {

@@ -282,12 +282,13 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
     if is_first {
         caller.note(Note::Begins(topic.clone()));
     }
-    let drained = Cluster::drain(&cluster, node, caller.limit).await;
     let may_take_long = |child: &ClusterChild| {
         let is_scripted = caller.ledger.lock().scripts.contains_key(&*child.name);
         child.location == ChildLocation::Node(node) && (child.child_type == ROGUES || is_scripted)
     };
-    let has_slow_child = cluster.children().iter().any(may_take_long);
+    let had_slow_child = cluster.children().iter().any(may_take_long);
+    let drained = Cluster::drain(&cluster, node, caller.limit).await;
+    let has_slow_child = had_slow_child || cluster.children().iter().any(may_take_long);
     caller.linger().await;
     if caller.rng.chance(0.8) {
         caller.ledger.lock().drains += 1;

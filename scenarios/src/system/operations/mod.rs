@@ -24,6 +24,9 @@ pub(super) const EVERY_OBJECT: &str = "cluster.call_every_object";
 /// The operation that follows it, if the store has a small quota.
 pub(super) const FILL_THE_STORE: &str = "scripted.fill_the_store";
 
+/// The operation that keeps an actor busy before a graceful stop.
+pub(super) const BACKLOG: &str = "scripted.backlog";
+
 /// The operations that act as faults. The standard checkers verify less after them.
 pub(super) const REVOCATIONS: [&str; 2] = ["cluster.revoke_lease", "coordination.revoke_session"];
 
@@ -46,13 +49,13 @@ const OPERATIONS: &[(&str, Operation)] = operations! {
     cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
         dispatch, restart, drain, call_every_object, revoke_lease;
     actor: call, confirm, stream, overload, flaky, delete, local;
-    scripted: local, in_cluster, broken_node, repair, convert, fill_the_store;
+    scripted: local, in_cluster, broken_node, repair, convert, backlog, fill_the_store;
 };
 
 /// Returns the operations that may run at the same time.
 pub(super) fn names() -> Vec<&'static str> {
     let names = OPERATIONS.iter().map(|(name, _)| *name);
-    let special = [[EVERY_OBJECT, FILL_THE_STORE], REVOCATIONS].concat();
+    let special = [&[EVERY_OBJECT, FILL_THE_STORE, BACKLOG][..], &REVOCATIONS].concat();
     names.filter(|name| !special.contains(name)).collect()
 }
 

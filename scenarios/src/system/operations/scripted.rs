@@ -8,6 +8,7 @@ use steadfast::cluster::Cluster;
 use steadfast::runtime::timeout;
 
 use super::Outcome;
+use crate::common::Rng;
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
 use crate::system::notes::{Excuse, Note};
@@ -31,7 +32,11 @@ fn install(caller: &Caller, key: &str, script: Script) {
     caller.ledger.lock().scripts.insert(key.to_owned(), script);
 }
 
-async fn play(caller: &mut Caller, is_local: bool) -> Outcome {
+async fn play(
+    caller: &mut Caller,
+    is_local: bool,
+    draw: fn(&mut Rng, Bounds) -> Script,
+) -> Outcome {
     let bounds = Bounds {
         stop_limit: caller.system.config().stop_limit,
         is_local,
@@ -40,7 +45,7 @@ async fn play(caller: &mut Caller, is_local: bool) -> Outcome {
         may_grow: !caller.settings.has_small_quota() && caller.settings.idle_limit > SHORT_IDLE,
         is_wild: !caller.is_in_last_round,
     };
-    let script = Script::draw(&mut caller.rng, bounds);
+    let script = draw(&mut caller.rng, bounds);
     let key = caller.own_name();
     install(caller, &key, script.clone());
     let address: ActorRef<Wallet> = if is_local {
@@ -71,11 +76,15 @@ async fn play(caller: &mut Caller, is_local: bool) -> Outcome {
 }
 
 pub(super) async fn local(caller: &mut Caller) -> Outcome {
-    play(caller, true).await
+    play(caller, true, Script::draw).await
 }
 
 pub(super) async fn in_cluster(caller: &mut Caller) -> Outcome {
-    play(caller, false).await
+    play(caller, false, Script::draw).await
+}
+
+pub(super) async fn backlog(caller: &mut Caller) -> Outcome {
+    play(caller, false, Script::backlog).await
 }
 
 /// Calls an actor that cannot start on one node, and so must be tried on another.
@@ -162,7 +171,12 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
             caller.complain(Excuse::Accident, "a_full_store_can_be_emptied", error);
         }
     }
-    let deletions = addresses.iter().map(|address| address.call(Order::Delete));
+    let deletions = addresses.iter().map(async |address| {
+        let deleted = address.call(Order::Delete).await;
+        // The store stays full until enough states are deleted.
+        caller.note(Note::OperatorActs);
+        deleted
+    });
     for error in join_all(deletions)
         .await
         .into_iter()
@@ -170,6 +184,5 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
     {
         caller.complain(Excuse::Accident, "a_full_store_can_be_emptied", error);
     }
-    caller.note(Note::OperatorActs);
     Ok(())
 }
