@@ -375,7 +375,24 @@ const EVERYWHERE: &[&str] = &["core", "sim", "scenarios", "tests"];
 /// This file contains the patterns that it bans.
 const SELF: &str = "tests/suite/tidy.rs";
 
+/// Bans one of the macros of `tracing` in the library.
+const fn unescaped_log(pattern: &'static str) -> Ban {
+    Ban {
+        pattern,
+        folders: &["core/src"],
+        // It calls `compile_error!`.
+        except: &["core/src/lib.rs"],
+        reason: "use `emit!`, or `log!` in the tokio adapter, which escape control characters",
+    }
+}
+
 const BANS: &[Ban] = &[
+    unescaped_log("trace!("),
+    unescaped_log("debug!("),
+    unescaped_log("info!("),
+    unescaped_log("warn!("),
+    unescaped_log("error!("),
+    unescaped_log("event!("),
     Ban {
         pattern: "cfg(madsim)",
         folders: &["core"],

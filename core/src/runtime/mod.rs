@@ -25,7 +25,7 @@
 //! | request-response messaging with timeouts | `request/` |
 //! | the type-erased [`AnyRuntime`] | `any.rs` |
 //! | the evidence that the simulator audits | `audit.rs` |
-//! | the escaping of text in log lines | `one_line.rs` |
+//! | the escaping of text in log lines | `log.rs`, `one_line.rs` |
 //! | the paths of a node's TLS files | `tls_files.rs` |
 //! | the production runtime (feature `tokio`) | [`tokio`] |
 
@@ -40,6 +40,7 @@ mod entropy;
 pub(crate) mod file_format;
 mod identity;
 mod inbox;
+mod log;
 mod network;
 mod one_line;
 mod request;
@@ -56,6 +57,7 @@ pub use clock::{Clock, Elapsed, Timestamp, timeout};
 pub use entropy::{Entropy, EntropyStream};
 pub use identity::{Identity, Incarnation, NodeId, Observer};
 pub use inbox::{Inbox, InboxSender, Offer};
+pub(crate) use log::{Field, log_escaped};
 pub use network::{BindError, Message, Network, Port, SendError};
 pub(crate) use one_line::OneLine;
 pub use request::{Request, RequestCounts, RequestError, RequestLimits, Requester, Responder};

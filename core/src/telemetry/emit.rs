@@ -1,12 +1,8 @@
 //! Macros that convert events into `tracing` events.
 
-use std::fmt::Display;
 use std::time::Duration;
 
-use tracing::Value;
-use tracing::field::{DisplayValue, display};
-
-use crate::runtime::{AnyRuntime, Identity as _, Incarnation, NodeId, OneLine};
+use crate::runtime::{AnyRuntime, Identity as _, Incarnation, NodeId};
 
 /// The node and incarnation that emitted an event.
 #[derive(Clone, Copy)]
@@ -18,74 +14,12 @@ impl Source {
     }
 }
 
-/// A value that can be logged as a field. Text has its control characters escaped.
-pub(super) trait Field {
-    fn escaped(&self) -> impl Value;
-}
-
-macro_rules! without_text {
-    ($($kind:ty)*) => {$(
-        impl Field for $kind {
-            fn escaped(&self) -> impl Value {
-                *self
-            }
-        }
-    )*};
-}
-
-without_text!(bool u8 u16 u32 u64 usize i64 f64);
-
-impl Field for str {
-    fn escaped(&self) -> impl Value {
-        OneLine(self).to_string()
-    }
-}
-
-impl Field for String {
-    fn escaped(&self) -> impl Value {
-        self.as_str().escaped()
-    }
-}
-
-impl<T: Display> Field for DisplayValue<T> {
-    fn escaped(&self) -> impl Value {
-        display(OneLine(self))
-    }
-}
-
-impl<T: Field> Field for Option<T> {
-    fn escaped(&self) -> impl Value {
-        self.as_ref().map(T::escaped)
-    }
-}
-
-impl<T: Field + ?Sized> Field for &T {
-    fn escaped(&self) -> impl Value {
-        T::escaped(self)
-    }
-}
-
-/// Emits one `tracing` event. Fields are written as for `tracing`: `name`, `%name`,
-/// `name = value` or `name = %value`. Each is escaped as a [`Field`].
+/// Emits one event of a node, with fields as for [`log_escaped`](crate::runtime::log_escaped).
 macro_rules! emit {
     ($source:ident $level:ident $name:literal $($fields:tt)*) => {
-        emit!(@ $level [event = $name, node = %$source.0, incarnation = $source.1.0,] $($fields)*)
-    };
-    (@ $level:ident [$($done:tt)*]) => {
-        tracing::$level!(target: "steadfast", $($done)*)
-    };
-    (@ $level:ident $done:tt $field:ident = %$value:expr $(, $($rest:tt)*)?) => {
-        emit!(@ $level $done $field = tracing::field::display(&$value) $(, $($rest)*)?)
-    };
-    (@ $level:ident [$($done:tt)*] $field:ident = $value:expr $(, $($rest:tt)*)?) => {
-        emit!(@ $level
-            [$($done)* $field = $crate::telemetry::emit::Field::escaped(&$value),] $($($rest)*)?)
-    };
-    (@ $level:ident $done:tt %$field:ident $(, $($rest:tt)*)?) => {
-        emit!(@ $level $done $field = %$field $(, $($rest)*)?)
-    };
-    (@ $level:ident $done:tt $field:ident $(, $($rest:tt)*)?) => {
-        emit!(@ $level $done $field = $field $(, $($rest)*)?)
+        $crate::runtime::log_escaped!($level
+            [target: "steadfast", event = $name, node = %$source.0, incarnation = $source.1.0,]
+            $($fields)*)
     };
 }
 

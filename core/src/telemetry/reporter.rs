@@ -154,6 +154,13 @@ impl Reporter {
         }
     }
 
+    /// Logs the progress of a snapshot transfer to this node.
+    #[cfg(feature = "raft")]
+    pub(crate) fn receiving(&self, runtime: &AnyRuntime, store: &Label, bytes: u64, total: u64) {
+        let source = Source::of(runtime);
+        emit!(source info "store.receiving" %store, bytes, total_bytes = total);
+    }
+
     /// Counts a change of a cluster child, which has no supervision events.
     #[cfg_attr(
         not(feature = "http"),

@@ -9,10 +9,10 @@ use std::sync::{Arc, OnceLock};
 use tracing::field::Empty;
 use tracing::{Span, debug_span};
 
-use super::emit::{Field as _, milliseconds};
+use super::emit::milliseconds;
 use super::is_debug_enabled;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Identity as _, OneLine};
+use crate::runtime::{AnyRuntime, Field as _, Identity as _, OneLine};
 use crate::types::{FencingToken, LeaseId, ProcessId};
 
 /// Returns a span for the lifetime of a process. A process that works on behalf of a caller

@@ -32,10 +32,11 @@ const DRIVER: &str = "scenarios/src/bin/run_seed.rs";
 const LOOP_END: usize = 400;
 
 /// Files that are not mutated, with the reason.
-const SKIPPED: [(&str, &str); 16] = [
+const SKIPPED: [(&str, &str); 17] = [
     ("core/src/control", "no simulation runs it"),
     ("core/src/event", "data"),
     ("core/src/runtime/contract", "tests"),
+    ("core/src/runtime/log.rs", "log messages"),
     ("core/src/runtime/tokio", "no simulation runs it"),
     ("core/src/store/contract", "tests"),
     ("core/src/store/etcd/client", "no simulation runs it"),

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use super::log;
 use crate::sync::Mutex;
 
 /// The lock file, which records the last holder. Its name is not a valid
@@ -212,7 +213,7 @@ fn lock(file: &File, attempts: usize) -> io::Result<bool> {
             // Some file systems do not support locks. Only the lock file's contents
             // identify the holder there.
             Err(TryLockError::Error(error)) if error.kind() == io::ErrorKind::Unsupported => {
-                tracing::warn!(target: "steadfast::tokio", event = "storage.unlocked", error = %crate::runtime::OneLine(&error));
+                log!(warn "storage.unlocked" %error);
                 return Ok(true);
             }
             Err(TryLockError::Error(error)) => return Err(error),

@@ -53,3 +53,11 @@ pub use node::TokioRuntime;
 pub use ports::NetworkCounts;
 pub use tcp::{AddressError, PeerState, Peers, TcpNetwork};
 pub use termination::termination_requested;
+
+/// Logs one event of the adapter, with fields as for [`log_escaped`](super::log_escaped).
+macro_rules! log {
+    ($level:ident $name:tt $($fields:tt)*) => {
+        $crate::runtime::log_escaped!($level [target: "steadfast::tokio",] event = $name, $($fields)*)
+    };
+}
+use log;

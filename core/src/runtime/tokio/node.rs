@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use super::builder::{EventObserver, TokioBuilder};
 use super::clock::TokioClock;
 use super::local::LocalNetwork;
+use super::log;
 use super::ports::{NetworkCounts, Ports};
 use super::storage::Directory;
 use super::tcp::{CertificateState, Peers, TcpLink};
@@ -123,7 +124,7 @@ impl TokioRuntime {
     where
         F: Future<Output = TaskEnd> + Send + Unpin + 'static,
     {
-        tracing::trace!(target: "steadfast::tokio", event = "task.spawned", task = %crate::runtime::OneLine(&name), place = %location);
+        log!(trace "task.spawned" task = %name, place = %location);
         let dedicated = self.0.dedicated.as_ref().filter(|_| system);
         let activity_guard = self.0.storage.as_ref().map(Directory::activity_guard);
         let task = WithGuards {

@@ -7,7 +7,7 @@ use super::adapter::{Entry, LogId, Vote};
 use crate::event::{Event, LogEntry, LogPosition, StoreEvent};
 use crate::label::Label;
 use crate::process::Node;
-use crate::runtime::{Identity as _, NodeId};
+use crate::runtime::NodeId;
 
 /// Emits the log events of one store.
 #[derive(Clone)]
@@ -96,16 +96,8 @@ impl LogEvents {
 
     /// Logs the progress of a snapshot transfer to this node.
     pub(crate) fn receiving(&self, bytes: u64, total_bytes: u64) {
-        let runtime = self.node.runtime();
-        tracing::info!(
-            target: "steadfast",
-            event = "store.receiving",
-            node = %runtime.node(),
-            incarnation = runtime.incarnation().0,
-            store = %self.store,
-            bytes,
-            total_bytes,
-        );
+        let reporter = self.node.reporter();
+        reporter.receiving(self.node.runtime(), &self.store, bytes, total_bytes);
     }
 
     pub(crate) fn applied(&self, since: LogId, last: LogId) {

@@ -4,7 +4,6 @@
 mod outages;
 mod spans;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use tracing::Level;
@@ -95,13 +94,7 @@ fn documented_table_matches_the_logged_events() {
     ];
     let emitted = levels.map(|level| names(&sources, level, '"'));
     assert!(documented.len() > 20, "{documented:?}");
-    let progress = names(
-        include_str!("../../store/raft/log_events.rs"),
-        "event = \"",
-        '"',
-    );
-    let emitted = emitted.into_iter().flatten().chain(progress);
-    assert_eq!(documented, emitted.collect());
+    assert_eq!(documented, emitted.into_iter().flatten().collect());
 }
 
 #[test]
@@ -185,31 +178,4 @@ fn control_characters_are_escaped_in_every_kind_of_field() {
         let value = &seen[event].fields[field];
         assert!(value.ends_with(r"tea\nERROR forged\u{1b}[2J"), "{value:?}");
     }
-}
-
-/// The runtime is below this module, so it calls `tracing` directly instead of `emit!`.
-#[test]
-fn direct_log_calls_escape_every_formatted_field() {
-    /// Ids, addresses and source locations.
-    const WITHOUT_TEXT: [&str; 4] = ["self.peer", "peer", "from", "location"];
-    let levels =
-        ["trace", "debug", "info", "warn", "error"].map(|level| format!("{level}!(target"));
-    let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
-    let mut checked = 0;
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
-            continue;
-        }
-        let source = std::fs::read_to_string(&path).unwrap_or_default();
-        let calls = levels.iter().flat_map(|level| source.split(level).skip(1));
-        let calls = calls.filter_map(|rest| rest.split(");").next());
-        for field in calls.flat_map(|call| call.split('%').skip(1)) {
-            let value = field.split([',', '(']).next().unwrap().trim();
-            let is_safe = value.ends_with("OneLine") || WITHOUT_TEXT.contains(&value);
-            assert!(is_safe, "{}: wrap `{value}` in `OneLine`", path.display());
-            checked += 1;
-        }
-    }
-    assert!(checked > 5, "the log calls were not found");
 }

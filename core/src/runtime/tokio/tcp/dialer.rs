@@ -20,6 +20,7 @@ use super::response::{Response, ResponseDecoder};
 use super::tls::{Tls, explain, is_plain};
 use super::{Stream, frame};
 use crate::runtime::tokio::clock::TokioClock;
+use crate::runtime::tokio::log;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{Clock, Elapsed, NodeId, timeout};
 use crate::sync::{self, Mutex};
@@ -88,7 +89,7 @@ impl Dialer {
             first += usize::from(!responded);
             match end {
                 Disconnect::Renewed => {
-                    tracing::debug!(target: "steadfast::tokio", event = "link.renewed", peer = %self.peer);
+                    log!(debug "link.renewed" peer = %self.peer);
                     continue;
                 }
                 Disconnect::Lost(error) => self.trace("link.lost", &error),
@@ -315,7 +316,8 @@ impl Dialer {
     fn log_problem(&self, problem: String) {
         let mut known = self.problem.lock();
         if known.as_ref() != Some(&problem) {
-            tracing::warn!(target: "steadfast::tokio", event = "link.unusable", peer = %self.peer, reason = %crate::runtime::OneLine(&problem), "no connection to this peer");
+            log!(warn "link.unusable" peer = %self.peer, reason = %problem,
+                "no connection to this peer");
             *known = Some(problem);
         }
     }
@@ -323,12 +325,12 @@ impl Dialer {
     fn accepted(&self) {
         let mut known = self.problem.lock();
         if known.take().is_some() {
-            tracing::info!(target: "steadfast::tokio", event = "link.accepted", peer = %self.peer, "connected to this peer");
+            log!(info "link.accepted" peer = %self.peer, "connected to this peer");
         }
     }
 
     fn trace(&self, event: &str, error: &io::Error) {
-        tracing::debug!(target: "steadfast::tokio", event, peer = %self.peer, error = %crate::runtime::OneLine(&error));
+        log!(debug event peer = %self.peer, %error);
     }
 }
 

@@ -20,6 +20,7 @@ use super::tls::Tls;
 #[cfg(feature = "tls")]
 use crate::label::Label;
 use crate::runtime::tokio::clock::TokioClock;
+use crate::runtime::tokio::log;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{
     Clock, Incarnation, Message, NodeId, Port, SendError, TaskHandle, supervised_task,
@@ -252,7 +253,7 @@ async fn reload(
         // File I/O can block.
         let problem = match handle.spawn_blocking(move || again.reload()).await {
             Ok(Ok(true)) => {
-                tracing::info!(target: "steadfast::tokio", event = "link.certificates", "new certificates are in use");
+                log!(info "link.certificates" "new certificates are in use");
                 peers.renew();
                 None
             }
@@ -262,7 +263,8 @@ async fn reload(
         };
         let logged = std::mem::replace(&mut *last_error.lock(), problem.clone());
         if let Some(reason) = problem.as_ref().filter(|_| problem != logged) {
-            tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", reason = %crate::runtime::OneLine(reason), "cannot reload the certificates: the current ones stay in use");
+            log!(error "link.certificates_unusable" %reason,
+                "cannot reload the certificates: the current ones stay in use");
         }
     }
 }

@@ -18,6 +18,7 @@ use super::rejection::{ConnectionError, Rejection, RejectionLog};
 use super::tls::{PeerCertificate, Tls};
 use super::{Stream, frame, response};
 use crate::runtime::tokio::clock::TokioClock;
+use crate::runtime::tokio::log;
 use crate::runtime::tokio::node::TokioRuntime;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{Clock, Message, NodeId, Port, supervised_task, timeout};
@@ -98,11 +99,11 @@ pub(super) async fn accept(
                         .rejections
                         .should_log(clock.now(), from.ip(), "too many")
                 {
-                    tracing::warn!(target: "steadfast::tokio", event = "link.too_many", limit = super::connections::CONNECTIONS_MAX);
+                    log!(warn "link.too_many" limit = super::connections::CONNECTIONS_MAX);
                 }
             }
             Ok(Err(error)) => {
-                tracing::warn!(target: "steadfast::tokio", event = "link.accept_failed", error = %crate::runtime::OneLine(&error));
+                log!(warn "link.accept_failed" %error);
                 clock.sleep(ACCEPT_DELAY).await;
             }
             Err(_) => connections.prune(clock.now()),
@@ -125,14 +126,14 @@ impl Listener {
         };
         match ended {
             Closed(ConnectionError::Io(error), _) => {
-                tracing::debug!(target: "steadfast::tokio", event = "link.closed", %from, error = %crate::runtime::OneLine(&error));
+                log!(debug "link.closed" %from, %error);
             }
             Closed(ConnectionError::Rejected(reason), stream) => {
                 if self
                     .rejections
                     .should_log(self.clock.now(), from, &reason.to_string())
                 {
-                    tracing::warn!(target: "steadfast::tokio", event = "link.peer_refused", %from, reason = %crate::runtime::OneLine(&reason), "a connection was refused");
+                    log!(warn "link.peer_refused" %from, %reason, "a connection was refused");
                 }
                 if let Some(stream) = stream {
                     reject(stream, &self.clock, &reason).await;

@@ -12,6 +12,7 @@ use crate::label::Label;
 use crate::runtime::NodeId;
 #[cfg(feature = "tls")]
 use crate::runtime::TlsFiles;
+use crate::runtime::tokio::log;
 
 /// Whether connections are encrypted and mutually authenticated.
 #[derive(Debug)]
@@ -153,7 +154,7 @@ impl TcpNetwork {
         let outside = !self.address.ip().is_loopback()
             || self.peers.values().any(|address| !address.is_loopback());
         if outside && matches!(self.security, Security::Unset) {
-            tracing::warn!(target: "steadfast::tokio", event = "link.unprotected", "connections \
+            log!(warn "link.unprotected" "connections \
                 between nodes are not encrypted or authenticated: set `tls` to the certificate \
                 files, or to \"off\"");
         }

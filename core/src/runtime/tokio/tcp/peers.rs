@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::address::{Address, AddressError};
 use super::control::{ADDRESSES_MAX, KnownAddress};
 use super::outbox::Outbox;
+use crate::runtime::tokio::log;
 use crate::runtime::{Incarnation, NodeId};
 use crate::sync::Mutex;
 
@@ -157,7 +158,7 @@ impl Peers {
         let mut state = self.state.lock();
         if state.peers.len() >= ADDRESSES_MAX && !state.peers.contains_key(&node) {
             if !std::mem::replace(&mut state.is_full, true) {
-                tracing::warn!(target: "steadfast::tokio", event = "link.too_many_peers", limit = ADDRESSES_MAX);
+                log!(warn "link.too_many_peers" limit = ADDRESSES_MAX);
             }
             return;
         }

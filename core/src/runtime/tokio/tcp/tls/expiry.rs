@@ -6,6 +6,8 @@ use std::time::Duration;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::{CertificateError, Error};
 
+use crate::runtime::tokio::log;
+
 const DAY: u64 = 24 * 60 * 60;
 
 /// The lead time of the first warning, unless the certificate is short-lived.
@@ -71,9 +73,11 @@ impl Expiry {
         }
         if let Some(seconds) = self.not_after.checked_sub(now.as_secs()) {
             let remaining_ms = seconds * 1_000;
-            tracing::warn!(target: "steadfast::tokio", event = "link.certificate_expires", remaining_ms, "the certificate of this node expires in {}: renew it", rounded(seconds));
+            log!(warn "link.certificate_expires" remaining_ms,
+                "the certificate of this node expires in {}: renew it", rounded(seconds));
         } else {
-            tracing::error!(target: "steadfast::tokio", event = "link.certificate_expires", remaining_ms = 0, "the certificate of this node has expired, so new connections fail: renew it");
+            log!(error "link.certificate_expires" remaining_ms = 0_u64,
+                "the certificate of this node has expired, so new connections fail: renew it");
         }
     }
 
