@@ -1,24 +1,25 @@
 //! Compares the simulator's event names with those that the library logs.
 
+#[path = "../../core/src/telemetry/table.rs"]
+mod table;
+
 use std::collections::BTreeSet;
 
 use steadfast_sim::trace::EventKind;
 
+macro_rules! names {
+    ($($name:literal $($column:literal)+;)*) => { [$($name),*] };
+}
+
 #[test]
 fn core_event_names_match_their_log_names() {
-    let table = include_str!("../../core/src/telemetry/mod.rs");
-    let rows = table
-        .lines()
-        .filter_map(|line| line.strip_prefix("//! | `"));
-    let logged: BTreeSet<_> = rows
-        .filter_map(|row| row.split('`').next())
+    let logged: BTreeSet<_> = table::event_table!(names)
+        .into_iter()
         .filter(|name| {
-            !matches!(
-                *name,
-                "event" | "peer.back" | "store.follows" | "store.receiving"
-            ) && !["system.", "http.", "control.", "actor."]
-                .iter()
-                .any(|domain| name.starts_with(domain))
+            !matches!(*name, "peer.back" | "store.follows" | "store.receiving")
+                && !["system.", "http.", "control.", "actor."]
+                    .iter()
+                    .any(|domain| name.starts_with(domain))
         })
         .collect();
     let domains: BTreeSet<_> = logged

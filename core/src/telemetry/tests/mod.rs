@@ -10,7 +10,6 @@ use tracing::Level;
 
 use super::emit;
 use super::events::log_event;
-use crate::collections::SortedSet;
 use crate::event::{BootEvent, Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::failure::{FailureId, Severity};
 use crate::process::{ExitReason, ProcessId};
@@ -65,36 +64,6 @@ fn fields(seen: &LogLine) -> String {
         .filter(|(name, _)| !common.contains(name));
     let own = own.map(|(name, value)| format!("{name}={value}"));
     own.collect::<Vec<_>>().join(" ")
-}
-
-/// Returns the event names found between `start` and `end`.
-fn names<'a>(source: &'a str, start: &str, end: char) -> SortedSet<&'a str> {
-    let names = source.split(start).skip(1);
-    let names = names.filter_map(|rest| rest.split_once(end));
-    let names = names.map(|(name, _)| name);
-    names.filter(|name| name.contains('.')).collect()
-}
-
-#[test]
-fn documented_table_matches_the_logged_events() {
-    let table = include_str!("../mod.rs");
-    let sources = [
-        include_str!("../events.rs"),
-        include_str!("../reporter.rs"),
-        include_str!("../system.rs"),
-    ]
-    .concat();
-    let documented = names(table, "//! | `", '`');
-    let levels = [
-        " trace \"",
-        " debug \"",
-        " info \"",
-        " warn \"",
-        " error \"",
-    ];
-    let emitted = levels.map(|level| names(&sources, level, '"'));
-    assert!(documented.len() > 20, "{documented:?}");
-    assert_eq!(documented, emitted.into_iter().flatten().collect());
 }
 
 #[test]
