@@ -15,6 +15,8 @@ mod system;
 mod catalogue;
 mod command_line;
 mod common;
+#[cfg(test)]
+mod manual;
 mod specimens;
 
 pub use catalogue::catalogue;

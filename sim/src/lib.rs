@@ -106,6 +106,8 @@ pub use diagnose::{report, view};
 pub use insta as __insta;
 pub use plan::{Key, Limits, Operation, Plan, PlanError, SimulationModel, Topology, fault};
 pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
+#[doc(hidden)]
+pub use run::RUN_NAMES;
 #[cfg(not(steadfast_minimal))]
 pub use run::etcd;
 /// Implementation detail of `steadfast-host`; not public API.

@@ -6,7 +6,6 @@ mod damaged_files;
 mod determinism;
 mod event_names;
 mod generated_operations;
-mod invariants;
 mod models;
 mod public_items;
 mod real_processes;

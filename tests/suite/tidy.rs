@@ -173,6 +173,7 @@ const SIM_LAYERS: &[&str] = &[
     "diagnose/report",
     "diagnose/timeline",
     "diagnose/view",
+    "run/invariants",
     "run/os",
     "run/panic",
     "run/call_site",

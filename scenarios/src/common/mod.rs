@@ -34,6 +34,19 @@ pub(crate) use mutex::Mutex;
 pub(crate) use rng::{Rng, generate_latency};
 pub(crate) use uniform::Uniform;
 
+#[cfg(test)]
+use crate::manual::{Names, claims};
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[
+    Names::new("panics", "panics", &[panics::INVARIANTS]),
+    claims(&[INVARIANTS]),
+];
+
+invariants! {
+    pub(crate) WITHIN_TIMEOUT = "calls end in time": "calls return within their timeout";
+}
+
 /// Pairs a scenario that has a planted bug with the failure that must detect it.
 pub(crate) const fn specimen(scenario: Arc<dyn Scenario>, caught_by: CaughtBy) -> Specimen {
     Specimen {
@@ -76,9 +89,30 @@ macro_rules! forward {
 }
 pub(crate) use forward;
 
+/// Declares the invariants of a file, each as `CONSTANT = "stored key": "standard name";`.
+/// The name can be omitted if it equals the key.
+///
+/// The constant holds the key. The directory's `INVARIANT_NAMES` must list the generated
+/// `INVARIANTS`.
+// The simulator has the same macro, but one from another crate would hide unused constants.
+macro_rules! invariants {
+    ($($visibility:vis $constant:ident = $key:literal $(: $name:literal)?;)+) => {
+        // The list repeats the literals, so that an unused constant causes a warning.
+        $($visibility const $constant: &str = $key;)+
+        #[cfg(test)]
+        pub(crate) const INVARIANTS: &[(&str, &str)] = &[$(($key, [$($name,)? $key][0])),+];
+    };
+}
+pub(crate) use invariants;
+
+/// Returns the note that fails the run with a violation of `invariant`.
+pub(crate) fn failure_note(invariant: &str, detail: impl Display) -> String {
+    format!("{}{invariant}: {detail}", Claims::PREFIX)
+}
+
 /// Fails the run with a violation of `invariant`.
 pub(crate) fn fail(runtime: &SimRuntime, invariant: &str, detail: impl Display) {
-    runtime.note(format!("{}{invariant}: {detail}", Claims::PREFIX));
+    runtime.note(failure_note(invariant, detail));
 }
 
 /// Like [`fail`], but only if `holds` is false.

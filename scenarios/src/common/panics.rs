@@ -6,6 +6,12 @@ use steadfast_sim::ScenarioBuilder;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
+use crate::common::invariants;
+
+invariants! {
+    NO_UNINTENDED_PANIC = "no_unintended_panic": "no process panics unintentionally";
+}
+
 /// Every intentional panic message contains one of these strings. They appear in traces and
 /// must not change.
 const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
@@ -55,7 +61,7 @@ impl Checker for UnintendedPanics {
             && let ExitReason::Panic(text) = reason
             && !INTENDED.iter().any(|words| text.contains(words))
         {
-            findings.violated("no_unintended_panic", format!("{process} panicked: {text}"));
+            findings.violated(NO_UNINTENDED_PANIC, format!("{process} panicked: {text}"));
         }
     }
 }

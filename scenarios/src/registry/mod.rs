@@ -3,4 +3,4 @@
 pub(crate) mod models;
 pub(crate) mod scenarios;
 pub(crate) mod specimens;
-mod workload;
+pub(crate) mod workload;

@@ -3,7 +3,7 @@
 //! The `outages` and `rolling_restart` scenarios also run the clients of `coordination`.
 
 pub(crate) mod models;
-mod reference;
+pub(crate) mod reference;
 pub(crate) mod scenarios;
 pub(crate) mod specimens;
-mod workload;
+pub(crate) mod workload;

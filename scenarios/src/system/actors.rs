@@ -15,7 +15,11 @@ use super::notes::{Excuse, Note, Program, Topic};
 use super::programs::{Stamp, check_order, run_shape};
 use super::scripts::{Clerk, Script, Step, padding};
 use super::settings::is_second_release;
-use crate::common::Handles;
+use crate::common::{Handles, invariants};
+
+invariants! {
+    NO_TIMER_STARVES = "no_timer_starves": "a due timer is not starved by other messages";
+}
 
 /// An actor whose balances only grow.
 #[derive(Default)]
@@ -323,7 +327,7 @@ impl Wallet {
         if overtaken > 2 * self.chains + 2 {
             let topic = Topic::Process(context.id());
             let detail = format!("{overtaken} messages have overtaken a timer");
-            simulator(context).note(Excuse::Nothing.complaint("no_timer_starves", &topic, detail));
+            simulator(context).note(Excuse::Nothing.complaint(NO_TIMER_STARVES, &topic, detail));
         }
     }
 }

@@ -16,7 +16,15 @@ use super::ledger::{SharedLedger, ledger, simulator};
 use super::notes::{Excuse, Note, Program, Topic};
 use super::operations;
 use super::settings::Settings;
-use crate::common::Rng;
+use crate::common::{Rng, invariants};
+
+invariants! {
+    CALL_RETURNS = "every_call_returns": "every call returns";
+    pub(super) ERROR_EXPLAINED = "every_error_has_an_excuse": "every error is explained by a fault";
+    MONOTONIC_REVISIONS = "revisions_never_go_back": "revisions never decrease";
+    pub(super) CHANGE_IN_EFFECT = "a_confirmed_change_holds":
+        "a confirmed administrative change is in effect";
+}
 
 /// The time within which every operation must return, whatever the faults.
 pub(super) const CALL_MAX: Duration = Duration::from_secs(90);
@@ -116,10 +124,10 @@ async fn perform(context: Context, system: System, settings: Settings, call: Cal
     match outcome {
         Ok(Err(error)) if caller.limit == AMPLE => {
             let excuse = operations::excuse(&call.action, process.node);
-            caller.complain(excuse, "every_error_has_an_excuse", error);
+            caller.complain(excuse, ERROR_EXPLAINED, error);
         }
         Ok(_) => {}
-        Err(elapsed) => caller.complain(Excuse::Nothing, "every_call_returns", elapsed),
+        Err(elapsed) => caller.complain(Excuse::Nothing, CALL_RETURNS, elapsed),
     }
 }
 
@@ -218,11 +226,7 @@ impl Caller {
 
     /// Records the revision of a request before which `known` had been seen.
     pub(super) fn saw_revision(&self, known: Revision, revision: Revision) {
-        self.ensure(
-            revision >= known,
-            "revisions_never_go_back",
-            (known, revision),
-        );
+        self.ensure(revision >= known, MONOTONIC_REVISIONS, (known, revision));
         let latest = &mut self.ledger.lock().revision;
         *latest = (*latest).max(Some(revision));
     }

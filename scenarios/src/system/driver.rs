@@ -15,9 +15,10 @@ use steadfast_sim::fault::{ExtendedFault, Start};
 use steadfast_sim::{Plan, TestError, World};
 
 use super::actors::Wallet;
-use super::caller::{self, CALL_MAX, Call};
+use super::caller::{self, CALL_MAX, CHANGE_IN_EFFECT, Call};
 use super::disturbances::RECOVERY;
 use super::ledger::Ledger;
+use super::node::NODE_STARTS;
 use super::notes::{Excuse, Note, Topic};
 use super::plan::BUSY_UNTIL;
 use super::programs::{ACCOUNTS, NAMES, echo_name};
@@ -25,7 +26,12 @@ use super::scripts::Script;
 use super::settings::{Deployment, Engine, Settings};
 use super::suspects::DELAY_MAX;
 use super::{operations, stops};
-use crate::common::{Handles, Mutex, Rng};
+use crate::common::{Handles, Mutex, Rng, invariants};
+
+invariants! {
+    pub(super) NODE_RECOVERS = "every_node_recovers":
+        "every node recovers after the faults have healed";
+}
 
 /// The time within which all nodes must learn of a change.
 const PROPAGATION: Duration = Duration::from_secs(1);
@@ -208,7 +214,7 @@ async fn last_round(world: &World, rng: &mut Rng) {
         let is_first = calls.is_empty();
         for (node, action) in calls {
             let Some(system) = system(world, node) else {
-                return complain("every_node_starts", format!("{node} has not started"));
+                return complain(NODE_STARTS, format!("{node} has not started"));
             };
             let call = Call {
                 action: action.into(),
@@ -294,7 +300,7 @@ async fn survive_a_power_failure(world: &World) {
     }
     if written.is_none() {
         let detail = "the last write has failed";
-        world.note(Excuse::Disturbance.complaint("every_node_recovers", &Topic::LastRound, detail));
+        world.note(Excuse::Disturbance.complaint(NODE_RECOVERS, &Topic::LastRound, detail));
     }
     world.note(POWER_FAILS);
     world.sleep(POLL_INTERVAL).await;
@@ -314,13 +320,13 @@ async fn survive_a_power_failure(world: &World) {
         let topic = Topic::Start(node);
         if found.is_none_or(|found| found < written) {
             let detail = format!("reads {found:?} after a write at {written:?}");
-            return world.note(Excuse::Nothing.complaint("every_node_recovers", &topic, detail));
+            return world.note(Excuse::Nothing.complaint(NODE_RECOVERS, &topic, detail));
         }
         let status = system(world, node).and_then(|system| system.raft().ok()?.status());
         let voters = status.map(|status| status.voters).unwrap_or_default();
         if voters.iter().any(|voter| !members(world).contains(voter)) {
             let detail = format!("the voters are {voters:?}");
-            world.note(Excuse::Nothing.complaint("a_confirmed_change_holds", &topic, detail));
+            world.note(Excuse::Nothing.complaint(CHANGE_IN_EFFECT, &topic, detail));
         }
     }
 }

@@ -18,6 +18,10 @@ use super::misbehaviour::{Misbehaviour, path_of};
 use super::notes::{Excuse, Note, Topic};
 use super::suspects::Suspects;
 
+crate::common::invariants! {
+    INCIDENT_EXPLAINED = "every_incident_has_an_excuse": "every incident is explained by a fault";
+}
+
 /// The time for which a call with short timeouts excuses incidents.
 const HURRY: Duration = Duration::from_secs(1);
 
@@ -73,7 +77,7 @@ impl Excuses {
                 && let Some(node) = self.disturbances.restarting_node()
             {
                 let detail = format!("{node} does not serve its names after its restart");
-                findings.violated_by("every_node_recovers", detail, [Subject::Node(node)]);
+                findings.violated_by(super::driver::NODE_RECOVERS, detail, [Subject::Node(node)]);
             }
             self.began.insert(topic, now);
         } else if let Note::Hurries = note {
@@ -122,7 +126,7 @@ impl Checker for Excuses {
         let now = record.time;
         if let Some((_, what)) = self.unexplained.take_if(|(at, _)| *at < now) {
             let detail = format!("{what}; no fault explains this");
-            findings.violated("every_incident_has_an_excuse", detail);
+            findings.violated(INCIDENT_EXPLAINED, detail);
         }
         let note = Note::of(record);
         self.disturbances.observe(record, note.as_ref());

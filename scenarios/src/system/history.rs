@@ -9,6 +9,17 @@ use steadfast::process::ProcessId;
 use super::actors::Wallet;
 use super::ledger::{ledger, simulator};
 use super::notes::{Excuse, Note, Topic};
+use crate::common::invariants;
+
+invariants! {
+    pub(super) CHECKPOINT_DURABLE = "a_checkpoint_is_never_lost": "checkpoints are durable";
+    HANDOVER_COMPLETE = "a_handover_is_complete": "a handover transfers the complete state";
+    pub(super) STATE_INTACT = "a_stored_state_arrives_intact": "stored state is restored intact";
+    pub(super) LOSS_NEEDS_FAULT = "state_is_lost_only_by_accident":
+        "state is lost only through a fault";
+    pub(super) NO_STALE_INSTANCE = "a_child_never_acts_after_its_lease":
+        "an instance never runs after its successor has started";
+}
 
 /// The state of a wallet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,22 +109,22 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
         (
             balances.saved < before.acknowledged,
             Excuse::Nothing,
-            "a_checkpoint_is_never_lost",
+            CHECKPOINT_DURABLE,
         ),
         (
             balances.total > before.ceiling || balances.saved > balances.total,
             Excuse::Nothing,
-            "a_stored_state_arrives_intact",
+            STATE_INTACT,
         ),
         (
             (is_lost || before.awaits_stop) && resumed == Resumed::Handover,
             Excuse::Nothing,
-            "a_handover_is_complete",
+            HANDOVER_COMPLETE,
         ),
         (
             is_lost && !before.may_lose,
             Excuse::Accident,
-            "state_is_lost_only_by_accident",
+            LOSS_NEEDS_FAULT,
         ),
     ] {
         if is_wrong && !before.is_repaired {
@@ -137,7 +148,7 @@ pub(super) fn record(context: &ActorContext<Wallet>, balances: Balances) {
     });
     if !is_latest {
         let detail = format!("{} runs after a later instance has started", context.id());
-        let invariant = "a_child_never_acts_after_its_lease";
+        let invariant = NO_STALE_INSTANCE;
         complain(context, Excuse::Revocation, invariant, &detail);
     }
 }

@@ -32,7 +32,7 @@ mod ledger;
 mod misbehaviour;
 mod node;
 mod notes;
-mod operations;
+pub(crate) mod operations;
 mod plan;
 mod programs;
 mod scripts;
@@ -51,6 +51,27 @@ use self::sources::Sources;
 use self::stops::Stops;
 use self::views::Views;
 use crate::common::panics;
+
+#[cfg(test)]
+use crate::manual::Names;
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
+    "whole_system",
+    "whole system",
+    &[
+        actors::INVARIANTS,
+        caller::INVARIANTS,
+        driver::INVARIANTS,
+        excuses::INVARIANTS,
+        history::INVARIANTS,
+        node::INVARIANTS,
+        programs::INVARIANTS,
+        sources::INVARIANTS,
+        stops::INVARIANTS,
+        views::INVARIANTS,
+    ],
+)];
 
 /// Builds the scenario.
 pub(crate) fn scenario() -> Arc<dyn Scenario> {

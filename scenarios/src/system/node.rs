@@ -15,8 +15,16 @@ use super::notes::{Excuse, Note, Program, Topic};
 use super::scripts::Clerk;
 use super::settings::{Engine, Settings};
 use super::stops;
-use crate::common::{Handles, Mutex, Rng};
+use crate::common::{Handles, Mutex, Rng, invariants};
 use crate::store::scenarios::registers::start_etcd;
+
+invariants! {
+    pub(super) NODE_STARTS = "every_node_starts": "every node starts";
+    KEEPS_RUNNING = "the_system_keeps_running": "the system does not stop unexpectedly";
+    FAILED_START_IS_ERROR = "a_failed_start_returns_an_error":
+        "a failed start of the application returns an error";
+    FAILED_START_CLEANS_UP = "a_failed_start_leaves_nothing": "no process outlives a failed start";
+}
 
 /// The note at which the plan restarts a node whose application has failed to start.
 pub(super) const START_FAILED: &str = "the program exits";
@@ -72,19 +80,19 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, TestError
         let left = node.process_count().saturating_sub(processes);
         if started.is_err() && left > 0 {
             let detail = format!("{left} of its processes still run");
-            let invariant = "a_failed_start_leaves_nothing";
+            let invariant = FAILED_START_CLEANS_UP;
             runtime.note(Excuse::Nothing.complaint(invariant, &topic, detail));
         }
         match started {
             Ok(system) if must_fail => {
-                let invariant = "a_failed_start_returns_an_error";
+                let invariant = FAILED_START_IS_ERROR;
                 runtime.note(Excuse::Nothing.complaint(invariant, &topic, "it has succeeded"));
                 return Ok(system);
             }
             Ok(system) => return Ok(system),
             Err(_) if must_fail => runtime.note(START_FAILED),
             Err(error) => {
-                runtime.note(Excuse::Disturbance.complaint("every_node_starts", &topic, error));
+                runtime.note(Excuse::Disturbance.complaint(NODE_STARTS, &topic, error));
             }
         }
         // A service manager starts the program again.
@@ -142,7 +150,7 @@ async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
             Excuse::Nothing
         };
         let topic = Topic::Stop(runtime.node());
-        runtime.note(excuse.complaint("the_system_keeps_running", &topic, error));
+        runtime.note(excuse.complaint(KEEPS_RUNNING, &topic, error));
     }
     Ok(())
 }

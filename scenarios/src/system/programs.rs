@@ -12,10 +12,22 @@ use steadfast::runtime::{BoxFuture, Identity as _, NodeId, timeout};
 use steadfast_sim::TestError;
 
 use super::caller::AMPLE;
+use super::history::{LOSS_NEEDS_FAULT, NO_STALE_INSTANCE, STATE_INTACT};
 use super::ledger::{Account, ledger, simulator};
 use super::notes::{Excuse, Note, Program, Topic};
-use crate::common::Rng;
 use crate::common::panics::PanicOnDrop;
+use crate::common::{Rng, invariants};
+
+invariants! {
+    ONCE_AND_IN_ORDER = "messages_arrive_once_and_in_order":
+        "messages are delivered at most once and in order";
+    CONCURRENT_IN_ORDER = "concurrent_messages_stay_in_order":
+        "concurrently sent messages stay in order";
+    REMOVAL_HANDS_OVER = "a_removed_node_hands_over_its_children":
+        "a removed node hands over its children";
+    CALLS_DURING_MIGRATION = "children_can_call_each_other_while_they_move":
+        "children can call each other while they migrate";
+}
 
 /// The type of the healthy cluster children.
 pub(super) const ACCOUNTS: &str = "accounts";
@@ -208,9 +220,9 @@ pub(super) fn check_order(context: &Context, stamp: Stamp) {
     };
     if is_repeated || last > Some(stamp.number) {
         let invariant = if stamp.is_concurrent && !is_repeated {
-            "concurrent_messages_stay_in_order"
+            CONCURRENT_IN_ORDER
         } else {
-            "messages_arrive_once_and_in_order"
+            ONCE_AND_IN_ORDER
         };
         // Two instances that run at the same time do not keep an order.
         let excuse = if is_repeated {
@@ -261,13 +273,13 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
     }
     let is_known = state == account.opening || account.returned.contains(&state);
     if !is_known || state < account.opening {
-        let invariant = "a_stored_state_arrives_intact";
+        let invariant = STATE_INTACT;
         complain(Excuse::Nothing, invariant, account.opening);
     } else if let Some(last) = last.filter(|_| state < account.balance) {
         let invariant = if Some(last.node) == removed {
-            "a_removed_node_hands_over_its_children"
+            REMOVAL_HANDS_OVER
         } else {
-            "state_is_lost_only_by_accident"
+            LOSS_NEEDS_FAULT
         };
         complain(Excuse::Accident, invariant, account.balance);
         runtime.note(Note::Lost(last, detail(account.balance)));
@@ -288,7 +300,7 @@ fn update_account(context: &Context, name: &str, change: impl FnOnce(&mut Accoun
         return change(account);
     };
     let detail = format!("{} runs after {latest} has started", context.id());
-    let invariant = "a_child_never_acts_after_its_lease";
+    let invariant = NO_STALE_INSTANCE;
     simulator(context).note(Excuse::Revocation.complaint(invariant, &account_topic(name), detail));
 }
 
@@ -306,7 +318,7 @@ impl Calling<'_> {
 impl Drop for Calling<'_> {
     fn drop(&mut self) {
         if let Some(name) = self.1 {
-            let invariant = "children_can_call_each_other_while_they_move";
+            let invariant = CALLS_DURING_MIGRATION;
             let topic = account_topic(name);
             let detail = format!("{} is killed during a call", self.0.id());
             simulator(self.0).note(Excuse::Accident.complaint(invariant, &topic, detail));

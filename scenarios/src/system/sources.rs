@@ -9,6 +9,12 @@ use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
 use super::notes::Note;
 
+crate::common::invariants! {
+    ERROR_IS_EXIT_REASON = "a_returned_error_is_the_exit_reason":
+        "a returned error becomes the exit reason";
+    PANIC_OBSERVED = "a_panic_of_a_task_is_seen": "a task's panic is read by a caller or reported";
+}
+
 #[derive(Default)]
 pub(super) struct Sources {
     /// The errors of the processes that have yet to exit.
@@ -34,7 +40,7 @@ impl Sources {
         {
             let detail = format!("{process} exited with `{reason}` after it returned: {error}");
             let subjects = [Subject::Process(process)];
-            findings.violated_by("a_returned_error_is_the_exit_reason", detail, subjects);
+            findings.violated_by(ERROR_IS_EXIT_REASON, detail, subjects);
         }
         if self.tasks.remove(&process)
             && let ExitReason::Panic(text) = reason
@@ -71,7 +77,7 @@ impl Checker for Sources {
                 for (task, panic) in self.panics.extract_if(.., is_local) {
                     let detail = format!("no caller read and no incident reported: {panic}");
                     let subjects = [Subject::Process(task)];
-                    findings.violated_by("a_panic_of_a_task_is_seen", detail, subjects);
+                    findings.violated_by(PANIC_OBSERVED, detail, subjects);
                 }
             }
             TraceEvent::Core(_)

@@ -12,6 +12,13 @@ use super::ledger::{Ledger, member};
 use super::notes::{Excuse, Note, Topic};
 use crate::common::Mutex;
 
+crate::common::invariants! {
+    CLEAN_STOP_LOSSLESS = "a_clean_stop_loses_nothing":
+        "a stop that reports success has lost nothing";
+    UNCLEAN_STOP_HAS_CAUSE = "an_unclean_stop_has_a_cause":
+        "a stop reports a loss only after a fault or a misbehaving program";
+}
+
 /// Awaits the stop of a node's system, and notes its result, unless the node was already stopping.
 pub(super) async fn checked(runtime: &SimRuntime, stop: impl Future<Output = Result<(), String>>) {
     let member = member(runtime);
@@ -25,7 +32,7 @@ pub(super) async fn checked(runtime: &SimRuntime, stop: impl Future<Output = Res
     runtime.note(Note::Stops(member));
     runtime.note(match stop.await {
         Ok(()) => Note::StoppedCleanly(member),
-        Err(error) => Excuse::Misbehaviour.complaint("an_unclean_stop_has_a_cause", &topic, error),
+        Err(error) => Excuse::Misbehaviour.complaint(UNCLEAN_STOP_HAS_CAUSE, &topic, error),
     });
 }
 
@@ -54,7 +61,7 @@ impl Stops {
             if self.stopped.contains(process) && self.clean.contains(&member_of(*process)) {
                 let detail = format!("the stop of {} is clean, but {loss}", process.node);
                 let subjects = [Subject::Process(*process)];
-                return findings.violated_by("a_clean_stop_loses_nothing", detail, subjects);
+                return findings.violated_by(CLEAN_STOP_LOSSLESS, detail, subjects);
             }
         }
     }

@@ -12,6 +12,12 @@ use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::Record;
 
+use crate::common::invariants;
+
+invariants! {
+    VIEWS_AGREE = "views_agree_at_each_revision": "views agree at each revision";
+}
+
 /// The contents that one node had for a range of revisions.
 struct Span {
     node: Member,
@@ -66,7 +72,7 @@ impl Checker for Views {
     fn observe(&mut self, _: &Record, findings: &mut Findings) {
         if let Some((detail, nodes)) = self.violation.take() {
             let subjects = nodes.map(|member| Subject::Node(member.node));
-            findings.violated_by("views_agree_at_each_revision", detail, subjects);
+            findings.violated_by(VIEWS_AGREE, detail, subjects);
         }
     }
 

@@ -27,6 +27,7 @@
 //! adds a process fails. The manual page `docs/process-hosts.md` lists the tested libraries
 //! and the limits.
 
+mod invariants;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #[path = "linux/mod.rs"]
 mod platform;
@@ -41,6 +42,8 @@ use std::sync::Arc;
 
 use steadfast_sim::Test;
 
+#[doc(hidden)]
+pub use invariants::HOST_NAMES;
 pub use process::Process;
 pub use workload::{Host, Workload, WorkloadError};
 

@@ -28,14 +28,17 @@ mod supervision;
 pub use crate::record::Subject;
 #[cfg(not(steadfast_minimal))]
 pub use coordination::Use;
-pub(crate) use framework::{ANY_CHECKER, Invariant, REAL_TIME};
+#[doc(hidden)]
+pub use framework::Names;
+pub(crate) use framework::{ANY_CHECKER, REAL_TIME, invariants};
 pub use framework::{Checker, Findings};
 pub(crate) use run::CONVERGENCE_CHECK;
 pub use run::NoteChecker;
 pub use standard::standard;
 
 /// Returns the names of the built-in checkers and their invariants.
-pub(crate) fn names() -> impl Iterator<Item = &'static framework::Names> {
+#[doc(hidden)]
+pub fn names() -> impl Iterator<Item = &'static Names> {
     let domains = [
         run::NAMES,
         linearizability::NAMES,

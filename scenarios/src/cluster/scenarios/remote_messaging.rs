@@ -15,7 +15,17 @@ use steadfast::supervision::{Strategy, SupervisorSpec};
 use steadfast::{Context, System};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Handles, await_safety_end, fail, fault_profiles, generate_latency, panics};
+use crate::common::{
+    Handles, await_safety_end, fail, fault_profiles, generate_latency, invariants, panics,
+};
+
+invariants! {
+    ONCE_AND_IN_ORDER = "once and in order": "messages are delivered at most once and in order";
+    REPLY_MATCHES = "own reply": "a reply matches its request";
+    RESULT_MATCHES = "own task result": "a remote task's result matches its request";
+    ACTUAL_EXIT_REASON = "true exit reason": "a monitor reports the actual exit reason";
+    EXPECTED_ERRORS = "expected error": "only expected errors occur";
+}
 
 const NAMES: &str = "receivers";
 const GROUPS: &str = "groups";
@@ -75,7 +85,7 @@ fn ensure(context: &Context, holds: bool, invariant: &str, detail: impl FnOnce()
 /// needs no audit evidence.
 fn check_order(context: &Context, last: &mut SortedMap<ProcessId, u64>, (sender, number): Stamp) {
     let last = last.insert(sender, number);
-    ensure(context, last < Some(number), "once and in order", || {
+    ensure(context, last < Some(number), ONCE_AND_IN_ORDER, || {
         format!("message {number} of {sender} followed {last:?}")
     });
 }
@@ -181,7 +191,7 @@ impl Client {
                 let echo = to
                     .call(TIMEOUT, |reply| Request::Echo(stamp, reply))
                     .await?;
-                ensure(&self.context, echo == stamp, "own reply", || {
+                ensure(&self.context, echo == stamp, REPLY_MATCHES, || {
                     format!("{stamp:?} received {echo:?}")
                 });
             }
@@ -203,7 +213,7 @@ impl Client {
         to.cast(TIMEOUT, Request::Panic).await?;
         if let Ok(Down::Exited(reason)) = timeout(self.context.runtime(), TIMEOUT, monitor).await {
             let is_abnormal = reason != ExitReason::Normal;
-            ensure(&self.context, is_abnormal, "true exit reason", || {
+            ensure(&self.context, is_abnormal, ACTUAL_EXIT_REASON, || {
                 format!("{process} exited with {reason}")
             });
         }
@@ -228,7 +238,7 @@ impl Client {
             Ok(Err(error)) => return Err(error),
             Err(_) => true,
         };
-        ensure(&self.context, is_correct, "own task result", || {
+        ensure(&self.context, is_correct, RESULT_MATCHES, || {
             format!("task {number} on {node}")
         });
         Ok(())
@@ -259,7 +269,7 @@ async fn client(context: Context, plan: Arc<Plan>) -> Result<(), TestError> {
                             | Rejection::Unreachable(_)
                     )
             );
-            ensure(&client.context, is_expected, "expected error", || {
+            ensure(&client.context, is_expected, EXPECTED_ERRORS, || {
                 error.to_string()
             });
         }

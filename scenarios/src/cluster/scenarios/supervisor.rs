@@ -15,7 +15,27 @@ use steadfast_sim::check::{Checker, Findings, NoteChecker};
 use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Start, Target};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
-use crate::common::{Handles, Rng, await_safety_end, fault_profiles, generate_latency, panics};
+use crate::common::{
+    Handles, Rng, await_safety_end, failure_note, fault_profiles, generate_latency, invariants,
+    panics,
+};
+
+invariants! {
+    CREATED_ONCE = "a_stored_child_is_created_once": "a stored child is created once";
+    UNIQUE_TOKENS = "each_instance_has_its_own_token": "each instance has a unique fencing token";
+    RESTART_LIMIT_HOLDS = "the_restart_limit_holds_across_nodes":
+        "the restart limit holds across nodes";
+}
+
+/// The invariants that the workload checks itself.
+pub(super) mod claims {
+    super::invariants! {
+        pub(super) COUNTER_INCREASES = "one count per token":
+            "a counter increases within one instance";
+        pub(super) NOT_ABANDONED = "within the restart limit":
+            "a child within its restart limit is not abandoned";
+    }
+}
 
 const COUNTERS: &str = "counters";
 const SINGLETON: &str = "only";
@@ -78,14 +98,14 @@ fn starts() -> impl Checker {
                 note: &str,
                 findings: &mut Findings| {
         if note.starts_with("creates ") && tokens.insert(note.to_owned(), Vec::new()).is_some() {
-            findings.violated("a_stored_child_is_created_once", note);
+            findings.violated(CREATED_ONCE, note);
         }
         if note.starts_with("fails ") {
             let failures = tokens.entry(note.to_owned()).or_default();
             failures.push(String::new());
             // Two restarts are allowed. A failure is not counted if its node is lost just then.
             if failures.len() > 5 {
-                findings.violated("the_restart_limit_holds_across_nodes", note);
+                findings.violated(RESTART_LIMIT_HOLDS, note);
             }
         }
         let Some((name, token)) = note
@@ -96,7 +116,7 @@ fn starts() -> impl Checker {
         };
         let tokens = tokens.entry(name.to_owned()).or_default();
         if tokens.iter().any(|known| known == token) {
-            findings.violated("each_instance_has_its_own_token", note);
+            findings.violated(UNIQUE_TOKENS, note);
         }
         tokens.push(token.to_owned());
     };
@@ -139,14 +159,11 @@ async fn client(context: Context, length: Duration) -> Result<(), TestError> {
                     let last = last.insert((number, token), count);
                     if last >= Some(count) {
                         let detail = format!("{name} with {token} counted {last:?}, then {count}");
-                        note(&context, format!("failed: one count per token: {detail}"));
+                        note(&context, failure_note(claims::COUNTER_INCREASES, detail));
                     }
                 }
                 Err(error @ RemoteError::NotDelivered(Rejection::GivenUp(_))) if is_counter => {
-                    note(
-                        &context,
-                        format!("failed: within the restart limit: {error}"),
-                    );
+                    note(&context, failure_note(claims::NOT_ABANDONED, error));
                 }
                 Err(_) => {}
             },

@@ -6,6 +6,12 @@ use steadfast_sim::World;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{EventKind, Record, RunEvent, TraceEvent};
 
+use crate::common::invariants;
+
+invariants! {
+    EVENTS_EMITTED = "events_are_announced": "an operation emits the events that the model expects";
+}
+
 const PREFIX: &str = "expected: ";
 const SOME: &str = "some";
 
@@ -81,7 +87,7 @@ impl Checker for ExpectedEvents {
             if expected.parse() != Ok(count) && (expected != SOME || count == 0) {
                 let detail =
                     format!("the count of `{event}` events was {count}, expected {expected}");
-                findings.violated("events_are_announced", detail);
+                findings.violated(EVENTS_EMITTED, detail);
             }
         }
     }

@@ -26,3 +26,13 @@ pub(crate) use harness::{
 };
 pub(crate) use host::{Host, NODES, Service};
 pub(crate) use polled::Polled;
+
+#[cfg(test)]
+use crate::manual::Names;
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
+    "expected_events",
+    "expected events",
+    &[expected_events::INVARIANTS],
+)];

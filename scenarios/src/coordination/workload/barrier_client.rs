@@ -10,7 +10,7 @@ use steadfast_sim::check::Leaving;
 
 use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, end_session, millis};
-use crate::common::fail;
+use crate::common::{WITHIN_TIMEOUT, fail};
 
 /// Name of the double barrier.
 const ROUND: &str = "round";
@@ -94,7 +94,7 @@ impl Participant<'_> {
         if ended.is_err() {
             let session = self.session.id();
             let detail = format!("a call of {session} did not return within its timeout");
-            fail(self.runtime, "calls end in time", detail);
+            fail(self.runtime, WITHIN_TIMEOUT, detail);
         }
         ended.ok()?.ok()
     }

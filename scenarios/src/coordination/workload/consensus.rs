@@ -13,7 +13,11 @@ use steadfast_sim::check::ProposalAnswer;
 
 use super::fenced_resources::FencedResources;
 use super::fixture::millis;
-use crate::common::{Mutex, fail};
+use crate::common::{Mutex, WITHIN_TIMEOUT, fail, invariants};
+
+invariants! {
+    DECISION_FINAL = "a decision is final": "a decided value never changes";
+}
 
 /// A consensus implementation with a planted bug.
 pub(crate) trait BrokenConsensus: Sync {
@@ -58,7 +62,7 @@ impl Decided {
         let runtime = coordinator.node().runtime();
         if before.is_some() && result != before {
             let detail = format!("{instance} returned {result:?} after {before:?} was decided");
-            fail(runtime, "a decision is final", detail);
+            fail(runtime, DECISION_FINAL, detail);
         }
         if let Some(result) = result {
             let decided = runtime.shared_state::<Self>();
@@ -185,7 +189,7 @@ pub(crate) async fn use_consensus(
         }
         if !ended && !is_cancelled && implementation.is_library() {
             let detail = format!("{value} in {instance}");
-            fail(runtime, "calls end in time", detail);
+            fail(runtime, WITHIN_TIMEOUT, detail);
         }
     }
     std::future::pending::<()>().await;

@@ -7,7 +7,12 @@ use steadfast::coordination::{Causality, PnCounter, VectorClock};
 use steadfast::runtime::{EntropyStream, Identity as _, NodeId};
 use steadfast_sim::SimRuntime;
 
-use crate::common::{Mutex, fail};
+use crate::common::{Mutex, fail, invariants};
+
+invariants! {
+    MERGE_REFLECTS_UPDATES = "merged copies say what they have seen":
+        "a merged CRDT replica reflects the updates that it received";
+}
 
 /// The state of one node, both in the library's types and as a reference set of updates
 /// (origin, sequence number, amount).
@@ -38,7 +43,7 @@ impl CrdtReplicas {
             }
         };
         if let Err(detail) = result.and_then(|()| own.check()) {
-            fail(runtime, "merged copies say what they have seen", detail);
+            fail(runtime, MERGE_REFLECTS_UPDATES, detail);
         }
     }
 }

@@ -13,7 +13,16 @@ use steadfast_sim::SimRuntime;
 use super::election_edge_cases::ElectionEdgeCases;
 use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, end_session, millis};
-use crate::common::ensure;
+use crate::common::{ensure, invariants};
+
+invariants! {
+    MATCHES_PROCLAMATION = "a leader is seen as it says":
+        "an observed leader matches its proclamation";
+    SESSION_REPORTS_TERM = "a session knows that it leads": "a leader's session reports its term";
+    CURRENT_LEADER = "the leader is who leads": "a leader query returns the current leader";
+    WRITES_IN_TERM_ORDER = "only a leader does what leaders do":
+        "a guarded write never follows one of a later term";
+}
 
 /// Name of the election.
 pub(crate) const ELECTION: &str = "captain";
@@ -117,7 +126,7 @@ fn check_leader_value(runtime: &SimRuntime, leader: &Leader) {
     let session = value.split_once(' ').and_then(|(id, _)| id.parse().ok());
     let is_valid =
         session == leader.session.map(|session| session.0) && leader.said >= leader.term.0;
-    ensure(runtime, is_valid, "a leader is seen as it says", leader);
+    ensure(runtime, is_valid, MATCHES_PROCLAMATION, leader);
 }
 
 async fn campaign(
@@ -156,14 +165,14 @@ async fn check_leadership(
     ensure(
         runtime,
         !leads || own == Some(term),
-        "a session knows that it leads",
+        SESSION_REPORTS_TERM,
         own,
     );
     let leader = election.leader().await;
     let is_unreadable = matches!(leader, Err(ElectionError::Unreadable { .. }));
     let seen = leader.as_ref().map(|leader| leader.term);
     let is_valid = is_unreadable || !leadership.is_leading() || seen == Ok(term);
-    ensure(runtime, is_valid, "the leader is who leads", &leader);
+    ensure(runtime, is_valid, CURRENT_LEADER, &leader);
     leader
         .iter()
         .for_each(|leader| check_leader_value(runtime, leader));
@@ -176,12 +185,7 @@ async fn check_leadership(
     {
         let before = before.value.to_string();
         let is_valid = before.parse().is_ok_and(|before: u64| before <= term.0.0);
-        ensure(
-            runtime,
-            is_valid,
-            "only a leader does what leaders do",
-            before,
-        );
+        ensure(runtime, is_valid, WRITES_IN_TERM_ORDER, before);
     }
 }
 

@@ -8,7 +8,16 @@ use steadfast::coordination::{Election, ElectionError, Session};
 use steadfast::runtime::timeout;
 use steadfast_sim::SimRuntime;
 
-use crate::common::fail;
+use crate::common::{fail, invariants};
+
+invariants! {
+    CAMPAIGN_KEEPS_TERM = "campaigning again keeps the term";
+    RECORD_OF_ONE_ELECTION = "a record is of one election":
+        "a leadership record is valid only for its own election";
+    LEADER_OBSERVED = "a leader is seen": "observers see a new leader";
+    RESIGNATION_OBSERVED = "a resignation is seen": "observers see a resignation";
+    RESIGNATION_ENDS_TERM = "resigning ends the leadership";
+}
 
 /// Timeout of an operation in an uncontended election.
 const WITHIN: Duration = Duration::from_millis(900);
@@ -57,9 +66,7 @@ impl ElectionEdgeCases<'_> {
         let term = leadership.term();
         let again = election.campaign("two", WITHIN).await;
         let again = again.map(|again| again.term());
-        self.ensure("campaigning again keeps the term", &again, |again| {
-            *again == Ok(term)
-        });
+        self.ensure(CAMPAIGN_KEEPS_TERM, &again, |again| *again == Ok(term));
         if again.is_err() {
             // The indeterminate value may still be applied and observed.
             return;
@@ -68,29 +75,29 @@ impl ElectionEdgeCases<'_> {
             let other = Election::new(self.session, of("other"));
             let resumed = other.resume(&record, "three").await;
             let resumed = resumed.map(|resumed| resumed.term());
-            self.ensure("a record is of one election", &resumed, |resumed| {
+            self.ensure(RECORD_OF_ONE_ELECTION, &resumed, |resumed| {
                 matches!(resumed, Err(ElectionError::NotLeader { .. }))
             });
         }
         let mut observer = election.observe();
         if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
             let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
-            self.ensure("a leader is seen", &seen, |seen| *seen == Ok(Some(term)));
+            self.ensure(LEADER_OBSERVED, &seen, |seen| *seen == Ok(Some(term)));
         }
         if leadership.resign().await.is_err() {
             return;
         }
         let result = leadership.proclaim("four").await;
-        self.ensure("resigning ends the leadership", &result, |result| {
+        self.ensure(RESIGNATION_ENDS_TERM, &result, |result| {
             matches!(result, Err(ElectionError::NotLeader { cause: None, .. }))
         });
         let leader = election.leader().await;
-        self.ensure("resigning ends the leadership", &leader, |leader| {
+        self.ensure(RESIGNATION_ENDS_TERM, &leader, |leader| {
             matches!(leader, Err(ElectionError::NoLeader { .. }))
         });
         if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
             let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
-            self.ensure("a resignation is seen", &seen, |seen| *seen == Ok(None));
+            self.ensure(RESIGNATION_OBSERVED, &seen, |seen| *seen == Ok(None));
         }
     }
 }

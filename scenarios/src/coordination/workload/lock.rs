@@ -9,7 +9,12 @@ use steadfast::runtime::{BoxFuture, Clock as _};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::RequestAnswer;
 
-use crate::common::fail;
+use crate::common::{fail, invariants};
+
+invariants! {
+    NO_EARLY_TIMEOUT = "requests wait as long as they may":
+        "a lock request does not time out early";
+}
 
 /// Names of the mutexes.
 pub(crate) const LOCKS: [&str; 2] = ["left", "right"];
@@ -245,7 +250,7 @@ async fn wait(
     let passed = runtime.now().since(started_at);
     if matches!(guard, Err(LockError::TimedOut { .. })) && passed < within {
         let detail = format!("{passed:?} of {within:?}");
-        fail(runtime, "requests wait as long as they may", detail);
+        fail(runtime, NO_EARLY_TIMEOUT, detail);
     }
     guard.ok().map(Held::Guard)
 }

@@ -12,7 +12,13 @@ use super::fenced_resources::FencedResources;
 use super::fixture::{TTL, millis};
 use super::lock::{Held, LockImpl, LockRequest};
 use super::lock_edge_cases::LockEdgeCases;
-use crate::common::fail;
+use crate::common::{fail, invariants};
+
+invariants! {
+    DEADLINE_MATCHES_TTL = "sessions last as long as they are asked for":
+        "a session's deadline matches its TTL";
+    TOKEN_ACCEPTED = "holders are let in": "a resource accepts the current holder's fencing token";
+}
 
 /// The configuration of a lock client.
 #[derive(Clone, Copy)]
@@ -42,11 +48,7 @@ fn check_ttl(
     if until.is_some_and(|until| until < started_at + ttl || until > latest) {
         let id = session.id();
         let detail = format!("{id} until {until:?}, {ttl:?}");
-        fail(
-            runtime,
-            "sessions last as long as they are asked for",
-            detail,
-        );
+        fail(runtime, DEADLINE_MATCHES_TTL, detail);
     }
 }
 
@@ -181,7 +183,7 @@ impl LockClient {
             if !allowed && self.strict && guard.is_held() {
                 let token = guard.token().0.0;
                 let detail = format!("resource {name} rejected fencing token {token}");
-                fail(runtime, "holders are let in", detail);
+                fail(runtime, TOKEN_ACCEPTED, detail);
             }
         }
     }

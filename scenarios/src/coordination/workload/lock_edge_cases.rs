@@ -12,7 +12,29 @@ use steadfast::runtime::{Elapsed, timeout};
 use steadfast::store::{Consistency, KeyRange, Read};
 use steadfast_sim::SimRuntime;
 
-use crate::common::ensure;
+use crate::common::{ensure, invariants};
+
+invariants! {
+    REENTRY_FAILS = "a reentrant lock request fails";
+    AVAILABLE_AFTER_RELEASE = "what was let go of can be asked for":
+        "a released lock can be requested again";
+    UPGRADE_REJECTED = "a reader does not become a writer": "upgrading a read lock is rejected";
+    WITHIN_CAPACITY = "as many permits as there are":
+        "a semaphore grants no more permits than its capacity";
+    OTHER_CAPACITY_REJECTED = "all give a semaphore one capacity":
+        "a conflicting semaphore capacity is rejected";
+    INVALID_COUNT_REJECTED = "as many locks as may be": "an invalid number of locks is rejected";
+    INVALID_OPTIONS_REJECTED = "a session with a delay that makes sense":
+        "invalid session options are rejected";
+    REVOCATION_REACHES_ALL = "all holders are asked to let go":
+        "a revocation request reaches every holder";
+    REVOCATION_NOTIFIED = "a holder learns that it is to let go":
+        "a holder is notified of a revocation request";
+    LOSS_NOTIFIED = "a holder learns of its loss": "a holder is notified when it loses its lock";
+    HELD_HAS_KEY = "what is held is in the store": "a held lock has a key in the store";
+    LOST_RELEASE_FAILS = "what is lost is not released": "releasing a lost lock fails";
+    REVOKED_SESSION_ENDS = "a session that was revoked ends": "a revoked session ends";
+}
 
 /// Timeout for acquiring an uncontended lock.
 const WITHIN: Duration = Duration::from_millis(900);
@@ -59,20 +81,20 @@ impl LockEdgeCases<'_> {
             for again in [mutex.lock(WITHIN).await, mutex.try_lock().await] {
                 let result = matches!(again, Err(LockError::WouldDeadlock { .. }));
                 let lost = !guard.is_held();
-                self.ensure(result || lost, "a reentrant lock request fails", again);
+                self.ensure(result || lost, REENTRY_FAILS, again);
             }
             // If the release fails, the lock is removed with the session.
             drop(guard.release().await);
             let again = mutex.try_lock().await;
             let result = matches!(again, Err(LockError::WouldDeadlock { .. }));
-            self.ensure(!result, "what was let go of can be asked for", &again);
+            self.ensure(!result, AVAILABLE_AFTER_RELEASE, &again);
         }
         let lock = ReadWriteLock::new(session, &name);
         if let Ok(reads) = lock.read(WITHIN).await {
             let upgrade = lock.try_write().await;
             let result = matches!(upgrade, Err(LockError::NoUpgrade { .. }));
             let lost = !reads.is_held();
-            self.ensure(result || lost, "a reader does not become a writer", upgrade);
+            self.ensure(result || lost, UPGRADE_REJECTED, upgrade);
         }
     }
 
@@ -84,26 +106,26 @@ impl LockEdgeCases<'_> {
         for count in [0, 3] {
             let result = permits.acquire(count, WITHIN).await;
             let is_valid = matches!(result, Err(LockError::Permits { .. }));
-            self.ensure(is_valid, "as many permits as there are", result);
+            self.ensure(is_valid, WITHIN_CAPACITY, result);
         }
         if let Ok(one) = permits.try_acquire(1).await {
             let other = Semaphore::new(session, &name, 3).try_acquire(1).await;
             let is_valid = other.is_err() || !one.is_held();
-            self.ensure(is_valid, "all give a semaphore one capacity", other);
+            self.ensure(is_valid, OTHER_CAPACITY_REJECTED, other);
             let second = permits.try_acquire(2).await;
             let is_valid = second.is_err() || !one.is_held();
-            self.ensure(is_valid, "as many permits as there are", second);
+            self.ensure(is_valid, WITHIN_CAPACITY, second);
         }
         for count in [0, MultiLock::<SimRuntime>::LOCKS_MAX + 1] {
             let names = (0..count).map(|index| format!("{name}/{index}"));
             let result = MultiLock::new(session, names).try_lock().await;
             let is_valid = matches!(result, Err(LockError::Count { .. }));
-            self.ensure(is_valid, "as many locks as may be", result);
+            self.ensure(is_valid, INVALID_COUNT_REJECTED, result);
         }
         let options = SessionOptions::ttl(WITHIN).delay(WITHIN * 2);
         let result = self.coordinator.session(options).await;
         let is_valid = matches!(result, Err(SessionError::Options { .. }));
-        self.ensure(is_valid, "a session with a delay that makes sense", result);
+        self.ensure(is_valid, INVALID_OPTIONS_REJECTED, result);
     }
 
     async fn other(&self, ttl: Duration) -> Option<Session<SimRuntime>> {
@@ -126,7 +148,7 @@ impl LockEdgeCases<'_> {
             return;
         };
         let is_valid = notified == 1 || !guard.is_held();
-        self.ensure(is_valid, "all holders are asked to let go", notified);
+        self.ensure(is_valid, REVOCATION_REACHES_ALL, notified);
         let Some(notification) = self
             .await_notification(|| guard.revocation_requested())
             .await
@@ -134,7 +156,7 @@ impl LockEdgeCases<'_> {
             return;
         };
         let is_valid = notification.is_ok() || !guard.is_held() || !other.is_alive();
-        self.ensure(is_valid, "a holder learns that it is to let go", &guard);
+        self.ensure(is_valid, REVOCATION_NOTIFIED, &guard);
         drop(guard.release().await);
         drop(other.close().await);
     }
@@ -153,7 +175,7 @@ impl LockEdgeCases<'_> {
         });
         let deleted = match queued {
             Some(queued) => store.delete(KeyRange::key(&queued.key)).await,
-            None => return self.ensure(!guard.is_held(), "what is held is in the store", &guard),
+            None => return self.ensure(!guard.is_held(), HELD_HAS_KEY, &guard),
         };
         if deleted.is_ok() {
             self.check_loss(&guard).await;
@@ -174,7 +196,7 @@ impl LockEdgeCases<'_> {
         self.check_loss(&guard).await;
         let ended = timeout(self.runtime, NOTIFICATION_TIMEOUT, other.ended()).await;
         let is_valid = ended.is_ok() && ended.ok() == other.end() && !other.is_alive();
-        self.ensure(is_valid, "a session that was revoked ends", &other);
+        self.ensure(is_valid, REVOKED_SESSION_ENDS, &other);
     }
 
     /// Waits for a notification, with a timeout. Returns `None` if it could not have
@@ -203,12 +225,8 @@ impl LockEdgeCases<'_> {
             return;
         };
         let is_valid = matches!(lost, Ok(LossCause::Removed | LossCause::Session(_)));
-        self.ensure(
-            is_valid && !guard.is_held(),
-            "a holder learns of its loss",
-            (lost, guard),
-        );
+        self.ensure(is_valid && !guard.is_held(), LOSS_NOTIFIED, (lost, guard));
         let released = guard.release().await;
-        self.ensure(released.is_err(), "what is lost is not released", released);
+        self.ensure(released.is_err(), LOST_RELEASE_FAILS, released);
     }
 }

@@ -25,3 +25,17 @@ pub(crate) use fenced_resources::FencedResources;
 pub(crate) use fixture::{FINAL_TIMEOUT, Fixture, NODES, TTL, builder, millis};
 pub(crate) use lock::{BrokenGuard, BrokenLock, LOCKS, LockImpl, LockRequest};
 pub(crate) use lock_client::LockClient;
+
+#[cfg(test)]
+use crate::manual::{Names, claims};
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[claims(&[
+    consensus::INVARIANTS,
+    crdt_replicas::INVARIANTS,
+    election_client::INVARIANTS,
+    election_edge_cases::INVARIANTS,
+    lock::INVARIANTS,
+    lock_client::INVARIANTS,
+    lock_edge_cases::INVARIANTS,
+])];

@@ -14,7 +14,40 @@ use steadfast::runtime::Clock as _;
 use super::client::{Client, private_name};
 use super::command::{Command, Recipient, Request, Target};
 use super::fixture::Fixture;
+use super::reader::EXPECTED_ERRORS;
 use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
+use crate::common::invariants;
+
+invariants! {
+    RETURNS_ENTRY = "a registration returns its entry";
+    REJECTION_NAMES_HOLDER = "a loser learns the holder":
+        "a rejected registration returns the holder";
+    CHANGES_OWN_ENTRIES = "only what it holds": "a process changes only its own registrations";
+    OWNER_UNREGISTERS = "only the owner lets go": "only the owner can unregister a name";
+    NAME_REMOVED = "what is let go of is gone": "an unregistered name is removed";
+    REMOVAL_RETURNS_ENTRY = "what goes is what was held": "a removal returns the registered entry";
+    ATOMIC_BATCH = "all or none": "a batch registration is atomic";
+    BATCH_ERROR_NAMES_ENTRY = "the row that failed is named":
+        "a failed batch identifies the failing entry";
+    EXACT_BULK_REMOVAL = "a sweep takes what is meant":
+        "a bulk removal removes exactly the matching names";
+    CLEAR_REMOVES_ENTRIES = "a clear takes everything": "clearing a scope removes all its entries";
+    OTHER_SCOPES_UNCHANGED = "no other scope is touched":
+        "clearing a scope leaves other scopes unchanged";
+    SCOPE_REOPENS = "a scope opens again": "a cleared scope can be reopened";
+    JOIN_INCREMENTS = "a join counts once": "a join increments the join count by one";
+    LEAVE_DECREMENTS = "a leave ends one join": "a leave decrements the join count by one";
+    SWAP_FAILS_ON_MISMATCH = "a swap compares first": "compare-and-set fails on a mismatch";
+    SWAP_SUCCEEDS_ON_MATCH = "a swap succeeds if it may": "compare-and-set succeeds on a match";
+    NO_LOST_UPDATE = "no update is lost";
+    METADATA_STORED = "metadata are what was asked for": "an update stores the requested metadata";
+    READS_WRITTEN_ENTRY = "a read returns the written entry";
+    REACHES_HOLDER = "a message reaches the holder of the name";
+    DISPATCH_SUCCEEDS = "a dispatch to a group succeeds";
+    DISPATCH_ONCE = "a dispatch reaches each member once";
+    NAME_LOCKABLE = "a name can be locked";
+    ONE_LOCK_HOLDER = "a lock has one holder";
+}
 
 impl Client {
     /// Registers a name.
@@ -33,7 +66,7 @@ impl Client {
                          was {before:?}",
                         self.id()
                     );
-                    self.fail("a registration returns its entry", detail);
+                    self.fail(RETURNS_ENTRY, detail);
                 }
                 self.check_entry(&entry, &wanted);
             }
@@ -47,7 +80,7 @@ impl Client {
                          holder is {now:?}",
                         self.id()
                     );
-                    self.fail("a loser learns the holder", detail);
+                    self.fail(REJECTION_NAMES_HOLDER, detail);
                 }
             }
             Err(error) => self.unexpected("claim", &error),
@@ -70,7 +103,7 @@ impl Client {
                         "{} unregistered {entry:?}, which it did not hold",
                         self.id()
                     );
-                    self.fail("only what it holds", detail);
+                    self.fail(CHANGES_OWN_ENTRIES, detail);
                 }
             }
             Err(
@@ -83,7 +116,7 @@ impl Client {
         }
         if mine && self.reader.holder(scope, &name) == Some(self.id()) {
             let detail = format!("{} unregistered {name} but still holds it", self.id());
-            self.fail("what is let go of is gone", detail);
+            self.fail(NAME_REMOVED, detail);
         }
         self.reader.keys(self.id());
     }
@@ -109,7 +142,7 @@ impl Client {
                 if registered.len() != count {
                     let detail =
                         format!("requested {count} names, registered {}", registered.len());
-                    self.fail("all or none", detail);
+                    self.fail(ATOMIC_BATCH, detail);
                 }
                 for registered in &registered {
                     self.check_entry(&registered.entry, &metadata);
@@ -119,18 +152,18 @@ impl Client {
                 row, key, error, ..
             }) => {
                 if row >= count || names[row] != key.name {
-                    self.fail("the row that failed is named", format!("{row} {key}"));
+                    self.fail(BATCH_ERROR_NAMES_ENTRY, format!("{row} {key}"));
                 }
                 let after = self.registry().held_by(self.id());
                 if after != before {
                     let detail = format!("{} held {before:?} and holds {after:?}", self.id());
-                    self.fail("all or none", detail);
+                    self.fail(ATOMIC_BATCH, detail);
                 }
                 if !matches!(error, RegistryError::AlreadyRegistered { .. }) {
                     self.unexpected("bulk", &error);
                 }
             }
-            Err(error) => self.fail("only errors that can be", error),
+            Err(error) => self.fail(EXPECTED_ERRORS, error),
         }
         self.reader.keys(self.id());
         for name in names {
@@ -147,7 +180,7 @@ impl Client {
             Registration::new(SERVICES, name, self.id()).metadata(metadata.clone())
         });
         if let Err(error) = self.registry().register_all(wanted.collect()).await {
-            self.fail("only errors that can be", error);
+            self.fail(EXPECTED_ERRORS, error);
         }
         self.reader.keys(self.id());
     }
@@ -165,7 +198,7 @@ impl Client {
             (Err(RegistryError::UnknownScope { .. }), Err(RegistryError::UnknownScope { .. })) => {}
             (before, gone) => {
                 let detail = format!("held {before:?}, but {gone:?} were removed");
-                self.fail("a sweep takes what is meant", detail);
+                self.fail(EXACT_BULK_REMOVAL, detail);
             }
         }
         if self.registry().count(scope, &mine).unwrap_or(0) > 0 {
@@ -173,7 +206,7 @@ impl Client {
                 "{} still holds matching names in {scope} after unregistering them",
                 self.id()
             );
-            self.fail("what is let go of is gone", detail);
+            self.fail(NAME_REMOVED, detail);
         }
         self.reader.keys(self.id());
     }
@@ -189,12 +222,12 @@ impl Client {
         match self.registry().unregister(removal).await {
             Ok(_) if self.owner_only && !mine => {
                 let detail = format!("{} took {name} from {}", self.id(), before.process);
-                self.fail("only the owner lets go", detail);
+                self.fail(OWNER_UNREGISTERS, detail);
             }
             Ok(entry) if entry == before => {}
             Ok(entry) => {
                 let detail = format!("the entry was {before:?}, but {entry:?} was removed");
-                self.fail("what goes is what was held", detail);
+                self.fail(REMOVAL_RETURNS_ENTRY, detail);
             }
             Err(RegistryError::NotOwner { .. }) if self.owner_only && !mine => {}
             Err(RegistryError::NotLocal { .. }) if before.process.node != self.id().node => {}
@@ -221,12 +254,12 @@ impl Client {
             && (gone < held || gone > held && !is_replicated)
         {
             let detail = format!("the scope had {held} entries, but {gone} were removed");
-            self.fail("a clear takes everything", detail);
+            self.fail(CLEAR_REMOVES_ENTRIES, detail);
         }
         let after = (count(PREFIXED_SCOPE), count(SERVICES));
         if after != (before.1.clone(), before.2.clone()) {
             let detail = format!("{before:?} before, {after:?} after");
-            self.fail("no other scope is touched", detail);
+            self.fail(OTHER_SCOPES_UNCHANGED, detail);
         }
         match self
             .registry()
@@ -234,7 +267,7 @@ impl Client {
             .await
         {
             Ok(()) => {}
-            Err(error) => self.fail("a scope opens again", error),
+            Err(error) => self.fail(SCOPE_REOPENS, error),
         }
         self.reader.read_all(&[self.id()]);
     }
@@ -242,7 +275,7 @@ impl Client {
     fn unexpected(&self, operation: &str, error: &RegistryError) {
         if !matches!(error, RegistryError::UnknownScope { .. }) {
             let detail = format!("{operation}: {error}");
-            self.fail("only errors that can be", detail);
+            self.fail(EXPECTED_ERRORS, detail);
         }
     }
 }
@@ -267,10 +300,10 @@ impl Client {
                 let after = self.join_count(&group);
                 if after != before + 1 || registered.entry.metadata != metadata {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
-                    self.fail("a join counts once", detail);
+                    self.fail(JOIN_INCREMENTS, detail);
                 }
             }
-            Err(error) => self.fail("only errors that can be", error),
+            Err(error) => self.fail(EXPECTED_ERRORS, error),
         }
         self.reader.keys(self.id());
     }
@@ -284,11 +317,11 @@ impl Client {
                 let after = self.join_count(&group);
                 if entry.process != self.id() || after + 1 != before {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
-                    self.fail("a leave ends one join", detail);
+                    self.fail(LEAVE_DECREMENTS, detail);
                 }
             }
             Err(RegistryError::NotJoined { .. }) if before == 0 => {}
-            Err(error) => self.fail("only errors that can be", error),
+            Err(error) => self.fail(EXPECTED_ERRORS, error),
         }
         self.reader.keys(self.id());
     }
@@ -351,7 +384,7 @@ impl Client {
         match self.registry().update(update).await {
             Ok(_) if is_stale => {
                 let detail = format!("{scope}:{name} was swapped, but was {}", before.metadata);
-                self.fail("a swap compares first", detail);
+                self.fail(SWAP_FAILS_ON_MISMATCH, detail);
             }
             Ok(updated) => self.check_entry(&updated.entry, &wanted),
             Err(RegistryError::Changed { actual, .. }) => {
@@ -359,7 +392,7 @@ impl Client {
                 // intervened.
                 if !is_stale {
                     let detail = format!("{scope}:{name} is {actual}, not {}", before.metadata);
-                    self.fail("a swap succeeds if it may", detail);
+                    self.fail(SWAP_SUCCEEDS_ON_MATCH, detail);
                 }
             }
             Err(error) => self.check_rejection("swap", &Some(before), false, &error),
@@ -391,7 +424,7 @@ impl Client {
             .is_some_and(|entry| entry.process == self.id());
         if must_hold && !mine {
             let detail = format!("{} changed {before:?}", self.id());
-            self.fail("only what it holds", detail);
+            self.fail(CHANGES_OWN_ENTRIES, detail);
         }
     }
 
@@ -399,7 +432,7 @@ impl Client {
     fn check_previous(&self, read: &Option<RegistryEntry>, before: &Metadata) {
         if read.as_ref().map(|entry| &entry.metadata) != Some(before) {
             let detail = format!("an update found {before}, a look-up {read:?}");
-            self.fail("no update is lost", detail);
+            self.fail(NO_LOST_UPDATE, detail);
         }
     }
 
@@ -409,12 +442,12 @@ impl Client {
         let key = &entry.key;
         if entry.metadata != *wanted {
             let detail = format!("{key} has {}, not {wanted}", entry.metadata);
-            self.fail("metadata are what was asked for", detail);
+            self.fail(METADATA_STORED, detail);
         }
         let read = self.entry(&key.scope, &key.name);
         if read.as_ref() != Some(entry) {
             let detail = format!("{key} was returned as {entry:?}, but read as {read:?}");
-            self.fail("a read returns the written entry", detail);
+            self.fail(READS_WRITTEN_ENTRY, detail);
         }
     }
 
@@ -438,7 +471,7 @@ impl Client {
             );
         if !is_valid {
             let detail = format!("{operation} of {before:?}: {error}");
-            self.fail("only errors that can be", detail);
+            self.fail(EXPECTED_ERRORS, detail);
         }
     }
 }
@@ -490,8 +523,7 @@ impl Client {
         if !is_valid {
             let sent = sent.map_err(|error| error.to_string());
             let detail = format!("to {scope}:{name} of {entry:?}: {sent:?}");
-            self.reader
-                .fail("a message reaches the holder of the name", detail);
+            self.reader.fail(REACHES_HOLDER, detail);
         }
     }
 
@@ -508,8 +540,7 @@ impl Client {
                 "{} received a message intended for process {process}",
                 self.id()
             );
-            self.reader
-                .fail("a message reaches the holder of the name", detail);
+            self.reader.fail(REACHES_HOLDER, detail);
         }
     }
 
@@ -518,14 +549,13 @@ impl Client {
         let members = self.reader.members(group);
         let deliveries = match self.registry().dispatch(GROUPS, group, &message(None)) {
             Ok(deliveries) => deliveries,
-            Err(error) => return self.reader.fail("a dispatch to a group succeeds", error),
+            Err(error) => return self.reader.fail(DISPATCH_SUCCEEDS, error),
         };
         let reached: Vec<ProcessId> = deliveries.iter().map(|delivery| delivery.process).collect();
         if reached != members {
             let detail =
                 format!("{group} has members {members:?}, but the dispatch reached {reached:?}");
-            self.reader
-                .fail("a dispatch reaches each member once", detail);
+            self.reader.fail(DISPATCH_ONCE, detail);
         }
         for delivery in deliveries {
             let outcome = &delivery.outcome;
@@ -539,8 +569,7 @@ impl Client {
             };
             if !is_valid {
                 let detail = format!("{} of {group}: {:?}", delivery.process, delivery.outcome);
-                self.reader
-                    .fail("a dispatch reaches each member once", detail);
+                self.reader.fail(DISPATCH_ONCE, detail);
             }
         }
     }
@@ -551,7 +580,7 @@ impl Client {
         let _guard = match locked {
             Ok(guard) => guard,
             Err(RegistryError::DeadlineExceeded { .. }) => return,
-            Err(error) => return self.reader.fail("a name can be locked", error),
+            Err(error) => return self.reader.fail(NAME_LOCKABLE, error),
         };
         let fixture = self.context.runtime().shared_state::<Fixture>();
         let Some(_section) = fixture.enter_section(self.id(), &name) else {
@@ -559,7 +588,7 @@ impl Client {
                 "{} locked {name} while another process held the lock",
                 self.id()
             );
-            return self.reader.fail("a lock has one holder", detail);
+            return self.reader.fail(ONE_LOCK_HOLDER, detail);
         };
         self.context.runtime().sleep(hold_for).await;
     }

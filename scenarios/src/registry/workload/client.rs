@@ -14,6 +14,13 @@ use super::edge_cases::EdgeCases;
 use super::fixture::Fixture;
 use super::reader::Reader;
 use super::setup::SERVICES;
+use crate::common::invariants;
+
+invariants! {
+    KEEPS_NAME = "a holder keeps its name";
+    REGISTERS_AFTER_RESTART = "a successor finds its name free":
+        "a restarted child can register its name";
+}
 
 /// Delay before a client retries the registration of its private name.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -66,7 +73,7 @@ impl Client {
                 "{} starts, {before:?} holds {private_name}: {error}",
                 self.id()
             );
-            self.fail("a successor finds its name free", detail);
+            self.fail(REGISTERS_AFTER_RESTART, detail);
             self.context.runtime().sleep(RETRY_DELAY).await;
         }
         self.check_private_name();
@@ -82,7 +89,7 @@ impl Client {
                 self.private_name,
                 self.id()
             );
-            self.reader.fail("a holder keeps its name", detail);
+            self.reader.fail(KEEPS_NAME, detail);
         }
     }
 

@@ -16,7 +16,12 @@ use super::process_tree::switch;
 use super::reader::Reader;
 use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
 use super::unhealthy_backend::UnhealthyBackend;
-use crate::common::tree;
+use crate::common::{invariants, tree};
+
+invariants! {
+    NAMES_WITHDRAWN = "who stops to share is seen no longer":
+        "the names of a node that stops replicating are removed";
+}
 
 /// Polling interval, in simulated time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -142,13 +147,7 @@ async fn stop_sharing(world: &World, node: NodeId) {
         let registry = fixture.registry(node);
         registry.is_some_and(|registry| Some(registry.backend_kind()) != shared)
     };
-    await_removal(
-        world,
-        node,
-        "who stops to share is seen no longer",
-        is_local,
-    )
-    .await;
+    await_removal(world, node, NAMES_WITHDRAWN, is_local).await;
 }
 
 /// Waits, while `is_gone` holds, until no other healed node sees entries of `node`. Fails

@@ -16,7 +16,36 @@ use super::client::Client;
 use super::command::{InvalidInput, Target};
 use super::fixture::Fixture;
 use super::setup::{GROUPS, SERVICES};
-use crate::common::ensure;
+use crate::common::{ensure, invariants};
+
+invariants! {
+    KEY_MODE_FIXED = "a scope keeps its keys": "a scope cannot be reopened with another key mode";
+    OPEN_IS_IDEMPOTENT = "an open scope is open": "opening a scope is idempotent";
+    SCOPES_ORDERED = "open scopes are listed in order";
+    READS_LAST_VALUE = "a value is what was put last": "a read returns the last value written";
+    INVALID_NAME_REJECTED = "a name is one that can be": "an invalid name is rejected";
+    INVALID_METADATA_REJECTED = "metadata are what they may be": "invalid metadata is rejected";
+    INVALID_QUERY_REJECTED = "a question makes sense": "an invalid query is rejected";
+    LIMITED_WATCH_REJECTED = "a watch has no limit":
+        "a subscription with a result limit is rejected";
+    GROUP_LOOKUP_REJECTED = "a group has no one holder":
+        "a single-holder lookup of a group is rejected";
+    DUPLICATE_INDEX_REJECTED = "an index is named once": "a duplicate index is rejected";
+    REMOTE_PROCESS_REJECTED = "a node registers its own processes":
+        "registering a remote process is rejected";
+    EXITED_PROCESS_REJECTED = "only who lives is registered":
+        "registering an exited process is rejected";
+    REJECTION_HAS_NO_EFFECT = "what is refused changes nothing": "a rejected request has no effect";
+    NAMES_MATCH_ENTRIES = "the names are those of the list":
+        "the listed names match the listed entries";
+    WAITER_FINDS_NAME = "a waiter finds the registered name";
+    REGISTRY_OPENS = "a registry opens";
+    EXACT_CAPACITY = "there is room up to the limit": "the capacity limit is enforced exactly";
+    REREGISTERS_AT_CAPACITY = "what is held needs no room":
+        "re-registering a held name succeeds at capacity";
+    REMOVAL_FREES_CAPACITY = "what goes makes room": "unregistering a name frees capacity";
+    INDEX_MATCHES = "an index finds what there is": "an index query returns the matching entries";
+}
 
 /// Capacity of the small registry.
 const CAPACITY: usize = 3;
@@ -45,12 +74,12 @@ impl EdgeCases<'_> {
         };
         let result = registry.register(own(invalid)).await;
         let is_valid = matches!(result, Err(RegistryError::InvalidKey { .. }));
-        self.ensure(is_valid, "a name is one that can be", result);
+        self.ensure(is_valid, INVALID_NAME_REJECTED, result);
 
         let removal = Removal::new(SERVICES, invalid).of(me);
         let result = registry.unregister(removal).await;
         let is_valid = matches!(result, Err(RegistryError::InvalidKey { .. }));
-        self.ensure(is_valid, "a name is one that can be", result);
+        self.ensure(is_valid, INVALID_NAME_REJECTED, result);
 
         let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX + 1));
         let metadata = [Metadata::new().with("", true), heavy];
@@ -59,28 +88,28 @@ impl EdgeCases<'_> {
             let result = registry.register_all(wanted).await;
             let error = result.as_ref().err().map(AsRef::as_ref);
             let is_valid = matches!(error, Some(RegistryError::InvalidMetadata { .. }));
-            self.ensure(is_valid, "metadata are what they may be", error);
+            self.ensure(is_valid, INVALID_METADATA_REJECTED, error);
             let update = Update::replace(SERVICES, "odd/1", metadata);
             let result = registry.update(update).await;
             let is_valid = matches!(result, Err(RegistryError::InvalidMetadata { .. }));
-            self.ensure(is_valid, "metadata are what they may be", result.is_ok());
+            self.ensure(is_valid, INVALID_METADATA_REJECTED, result.is_ok());
         }
         self.invalid_processes(unused_id).await;
         self.invalid_queries(input);
         let result = registry.open_scope(SERVICES, Keys::Duplicate).await;
         let is_valid = matches!(result, Err(RegistryError::ScopeExists { .. }));
-        self.ensure(is_valid, "a scope keeps its keys", result);
+        self.ensure(is_valid, KEY_MODE_FIXED, result);
 
         let again = registry.open_scope(SERVICES, Keys::Unique).await;
         self.ensure(
             again.is_ok() || !self.client.is_synchronous,
-            "an open scope is open",
+            OPEN_IS_IDEMPOTENT,
             again,
         );
         let after = registry.held_by(me);
         // Other clients may remove names while a call is waiting.
         let same = after == before || !self.client.is_synchronous;
-        self.ensure(same, "what is refused changes nothing", (before, after));
+        self.ensure(same, REJECTION_HAS_NO_EFFECT, (before, after));
     }
 
     /// Checks that registrations for remote and dead processes are rejected.
@@ -96,11 +125,11 @@ impl EdgeCases<'_> {
         };
         let result = register(elsewhere).await;
         let is_valid = matches!(result, Err(RegistryError::NotLocal { .. }));
-        self.ensure(is_valid, "a node registers its own processes", result);
+        self.ensure(is_valid, REMOTE_PROCESS_REJECTED, result);
 
         let result = register(ended).await;
         let is_valid = matches!(result, Err(RegistryError::NoProcess { .. }));
-        self.ensure(is_valid, "only who lives is registered", result);
+        self.ensure(is_valid, EXITED_PROCESS_REJECTED, result);
     }
 
     fn invalid_queries(&self, input: InvalidInput) {
@@ -114,15 +143,15 @@ impl EdgeCases<'_> {
         let registry = self.client.registry();
         let result = registry.select(SERVICES, &query);
         let is_valid = matches!(result, Err(RegistryError::InvalidQuery { .. }));
-        self.ensure(is_valid, "a question makes sense", result);
+        self.ensure(is_valid, INVALID_QUERY_REJECTED, result);
 
         let result = registry.watch(SERVICES, Query::all().limit(3));
         let is_valid = matches!(result, Err(RegistryError::InvalidQuery { .. }));
-        self.ensure(is_valid, "a watch has no limit", result);
+        self.ensure(is_valid, LIMITED_WATCH_REJECTED, result);
 
         let result = registry.whereis(GROUPS, "g0");
         let is_valid = matches!(result, Err(RegistryError::Unsupported { .. }));
-        self.ensure(is_valid, "a group has no one holder", result);
+        self.ensure(is_valid, GROUP_LOOKUP_REJECTED, result);
 
         let names = registry.names(SERVICES);
         let all = registry.list(SERVICES);
@@ -131,11 +160,11 @@ impl EdgeCases<'_> {
                 .map(|entry| entry.key.name.clone())
                 .collect::<Vec<_>>()
         });
-        self.ensure(names == expected, "the names are those of the list", names);
+        self.ensure(names == expected, NAMES_MATCH_ENTRIES, names);
 
         let scopes = registry.scopes();
         let is_valid = scopes.contains(&(SERVICES.into(), Keys::Unique)) && scopes.is_sorted();
-        self.ensure(is_valid, "open scopes are listed in order", scopes);
+        self.ensure(is_valid, SCOPES_ORDERED, scopes);
     }
 
     /// Sets or deletes a registry-wide metadata value.
@@ -150,7 +179,7 @@ impl EdgeCases<'_> {
         let expected = (Ok(before), value.map(Into::into));
         if (&result, &after) != (&expected.0, &expected.1) {
             self.client.fail(
-                "a value is what was put last",
+                READS_LAST_VALUE,
                 format!("{field}: {result:?}, {after:?}, not {expected:?}"),
             );
         }
@@ -172,11 +201,7 @@ impl EdgeCases<'_> {
             | (_, Err(RegistryError::UnknownScope { .. })) => true,
             (_, Err(_)) => false,
         };
-        self.ensure(
-            is_valid,
-            "a waiter finds the registered name",
-            (before, found),
-        );
+        self.ensure(is_valid, WAITER_FINDS_NAME, (before, found));
     }
 
     /// Opens a small registry, fills it and drops it.
@@ -194,12 +219,12 @@ impl EdgeCases<'_> {
             .index("tier")
             .scope("rooms", Keys::Unique);
         let twice = config.clone().index("tier");
-        self.ensure(twice.validate().is_err(), "an index is named once", &twice);
+        self.ensure(twice.validate().is_err(), DUPLICATE_INDEX_REJECTED, &twice);
 
         let opened = Registry::new(self.client.registry().node(), name, config).await;
         let registry = match opened {
             Ok(registry) => registry,
-            Err(error) => return self.ensure(false, "a registry opens", error),
+            Err(error) => return self.ensure(false, REGISTRY_OPENS, error),
         };
         self.fill(&registry).await;
     }
@@ -213,21 +238,21 @@ impl EdgeCases<'_> {
         };
         for number in 0..CAPACITY {
             let result = register(number).await;
-            self.ensure(result.is_ok(), "there is room up to the limit", result);
+            self.ensure(result.is_ok(), EXACT_CAPACITY, result);
         }
         let result = register(CAPACITY).await;
         let is_valid = matches!(result, Err(RegistryError::LimitReached { .. }));
-        self.ensure(is_valid, "there is room up to the limit", result);
+        self.ensure(is_valid, EXACT_CAPACITY, result);
 
         let again = register(0).await.map(|result| result.fresh);
-        self.ensure(again == Ok(false), "what is held needs no room", again);
+        self.ensure(again == Ok(false), REREGISTERS_AT_CAPACITY, again);
 
         let found = registry.select("rooms", &Query::all().is("tier", 1));
         let names = |found: &[RegistryEntry]| -> Vec<ProcessId> {
             found.iter().map(|entry| entry.process).collect()
         };
         let found = found.as_deref().map(names);
-        self.ensure(found == Ok(vec![me]), "an index finds what there is", found);
+        self.ensure(found == Ok(vec![me]), INDEX_MATCHES, found);
 
         let gone = registry
             .unregister(Removal::new("rooms", name(0)).of(me))
@@ -235,7 +260,7 @@ impl EdgeCases<'_> {
         let result = register(CAPACITY).await;
         self.ensure(
             gone.is_ok() && result.is_ok(),
-            "what goes makes room",
+            REMOVAL_FREES_CAPACITY,
             result,
         );
     }

@@ -30,3 +30,17 @@ pub(crate) use process_tree::ProcessTree;
 pub(crate) use replicated::{replicated, replicated_with, replicated_wrapped};
 pub(crate) use scenario::RegistryScenario;
 pub(crate) use setup::{BrokenRegistry, Constructor, GROUPS, NAMES, OpenedRegistry, Setup, local};
+
+#[cfg(test)]
+use crate::manual::{Names, claims};
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[claims(&[
+    actions::INVARIANTS,
+    client::INVARIANTS,
+    convergence::INVARIANTS,
+    edge_cases::INVARIANTS,
+    process_tree::INVARIANTS,
+    reader::INVARIANTS,
+    watcher::INVARIANTS,
+])];

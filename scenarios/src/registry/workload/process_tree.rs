@@ -22,8 +22,13 @@ use super::setup::{
     CLEARED_SCOPE, Constructor, GROUPS, LocalBackend, OpenedRegistry, SERVICES, Setup, open_scopes,
 };
 use super::watcher::watch;
-use crate::common::Rng;
 use crate::common::tree::{self, one_for_one, start_top, top_supervisor};
+use crate::common::{Rng, invariants};
+
+invariants! {
+    CLEAR_REMOVES_SCOPE = "clearing a scope removes it";
+    SWITCH_SUCCEEDS = "a valid backend switch succeeds";
+}
 
 /// Polling interval, in simulated time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -183,7 +188,7 @@ async fn clear_scope(world: &World, node: NodeId) {
     if cleared.is_ok() && left {
         let detail =
             format!("clearing returned {cleared:?}, but scope {CLEARED_SCOPE} still exists");
-        Reader::new(registry.clone()).fail("clearing a scope removes it", detail);
+        Reader::new(registry.clone()).fail(CLEAR_REMOVES_SCOPE, detail);
     }
     let opened = registry.open_scope(CLEARED_SCOPE, Keys::Unique);
     // Ignore the result, because the node may be down.
@@ -230,6 +235,6 @@ pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Durat
                 RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. },
             ),
         ) if is_consistent => {}
-        Err(error) => reader.fail("a valid backend switch succeeds", error),
+        Err(error) => reader.fail(SWITCH_SUCCEEDS, error),
     }
 }

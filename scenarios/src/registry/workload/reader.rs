@@ -7,7 +7,15 @@ use steadfast_sim::check::{Asked, Reading, Row};
 
 use super::query::{generate, query};
 use super::setup::{CLEARED_SCOPE, GROUPS, PREFIXED_SCOPE, SERVICES};
-use crate::common::fail;
+use crate::common::{fail, invariants};
+
+invariants! {
+    pub(super) EXPECTED_ERRORS = "only errors that can be": "only expected errors occur";
+    TABLES_CONSISTENT = "what is stored twice agrees":
+        "the registry's internal tables are consistent";
+    WHEREIS_AGREES = "whereis and lookup agree";
+    MEMBERS_AGREE = "members and lookup agree";
+}
 
 /// A wrapper that records the reads of one registry.
 #[derive(Clone)]
@@ -56,14 +64,14 @@ impl Reader {
             let detail = format!(
                 "lookup of {scope}:{name} returned holder {holder:?}, but whereis disagrees"
             );
-            self.fail("whereis and lookup agree", detail);
+            self.fail(WHEREIS_AGREES, detail);
         }
         let members = self.registry.members(scope, name);
         if members.as_deref() != Ok(entry.as_slice()) {
             let detail = format!(
                 "lookup of {scope}:{name} returned {entry:?}, but members returned {members:?}"
             );
-            self.fail("members and lookup agree", detail);
+            self.fail(MEMBERS_AGREE, detail);
         }
         entry
     }
@@ -112,7 +120,7 @@ impl Reader {
 
     fn audit(&self) {
         for finding in self.registry.audit() {
-            self.fail("what is stored twice agrees", finding);
+            self.fail(TABLES_CONSISTENT, finding);
         }
     }
 
@@ -130,7 +138,7 @@ impl Reader {
 
     fn unexpected(&self, operation: &str, error: &RegistryError) {
         if !matches!(error, RegistryError::UnknownScope { .. }) {
-            self.fail("only errors that can be", format!("{operation}: {error}"));
+            self.fail(EXPECTED_ERRORS, format!("{operation}: {error}"));
         }
     }
 

@@ -13,6 +13,12 @@ use super::fixture::Fixture;
 use super::query::query;
 use super::reader::{Reader, row};
 use super::setup::{GROUPS, SERVICES};
+use crate::common::invariants;
+
+invariants! {
+    SCOPE_WATCHABLE = "an open scope can be watched";
+    FILTER_REMOVED_ONCE = "a filter is removed once";
+}
 
 /// Runs a watcher. It may sleep between reads, so that changes queue up.
 pub(super) async fn watch(
@@ -32,7 +38,7 @@ pub(super) async fn watch(
     let mut subscription = match subscription {
         Ok(subscription) => subscription,
         Err(error) => {
-            watcher.reader.fail("an open scope can be watched", error);
+            watcher.reader.fail(SCOPE_WATCHABLE, error);
             return ExitReason::Normal;
         }
     };
@@ -86,7 +92,7 @@ impl Watcher {
         for _ in 0..2 {
             // Adding the same filter again has no effect.
             if let Err(error) = subscription.add(scope, Query::all()) {
-                self.reader.fail("an open scope can be watched", error);
+                self.reader.fail(SCOPE_WATCHABLE, error);
             }
         }
         self.filters.push((watch, scope.into(), Asked::default()));
@@ -102,7 +108,7 @@ impl Watcher {
         let again = subscription.remove(&scope, &Query::all());
         if !removed || again {
             let detail = format!("{scope}: {removed}, then {again}");
-            self.reader.fail("a filter is removed once", detail);
+            self.reader.fail(FILTER_REMOVED_ONCE, detail);
         }
         self.reader.note(&Reading::Ended { watch });
     }

@@ -8,11 +8,14 @@ use steadfast::failure::{Failure, Severity};
 use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, FileName, NodeId, Storage as _, StorageError};
 use steadfast::supervision::{Backoff, ChildSpec};
-use steadfast_sim::check::Claims;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Mutex, Rng, fault_profiles, panics};
+use crate::common::{Mutex, Rng, failure_note, fault_profiles, invariants, panics};
+
+invariants! {
+    DURABLE = "acknowledged entries stay": "acknowledged entries are durable";
+}
 
 /// Size of an entry: its sequence number, stored twice to detect torn writes.
 const ENTRY_LEN: usize = 16;
@@ -56,10 +59,7 @@ impl Ledger {
     fn report_loss(&self, world: &World) {
         let mut missing = self.missing.lock();
         if let Some(missing) = missing.take() {
-            world.note(format!(
-                "{}acknowledged entries stay: {missing}",
-                Claims::PREFIX
-            ));
+            world.note(failure_note(DURABLE, missing));
         }
     }
 }

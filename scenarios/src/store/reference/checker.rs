@@ -11,6 +11,22 @@ use steadfast_sim::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 use super::call::{Bounds, Call, Change, Done, Keys, Note, Rejection, Response, Step};
 use super::leases::Leases;
 use super::state::{Rows, apply, bytes, bytes_with_puts, find, holds, is_valid_call};
+use crate::common::invariants;
+
+invariants! {
+    MATCHES_MODEL = "an_answer_follows_from_the_state":
+        "a response matches the model at its revision";
+    NOT_STALE = "nobody_sees_the_past": "no response is stale";
+    REVISION_HAS_CAUSE = "every_change_was_asked_for":
+        "every revision results from one call or a lease's end";
+    WATCHES_AGREE = "watches_agree": "all watches report the same changes for a revision";
+    WATCH_IS_EXACT = "a_watch_misses_nothing": "a watch delivers exactly the changes to its keys";
+    LIMITS_ENFORCED = "limits_hold": "size limits are enforced exactly";
+    LEASE_LASTS_TTL = "leases_last": "a lease exists for exactly its TTL";
+    HISTORY_READABLE = "history_is_kept": "exactly the uncompacted revisions are readable";
+    AVAILABLE = "a_healthy_store_answers": "the store is available in the absence of faults";
+    WELL_FORMED = "readable": "the checker's notes are well-formed";
+}
 
 /// The note that the workload records when it stops a store process to force a restart.
 pub(crate) const RESTARTS: &str = "the store is restarted";
@@ -166,14 +182,14 @@ impl StoreResponses {
             .is_some_and(|is_valid| is_valid == is_invalid)
         {
             let detail = format!("{:?} returned {response:?}", invocation.request);
-            findings.violated("limits_hold", detail);
+            findings.violated(LIMITS_ENFORCED, detail);
         }
         if let Response::Unavailable(reason) | Response::Unknown(reason) = &response
             && self.has_written
             && !self.has_faults
             && !(bounds.forgets && reason == FORGOTTEN)
         {
-            findings.violated("a_healthy_store_answers", format!("{call}: {reason}"));
+            findings.violated(AVAILABLE, format!("{call}: {reason}"));
         }
         if let Response::Unknown(_) = response {
             self.open.insert(call, invocation);
@@ -192,13 +208,13 @@ impl StoreResponses {
                 "{call} returned revision {revision} after revision {} was observed",
                 invocation.newest
             );
-            findings.violated("nobody_sees_the_past", detail);
+            findings.violated(NOT_STALE, detail);
         }
         self.has_written |= changed;
         self.newest = self.newest.max(revision);
         if changed && let Some(other) = self.causes.insert(revision, call.clone()) {
             let detail = format!("{call} and {other} both created revision {revision}");
-            findings.violated("every_change_was_asked_for", detail);
+            findings.violated(REVISION_HAS_CAUSE, detail);
         }
         self.waiting
             .insert((revision, call), (invocation, response, now));
@@ -253,7 +269,7 @@ impl StoreResponses {
             }
         }
         if let Some(mismatch) = mismatch {
-            findings.violated("leases_last", mismatch);
+            findings.violated(LEASE_LASTS_TTL, mismatch);
         }
     }
 
@@ -292,7 +308,7 @@ impl StoreResponses {
         };
         if !is_valid {
             let detail = format!("{invocation:?} returned {response:?}");
-            findings.violated("history_is_kept", detail);
+            findings.violated(HISTORY_READABLE, detail);
         }
     }
 
@@ -328,7 +344,7 @@ impl StoreResponses {
                 let at = search.at.unwrap_or(revision);
                 if self.kept.get(&revision).is_some_and(|oldest| at < *oldest) {
                     let detail = format!("{call} reads {at} at {revision}, which is compacted");
-                    findings.violated("history_is_kept", detail);
+                    findings.violated(HISTORY_READABLE, detail);
                 }
                 let nothing = Rows::new();
                 let rows = self.rows.get(&at).or((at < FIRST).then_some(&nothing));
@@ -336,7 +352,7 @@ impl StoreResponses {
                 if let Some(expected) = expected.filter(|expected| expected != found) {
                     let detail =
                         format!("{call} {search:?} returned {found:?}, expected {expected:?}");
-                    findings.violated("an_answer_follows_from_the_state", detail);
+                    findings.violated(MATCHES_MODEL, detail);
                 }
             }
             (
@@ -363,7 +379,7 @@ impl StoreResponses {
                         "{call} {:?} returned {found:?}, expected {wanted:?}",
                         invocation.request
                     );
-                    findings.violated("an_answer_follows_from_the_state", detail);
+                    findings.violated(MATCHES_MODEL, detail);
                 }
                 let reported = self.reported.get(&revision).filter(|_| before < revision);
                 let same = |(reported, _): &(Vec<Change>, u64)| {
@@ -371,7 +387,7 @@ impl StoreResponses {
                 };
                 if reported.is_some_and(|reported| !same(reported)) {
                     let detail = format!("{call} {:?} made {reported:?}", invocation.request);
-                    findings.violated("every_change_was_asked_for", detail);
+                    findings.violated(REVISION_HAS_CAUSE, detail);
                 }
                 self.check_puts(call, rows, steps, invocation, findings);
             }
@@ -395,7 +411,7 @@ impl StoreResponses {
         let puts = bytes_with_puts(rows, steps);
         if let Some(puts) = puts.filter(|puts| *puts > max && *puts > bytes(rows)) {
             findings.violated(
-                "limits_hold",
+                LIMITS_ENFORCED,
                 format!("{call} grew the store to {puts} bytes, limit is {max}"),
             );
         }
@@ -407,7 +423,7 @@ impl StoreResponses {
             {
                 let detail =
                     format!("{call} attached a key to lease {lease}, which had already ended");
-                findings.violated("leases_last", detail);
+                findings.violated(LEASE_LASTS_TTL, detail);
             }
         }
     }
@@ -434,7 +450,7 @@ impl StoreResponses {
                 "the first change to {keys:?} since revision {from} is {first:?}, but the watch \
                  reported {changes:?}"
             );
-            findings.violated("a_watch_misses_nothing", detail);
+            findings.violated(WATCH_IS_EXACT, detail);
         }
     }
 
@@ -448,7 +464,7 @@ impl StoreResponses {
                     "a watch reported revision {revision}, expected {}",
                     event.from
                 );
-                findings.violated("a_watch_misses_nothing", detail);
+                findings.violated(WATCH_IS_EXACT, detail);
             }
             let known = self.reported.entry(revision);
             let (first, _) = known.or_insert_with(|| (changes.clone(), now));
@@ -456,7 +472,7 @@ impl StoreResponses {
                 let detail = format!(
                     "revision {revision} was reported both as {first:?} and as {changes:?}"
                 );
-                findings.violated("watches_agree", detail);
+                findings.violated(WATCHES_AGREE, detail);
             }
         }
         for change in changes {
@@ -468,7 +484,7 @@ impl StoreResponses {
                     self.oldest_reported.push(revision);
                 } else if change.before() != Some(old) {
                     let detail = format!("{change:?} in {revision}, after {old:?}");
-                    findings.violated("watches_agree", detail);
+                    findings.violated(WATCHES_AGREE, detail);
                 }
             }
         }
@@ -500,7 +516,7 @@ impl StoreResponses {
                 };
                 if !is_valid {
                     let detail = format!("{change:?} in {revision} does not follow {old:?}");
-                    findings.violated("watches_agree", detail);
+                    findings.violated(WATCHES_AGREE, detail);
                 }
             }
             self.detect_lease_end(revision, now);
@@ -612,10 +628,10 @@ impl StoreResponses {
             }
             if self.lease_ends.contains_key(revision) {
                 let detail = format!("a lease ended early in {revision}: {changes:?}");
-                findings.violated("leases_last", detail);
+                findings.violated(LEASE_LASTS_TTL, detail);
             } else {
                 let detail = format!("no request explains revision {revision}: {changes:?}");
-                findings.violated("every_change_was_asked_for", detail);
+                findings.violated(REVISION_HAS_CAUSE, detail);
             }
         }
     }
@@ -697,10 +713,10 @@ impl Checker for StoreResponses {
                 if self.has_written && !self.has_faults && !self.leases.was_revoked(lease) =>
             {
                 let detail = format!("lease {lease} expired although it was being renewed");
-                findings.violated("leases_last", detail);
+                findings.violated(LEASE_LASTS_TTL, detail);
             }
             Some(Ok(Note::Resynced { .. } | Note::Lapsed(_))) => {}
-            Some(Err(error)) => findings.violated("readable", error),
+            Some(Err(error)) => findings.violated(WELL_FORMED, error),
             None => {}
         }
     }
@@ -713,7 +729,7 @@ impl Checker for StoreResponses {
             && at + WATCH_DELAY_MAX < last
         {
             let detail = format!("{call} created revision {revision}, but no watch reported it");
-            findings.violated("a_watch_misses_nothing", detail);
+            findings.violated(WATCH_IS_EXACT, detail);
         }
         let kept = self.kept.values().next_back().copied().unwrap_or(0);
         let oldest = self.compaction_requested.max(kept);
@@ -726,7 +742,7 @@ impl Checker for StoreResponses {
                 "revisions before {reported} were compacted, but compaction was allowed only \
                  before {oldest}"
             );
-            findings.violated("history_is_kept", detail);
+            findings.violated(HISTORY_READABLE, detail);
         }
     }
 }

@@ -15,3 +15,13 @@ pub(crate) use call::{
     Rejection, Response, Row, SortBy, Step,
 };
 pub(crate) use checker::{RESTARTS, StoreResponses};
+
+#[cfg(test)]
+use crate::manual::Names;
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
+    "store_answers",
+    "store model",
+    &[checker::INVARIANTS],
+)];

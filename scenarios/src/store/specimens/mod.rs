@@ -7,7 +7,7 @@ use crate::common::{specimen, violation};
 use crate::store::scenarios::members::{self, JoinMode};
 use crate::store::scenarios::registers::{Access, build};
 use crate::store::scenarios::rolling_restart::{self, Operator};
-use crate::store::workload::{ClientBehavior, Followers, HISTORY};
+use crate::store::workload::{ClientBehavior, EVERY_CHANGE, Followers, HISTORY, WRITES_COMPLETE};
 use crate::{CaughtBy, Specimen};
 use broken_wire::WireBug;
 
@@ -76,7 +76,7 @@ fn operator_errors() -> Vec<Specimen> {
                  the quorum",
                 Operator::DoesNotWait,
             ),
-            violation("service", "writes_go_on"),
+            violation("service", WRITES_COMPLETE),
         ),
     ]
 }
@@ -86,7 +86,7 @@ fn broken_etcd_clients() -> Vec<Specimen> {
         let access = Access::Etcd(Some(bug));
         let (checker, invariant) = match bug {
             WireBug::RepeatsWrites | WireBug::ReadsNearby => (HISTORY, "linearizable"),
-            WireBug::ForgetsRevision => (Followers::NAME, Followers::EVERY_CHANGE),
+            WireBug::ForgetsRevision => (Followers::NAME, EVERY_CHANGE),
         };
         specimen(
             build(name, description, ClientBehavior::Correct, access),

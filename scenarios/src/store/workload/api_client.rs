@@ -11,11 +11,15 @@ use steadfast::store::{KeepAlive, LeaseEnd, Limits, Read, Revision, Store, Watch
 use steadfast_sim::SimRuntime;
 
 use super::execute::{self, perform};
-use crate::common::{Rng, fail};
+use crate::common::{Rng, WITHIN_TIMEOUT, fail, invariants};
 use crate::store::reference::{
     Bounds, Call, Condition, Keys, Note, Operator, Property, ReadRequest, Response, Row, SortBy,
     Step,
 };
+
+invariants! {
+    LEASE_END = "a renewed lease ends as it is told": "a renewed lease ends as its handle reports";
+}
 
 /// The key space. The last keys start with the highest byte.
 const KEYS: [&str; 11] = [
@@ -27,9 +31,6 @@ const PREFIXES: [&str; 7] = ["", "a", "a/", "b/", "d", "x", "\u{ff}"];
 
 /// Number of leases that are requested with an explicit ID.
 const NAMED_LEASES: u64 = 3;
-
-/// The invariant that a kept-alive lease ends in the way that its handle reports.
-const LEASE_END: &str = "a renewed lease ends as it is told";
 
 /// Maximum delay between two calls of a client, in milliseconds.
 const PAUSE_MAX: u64 = 120;
@@ -138,7 +139,7 @@ impl Client<'_> {
         let response = timeout(self.runtime, cancel_after, perform(&self.store, &request)).await;
         let Ok(response) = response else {
             if !is_cancelled {
-                fail(self.runtime, "calls end in time", call);
+                fail(self.runtime, WITHIN_TIMEOUT, call);
             }
             return None;
         };

@@ -10,8 +10,20 @@ use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Phase, Record, RunEvent, TraceEvent};
 
-use crate::common::fail;
+use crate::common::{fail, invariants};
 use crate::coordination::workload::{FencedResources, millis};
+
+invariants! {
+    pub(crate) WRITES_COMPLETE = "writes_go_on": "writes keep completing despite faults";
+}
+
+/// The invariants that the workload checks itself.
+pub(super) mod claims {
+    super::invariants! {
+        pub(super) LEASES_SURVIVE = "leases outlive restarts":
+            "leases survive restarts of the store";
+    }
+}
 
 /// The note that a node records when a write is acknowledged.
 const WROTE: &str = "wrote";
@@ -37,7 +49,7 @@ impl Availability {
         let since = self.last.map_or(0, |last| now.saturating_sub(last));
         let since = Duration::from_nanos(since);
         if since > self.limit {
-            findings.violated("writes_go_on", format!("no write for {since:?}"));
+            findings.violated(WRITES_COMPLETE, format!("no write for {since:?}"));
             // Report each gap once; the next write restarts the timer.
             self.last = None;
         }
@@ -100,7 +112,7 @@ pub(crate) async fn hold_session(
             let id = session.id();
             let what = if lost { "the lock of" } else { "" };
             let detail = format!("{what} {id} is lost");
-            fail(runtime, "leases outlive restarts", detail);
+            fail(runtime, claims::LEASES_SURVIVE, detail);
             break;
         }
         let write = coordinator.store().put(key.as_str(), "");

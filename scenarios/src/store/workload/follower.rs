@@ -11,6 +11,12 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 
 use super::registers::PREFIX;
+use crate::common::invariants;
+
+invariants! {
+    pub(crate) EVERY_CHANGE = "every_change": "a watch delivers every change, in order";
+    DELIVERS_CHANGES = "told": "watches deliver changes while writes succeed";
+}
 
 /// The first word of a follower's note. It is followed by the watch, the register and the
 /// register's version.
@@ -60,7 +66,6 @@ pub(crate) struct Followers {
 impl Followers {
     /// The names of the checker and of its main invariant.
     pub(crate) const NAME: &str = "followers";
-    pub(crate) const EVERY_CHANGE: &str = "every_change";
 }
 
 impl Checker for Followers {
@@ -90,13 +95,13 @@ impl Checker for Followers {
             && version != before + 1
         {
             let detail = format!("{key}: received version {version} after version {before}");
-            findings.violated(Self::EVERY_CHANGE, detail);
+            findings.violated(EVERY_CHANGE, detail);
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
         if self.successes >= SUCCESSES_MIN && self.versions.is_empty() {
-            findings.violated("told", "no follower received any change");
+            findings.violated(DELIVERS_CHANGES, "no follower received any change");
         }
     }
 }

@@ -19,9 +19,9 @@ mod replicas;
 mod writers;
 
 pub(crate) use api_client::{SmallLimits, lease_lifecycle_works, run_api_client, watch_all_keys};
-pub(crate) use availability::{Availability, hold_session};
+pub(crate) use availability::{Availability, WRITES_COMPLETE, hold_session};
 pub(crate) use cluster_admin::{Change, ClusterAdmin};
-pub(crate) use follower::{Followers, follow};
+pub(crate) use follower::{EVERY_CHANGE, Followers, follow};
 pub(crate) use quorum_progress::QuorumProgress;
 pub(crate) use registers::{ClientBehavior, HISTORY, register_client};
 pub(crate) use replicas::{
@@ -29,3 +29,22 @@ pub(crate) use replicas::{
     shuffled_voters, with_short_history,
 };
 pub(crate) use writers::{Acknowledged, Load};
+
+#[cfg(test)]
+use crate::manual::{Names, claims};
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[
+    Names::new("service", "store availability", &[availability::INVARIANTS]),
+    Names::new("followers", "store watches", &[follower::INVARIANTS]),
+    Names::new(
+        "raft_progress",
+        "Raft progress",
+        &[quorum_progress::INVARIANTS],
+    ),
+    claims(&[
+        api_client::INVARIANTS,
+        availability::claims::INVARIANTS,
+        writers::INVARIANTS,
+    ]),
+];

@@ -10,6 +10,14 @@ use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
+use crate::common::invariants;
+
+invariants! {
+    QUORUM_COMMITS = "quorum_commits": "a connected quorum keeps committing";
+    VOTERS_COMMITTED = "confirmed_voters_are_committed":
+        "an acknowledged change of voters is committed";
+}
+
 type Nodes = BTreeSet<NodeId>;
 
 const CONFIRMED: &str = "the voters were changed to ";
@@ -63,7 +71,7 @@ impl QuorumProgress {
         let committed = self.memberships.values().next();
         if committed.is_none_or(|voters| note != Self::confirmation(voters)) {
             let detail = format!("{note}, but {committed:?} is committed");
-            findings.violated("confirmed_voters_are_committed", detail);
+            findings.violated(VOTERS_COMMITTED, detail);
         }
     }
 
@@ -156,7 +164,7 @@ impl QuorumProgress {
                 nodes.join(", "),
                 self.limit
             );
-            findings.violated("quorum_commits", detail);
+            findings.violated(QUORUM_COMMITS, detail);
             self.is_finished = true;
         }
     }

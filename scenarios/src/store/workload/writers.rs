@@ -9,7 +9,11 @@ use steadfast::runtime::{Clock as _, Entropy as _};
 use steadfast::store::{Key, LeaseError, Revision, Store, Value};
 use steadfast_sim::SimRuntime;
 
-use crate::common::{Mutex, fail};
+use crate::common::{Mutex, fail, invariants};
+
+invariants! {
+    RENEWED_LEASE_LIVES = "renewed leases stay alive": "a renewed lease does not expire";
+}
 
 /// The prefix of the keys that are written exactly once.
 pub(super) const PREFIX: &str = "once/";
@@ -96,7 +100,7 @@ pub(super) async fn renew_forever(context: Context<SimRuntime>, store: Store, tt
         if let Err(LeaseError::NotFound { .. }) = store.keep_alive(lease).await {
             let node = context.id().node;
             let detail = format!("{lease} of {node} with a TTL of {ttl:?} expired");
-            fail(runtime, "renewed leases stay alive", detail);
+            fail(runtime, RENEWED_LEASE_LIVES, detail);
         }
         runtime.sleep(ttl / 5).await;
     }

@@ -17,8 +17,15 @@ use steadfast_sim::check::{BootNote, Boots, ChildFailures, ServiceRules};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Mutex, PlanAction, Rng, actions, fault_profiles, panics};
+use crate::common::{
+    Mutex, PlanAction, Rng, actions, failure_note, fault_profiles, invariants, panics,
+};
 use crate::supervision::workload::{Command, StopBehavior, WorkerAction, Workers, run_worker};
+
+invariants! {
+    STATUS_HAS_CAUSE = "a status explains itself": "a service's status includes its cause";
+    STATUS_RECORDABLE = "a status can be read": "the boot status can be recorded";
+}
 
 const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
 
@@ -432,11 +439,11 @@ fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
             .iter()
             .find(|service| !is_explained(service))
         {
-            world.note(format!("failed: a status explains itself: {service:?}"));
+            world.note(failure_note(STATUS_HAS_CAUSE, format!("{service:?}")));
         }
         let status = serde_json::to_value(status).and_then(serde_json::from_value);
         let note = status.map(|status| BootNote::Status { node, status }.to_string());
-        world.note(note.unwrap_or_else(|error| format!("failed: a status can be read: {error}")));
+        world.note(note.unwrap_or_else(|error| failure_note(STATUS_RECORDABLE, error)));
     }
 }
 

@@ -14,8 +14,12 @@ use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::common::tree::{one_for_one, start_top};
-use crate::common::{Rng, fault_profiles, panics};
+use crate::common::{Rng, fault_profiles, invariants, panics};
 use crate::supervision::workload::{StopBehavior, WorkerAction, run_worker, send_commands};
+
+invariants! {
+    KEEPS_RUNNING = "untouched": "a child that did not fail keeps running";
+}
 
 /// Number of agents under one supervisor.
 const AGENTS: u64 = 8;
@@ -135,7 +139,7 @@ impl Checker for Bystanders {
             && !failed.contains(child)
         {
             let detail = format!("{child} was stopped although it never failed");
-            findings.violated("untouched", detail);
+            findings.violated(KEEPS_RUNNING, detail);
         }
     }
 }

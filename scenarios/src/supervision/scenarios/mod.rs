@@ -9,3 +9,12 @@ pub(crate) mod shutdown;
 pub(crate) mod storm;
 pub(crate) mod supervisors;
 pub(crate) mod tasks;
+
+#[cfg(test)]
+use crate::manual::{Names, claims};
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[
+    Names::new("bystanders", "fault isolation", &[flapping::INVARIANTS]),
+    claims(&[boot::INVARIANTS, processes::INVARIANTS, tasks::INVARIANTS]),
+];

@@ -18,7 +18,29 @@ use steadfast_sim::check::ChildFailures;
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::common::tree::{start_top, top_supervisor};
-use crate::common::{Mutex, Rng, fail, fault_profiles, panics};
+use crate::common::{Mutex, Rng, fail, fault_profiles, invariants, panics};
+
+invariants! {
+    RECORDS_CALLER = "a task knows for whom it works": "a task records its caller";
+    EXPECTED_RESULT = "a task ends as it must": "a task has the expected result";
+    TASK_LISTED = "a task is listed": "a running task is listed";
+    RESULT_ONCE = "a result is returned once": "a task's result is returned once";
+    NO_EARLY_TIMEOUT = "a task has its time": "a task does not time out early";
+    REJECTED_AT_LIMIT = "tasks are refused only if there are too many":
+        "a task is rejected only at the task limit";
+    WITHIN_TASK_LIMIT = "there are no more tasks than allowed":
+        "the number of tasks stays within the limit";
+    WAIT_REACHES_COUNT = "enough tasks are waited for":
+        "a wait returns at the requested count or the timeout";
+    UNFINISHED_POLICY = "late tasks are dealt with as asked":
+        "unfinished tasks are handled according to the policy";
+    STREAM_WITHIN_LIMIT = "a stream keeps to its bound":
+        "a task stream stays within its concurrency limit";
+    STREAM_COMPLETE = "a stream gives every result": "a task stream yields every result";
+    STREAM_ORDERED = "a stream gives each result in its place":
+        "a task stream yields results in the requested order";
+    SIGNAL_NEEDS_LINK = "only the failure of a linked task sends a signal";
+}
 
 /// Maximum number of concurrent tasks.
 const TASKS_MAX: usize = 12;
@@ -49,7 +71,7 @@ impl RunningGuard {
             *count
         };
         let detail = || format!("{count} tasks are running, limit is {max}");
-        ensure(context, count <= max, "a stream keeps to its bound", detail);
+        ensure(context, count <= max, STREAM_WITHIN_LIMIT, detail);
         Self { running, stream }
     }
 }
@@ -105,7 +127,7 @@ async fn run_task(context: Context<SimRuntime>, selector: u64, caller: ProcessId
     ensure(
         &context,
         callers.last() == Some(&caller),
-        "a task knows for whom it works",
+        RECORDS_CALLER,
         || format!("{caller} is not the immediate caller in {callers:?}"),
     );
     context.sleep(Duration::from_millis(selector % 97)).await;
@@ -194,7 +216,7 @@ impl Caller {
             // The task supervisor is killed occasionally.
             Err(_) => true,
         };
-        self.ensure(is_valid, "a task ends as it must", || {
+        self.ensure(is_valid, EXPECTED_RESULT, || {
             format!(
                 "task {:?} {selector} returned {result:?}",
                 behavior_of(selector)
@@ -214,15 +236,13 @@ impl Caller {
         if let Err(StartTaskError::MaxChildren { limit }) = &started {
             let count = self.tasks.task_count();
             let full = *limit == TASKS_MAX && count >= TASKS_MAX;
-            self.ensure(full, "tasks are refused only if there are too many", || {
-                format!("{count} of {limit}")
-            });
+            self.ensure(full, REJECTED_AT_LIMIT, || format!("{count} of {limit}"));
             return Ok(None);
         }
         let count = self.tasks.task_count();
         self.ensure(
             count <= TASKS_MAX && count == self.tasks.tasks().len(),
-            "there are no more tasks than allowed",
+            WITHIN_TASK_LIMIT,
             || format!("{count} of {TASKS_MAX}"),
         );
         Ok(Some(self.context.track_failure(started)?))
@@ -249,7 +269,7 @@ impl Caller {
             let mut listed = listed.iter();
             self.ensure(
                 listed.any(|(process, name)| *process == task.id() && name.starts_with("job#")),
-                "a task is listed",
+                TASK_LISTED,
                 || format!("{task:?} is missing from the list"),
             );
             if linked {
@@ -269,9 +289,7 @@ impl Caller {
                 let after = self.context.runtime().now().since(started_at);
                 let late = matches!(result, Err(TaskError::TimedOut { limit: reported, .. })
                     if after < limit || reported != limit);
-                self.ensure(!late, "a task has its time", || {
-                    format!("{result:?}, {after:?}")
-                });
+                self.ensure(!late, NO_EARLY_TIMEOUT, || format!("{result:?}, {after:?}"));
                 (result, false)
             }
             HandleUse::Poll => match task.poll_for(Duration::from_millis(20)).await {
@@ -279,7 +297,7 @@ impl Caller {
                     let again = task.poll_for(Duration::from_millis(1)).await;
                     self.ensure(
                         matches!(again, Some(Err(TaskError::AnswerTaken { .. }))),
-                        "a result is returned once",
+                        RESULT_ONCE,
                         || format!("{again:?}"),
                     );
                     (result.map(Some), false)
@@ -331,7 +349,7 @@ impl Caller {
         let done = waited.iter().filter(|waited| done(waited)).count();
         let complete =
             waited.len() == selectors.len() && (has_expired || done == enough.min(selectors.len()));
-        self.ensure(complete, "enough tasks are waited for", || {
+        self.ensure(complete, WAIT_REACHES_COUNT, || {
             format!("{done} of {enough} in {limit:?}: {waited:?}")
         });
         for (waited, selector) in waited.into_iter().zip(selectors) {
@@ -341,7 +359,7 @@ impl Caller {
                 Waited::Ignored => has_expired && late == LateTasks::Ignore,
                 Waited::Killed(_) => has_expired && late == LateTasks::Kill,
             };
-            self.ensure(is_valid, "late tasks are dealt with as asked", || {
+            self.ensure(is_valid, UNFINISHED_POLICY, || {
                 format!("{late:?} gives {waited:?}")
             });
             match waited {
@@ -381,7 +399,7 @@ impl Caller {
         let mut left = selectors;
         for _ in 0..enough {
             let Some(item) = stream.next().await else {
-                self.ensure(left.is_empty(), "a stream gives every result", || {
+                self.ensure(left.is_empty(), STREAM_COMPLETE, || {
                     format!("{left:?} are missing")
                 });
                 break;
@@ -393,7 +411,7 @@ impl Caller {
             let index = left.iter().position(|selector| Some(*selector) == id);
             self.ensure(
                 index.is_some_and(|index| index == 0 || !ordered),
-                "a stream gives each result in its place",
+                STREAM_ORDERED,
                 || format!("received the result for {id:?} while {left:?} were outstanding"),
             );
             if let Some(index) = index {
@@ -424,7 +442,7 @@ impl Caller {
             let known = from.is_some_and(|from| self.linked.remove(&from));
             self.ensure(
                 known && reason != ExitReason::Normal,
-                "only the failure of a linked task sends a signal",
+                SIGNAL_NEEDS_LINK,
                 || format!("{from:?} ended: {reason}"),
             );
         }

@@ -16,7 +16,11 @@ use steadfast::runtime::Clock as _;
 use steadfast_sim::SimRuntime;
 
 use super::discards;
-use crate::common::Mutex;
+use crate::common::{Mutex, fail, invariants};
+
+invariants! {
+    FOLLOWS_POLICY = "a mailbox does what its policy says": "a mailbox follows its overflow policy";
+}
 
 /// A message with a unique number.
 pub(crate) struct Envelope<T> {
@@ -139,9 +143,7 @@ impl Shared {
     /// Records all mismatches as failure notes.
     fn report_mismatches(&self, runtime: &SimRuntime) {
         for mismatches in std::mem::take(&mut self.lock().mismatches) {
-            runtime.note(format!(
-                "failed: a mailbox does what its policy says: {mismatches}"
-            ));
+            fail(runtime, FOLLOWS_POLICY, mismatches);
         }
     }
 }

@@ -6,6 +6,13 @@ use steadfast::process::ProcessId;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 
+use crate::common::invariants;
+
+invariants! {
+    COUNT_INCREASES = "discards_are_counted": "a mailbox's count of discarded messages increases";
+    DISCARDS_REPORTED = "discards_are_announced": "events account for every discarded message";
+}
+
 /// Prefix of a note that gives a mailbox's discard count.
 const PREFIX: &str = "discarded: ";
 
@@ -38,7 +45,7 @@ impl Checker for Discards {
             let before = self.emitted.insert(process.to_string(), *discarded);
             if before.is_some_and(|before| before >= *discarded) {
                 let detail = format!("{process}: {discarded} after {before:?}");
-                findings.violated("discards_are_counted", detail);
+                findings.violated(COUNT_INCREASES, detail);
             }
         } else if let TraceEvent::Run(RunEvent::Note { text }) = &record.event
             && let Some(note) = text.strip_prefix(PREFIX)
@@ -47,7 +54,7 @@ impl Checker for Discards {
             let emitted = self.emitted.get(process).copied().unwrap_or_default();
             if emitted.to_string() != discarded {
                 let detail = format!("{process}: {emitted}, not {discarded}");
-                findings.violated("discards_are_announced", detail);
+                findings.violated(DISCARDS_REPORTED, detail);
             }
         }
     }

@@ -19,3 +19,16 @@ pub(crate) use worker::{
     Command, StopBehavior, WorkerAction, Workers, call_own_supervisor, execute_commands,
     run_worker, send_commands,
 };
+
+#[cfg(test)]
+use crate::manual::{Names, claims};
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[
+    Names::new("discards", "discarded messages", &[discards::INVARIANTS]),
+    claims(&[
+        checked_mailbox::INVARIANTS,
+        supervisor_client::INVARIANTS,
+        worker::INVARIANTS,
+    ]),
+];

@@ -15,6 +15,12 @@ use steadfast_sim::check::{
 };
 use steadfast_sim::{SimRuntime, World};
 
+use crate::common::{failure_note, invariants};
+
+invariants! {
+    SAME_EXIT_REASON = "an end has one reason": "all observers see the same exit reason";
+}
+
 /// The source of call IDs for a run.
 #[derive(Default)]
 struct Calls(AtomicU64);
@@ -229,7 +235,7 @@ impl<'a> SupervisorClient<'a> {
                 | ExitReason::NoProcess => ended == reason,
             };
             if !same {
-                self.note(format!("failed: an end has one reason: {reason}, {ended}"));
+                self.note(failure_note(SAME_EXIT_REASON, format!("{reason}, {ended}")));
             }
         }
     }

@@ -13,7 +13,14 @@ use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::common::panics::PanicOnDrop;
 use crate::common::tree::local_top_supervisor;
-use crate::common::{Mutex, PlanAction, actions};
+use crate::common::{Mutex, PlanAction, actions, fail, invariants};
+
+invariants! {
+    NO_CALL_DEADLOCK = "a supervisor does not wait for who waits for it":
+        "a call from a child to its supervisor does not deadlock";
+    NO_SELF_STOP_DEADLOCK = "who stops itself does not wait":
+        "a child that stops itself does not deadlock";
+}
 
 /// A command for a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,8 +164,7 @@ pub(crate) async fn call_own_supervisor(context: &Context<SimRuntime>) {
         .delete_child("unheard of")
         .await;
     if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = result {
-        let note = "failed: a supervisor does not wait for who waits for it: the call timed out";
-        context.runtime().note(note);
+        fail(context.runtime(), NO_CALL_DEADLOCK, "the call timed out");
     }
 }
 
@@ -182,8 +188,8 @@ async fn stop_itself(context: &Context<SimRuntime>, name: &Label) {
         ))
     );
     if !is_rejected {
-        let note = format!("failed: who stops itself does not wait: {name} received {result:?}");
-        context.runtime().note(note);
+        let detail = format!("{name} received {result:?}");
+        fail(context.runtime(), NO_SELF_STOP_DEADLOCK, detail);
     }
 }
 

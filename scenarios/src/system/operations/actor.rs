@@ -9,12 +9,22 @@ use steadfast::cluster::Rejection;
 use steadfast_sim::TestError;
 
 use super::Outcome;
+use crate::common::invariants;
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
-use crate::system::history::{self, Balances};
+use crate::system::history::{self, Balances, CHECKPOINT_DURABLE};
 use crate::system::notes::Excuse;
 use crate::system::programs::Stamp;
 use crate::system::scripts::Step;
+
+invariants! {
+    FAILED_CALL_IS_ERROR = "a_failed_call_returns_an_error": "a failed call returns an error";
+    pub(super) ACCEPTED_IS_HANDLED = "an_accepted_message_is_handled":
+        "an accepted message is handled";
+    pub(super) REJECTED_NOT_DELIVERED = "a_rejected_message_never_arrives":
+        "a rejected message is never delivered";
+    MAILBOX_SURVIVES = "a_mailbox_survives_a_restart": "a mailbox survives a restart";
+}
 
 /// The number of wallets that all calls share.
 pub(super) const WALLETS: u64 = 4;
@@ -43,7 +53,7 @@ async fn checked_call(caller: &Caller, key: &str, order: Order) -> Result<Balanc
     let state = ActorRef::call(&wallet(caller, key)?, order).await?;
     if state.saved < least {
         let detail = format!("{key} has {state:?}, after {least} deposits");
-        caller.complain(excuse, "a_checkpoint_is_never_lost", detail);
+        caller.complain(excuse, CHECKPOINT_DURABLE, detail);
     }
     history::acknowledge(&caller.context, key, state);
     Ok(state)
@@ -122,7 +132,7 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         .unwrap_or_default();
     if handled.len() < 8 {
         let detail = format!("only {handled:?} of 8 messages are handled");
-        caller.complain(Excuse::Accident, "an_accepted_message_is_handled", detail);
+        caller.complain(Excuse::Accident, ACCEPTED_IS_HANDLED, detail);
     }
     Ok(())
 }
@@ -161,11 +171,11 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
             .flatten()
             .any(|other| *other == u64::from(number));
         let is_rejected = matches!(result, Err(ActorError::NotDelivered(_)));
-        let invariant = "a_rejected_message_never_arrives";
+        let invariant = REJECTED_NOT_DELIVERED;
         caller.ensure(!(is_handled && is_rejected), invariant, (number, result));
         if result.is_ok() && !is_handled {
             let detail = format!("message {number} is missing");
-            caller.complain(Excuse::Accident, "an_accepted_message_is_handled", detail);
+            caller.complain(Excuse::Accident, ACCEPTED_IS_HANDLED, detail);
         }
     }
     Ok(())
@@ -207,11 +217,7 @@ pub(super) async fn delete(caller: &mut Caller) -> Outcome {
         }
         caller.linger().await;
         let state = address.call(Order::Confirm).await?;
-        caller.ensure(
-            state.saved == expected,
-            "a_checkpoint_is_never_lost",
-            (&key, state),
-        );
+        caller.ensure(state.saved == expected, CHECKPOINT_DURABLE, (&key, state));
     }
     // A late write would show in the state with which the next instance starts.
     address.stop().await?;
@@ -235,14 +241,10 @@ pub(super) async fn local(caller: &mut Caller) -> Outcome {
     let last = results.pop().transpose()?;
     caller.ensure(
         last.is_some_and(|state| state.total == 2),
-        "a_mailbox_survives_a_restart",
+        MAILBOX_SURVIVES,
         last,
     );
-    caller.ensure(
-        results[1].is_err(),
-        "a_failed_call_returns_an_error",
-        &results[1],
-    );
+    caller.ensure(results[1].is_err(), FAILED_CALL_IS_ERROR, &results[1]);
     address.stop().await?;
     caller.linger().await;
     match address.call(Order::Read).await {

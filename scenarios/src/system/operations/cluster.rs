@@ -12,14 +12,21 @@ use steadfast::registry::RegistryKey;
 use steadfast::store::{KeyRange, Read};
 use steadfast_sim::TestError;
 
+use super::actor::{ACCEPTED_IS_HANDLED, REJECTED_NOT_DELIVERED};
 use super::{Outcome, actor, store};
+use crate::common::invariants;
 use crate::system::actors::Wallet;
-use crate::system::caller::Caller;
+use crate::system::caller::{CHANGE_IN_EFFECT, Caller, ERROR_EXPLAINED};
 use crate::system::notes::{Excuse, Note, Topic};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
     Stamp, echo_name,
 };
+
+invariants! {
+    FAILED_TASK_IS_ERROR = "a_failed_task_returns_an_error": "a failed task returns an error";
+    NOT_ABANDONED = "a_healthy_child_is_not_given_up": "a healthy child is not abandoned";
+}
 
 /// The number of accounts that are never stopped.
 const KEPT: u64 = 4;
@@ -42,7 +49,7 @@ async fn healthy(caller: &Caller, child_type: &str, name: &str) -> Result<Addres
         && !FLAKY.contains(&name)
     {
         let detail = format!("{child_type}/{name} was given up: {reason}");
-        caller.complain(Excuse::Nothing, "a_healthy_child_is_not_given_up", detail);
+        caller.complain(Excuse::Nothing, NOT_ABANDONED, detail);
     }
     if matches!(location, None | Some(ChildLocation::GivenUp(_))) {
         let child_type = child_type.to_owned();
@@ -206,10 +213,10 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
                 Excuse::Accident
             };
             let detail = format!("message {index} is missing from {handled:?}");
-            caller.complain(excuse, "an_accepted_message_is_handled", detail);
+            caller.complain(excuse, ACCEPTED_IS_HANDLED, detail);
         }
         let is_denied = is_handled && matches!(result, Err(RemoteError::NotDelivered(_)));
-        caller.ensure(!is_denied, "a_rejected_message_never_arrives", index);
+        caller.ensure(!is_denied, REJECTED_NOT_DELIVERED, index);
     }
     Ok(results.into_iter().collect::<Result<(), _>>()?)
 }
@@ -227,7 +234,7 @@ pub(super) async fn short_lived_child(caller: &mut Caller) -> Outcome {
     // The write that created it may arrive once more.
     if let Some(child) = found {
         let detail = format!("it has stopped {child:?}");
-        caller.complain(Excuse::Accident, "a_confirmed_change_holds", detail);
+        caller.complain(Excuse::Accident, CHANGE_IN_EFFECT, detail);
     }
     let down = caller.within(monitor).await?;
     if !matches!(down, Down::Exited(_)) {
@@ -259,7 +266,7 @@ pub(super) async fn restart(caller: &mut Caller) -> Outcome {
         let address: Address = cluster.address(ACCOUNTS, name);
         if address.process(limit).await? == earlier {
             let detail = format!("{earlier} still runs after its restart");
-            caller.complain(Excuse::Revocation, "a_confirmed_change_holds", detail);
+            caller.complain(Excuse::Revocation, CHANGE_IN_EFFECT, detail);
         }
     }
     // An account is never stopped, but an actor may be passivated.
@@ -301,11 +308,7 @@ pub(super) async fn drain(caller: &mut Caller) -> Outcome {
         Err(ChildError::HandoverFailed(child)) => {
             if !caller.ledger.lock().misbehaving.contains(&child) {
                 let detail = format!("the handover of {child} has failed");
-                caller.note(Excuse::Accident.complaint(
-                    "every_error_has_an_excuse",
-                    &topic,
-                    detail,
-                ));
+                caller.note(Excuse::Accident.complaint(ERROR_EXPLAINED, &topic, detail));
             }
             Ok(())
         }
@@ -357,7 +360,7 @@ pub(super) async fn task(caller: &mut Caller) -> Outcome {
     let result = Cluster::run(caller.system.cluster()?, node, limit, shape).await;
     let must_succeed = shape.ending == Ending::Returns;
     let is_honest = must_succeed || result.is_err();
-    caller.ensure(is_honest, "a_failed_task_returns_an_error", shape);
+    caller.ensure(is_honest, FAILED_TASK_IS_ERROR, shape);
     match result {
         Err(RemoteError::Failed(ReceiverError::Exited(_))) if !must_succeed => Ok(()),
         Err(error) if ends && shape.is_childless() => Err(error.into()),

@@ -11,7 +11,15 @@ use steadfast::store::Operation;
 use steadfast_sim::TestError;
 
 use super::{Outcome, unless};
+use crate::common::invariants;
 use crate::system::caller::Caller;
+
+invariants! {
+    INCREMENT_ONCE = "an_increment_counts_once": "an increment is applied at most once";
+    DECISION_FINAL = "a_decision_is_final": "a decided value never changes";
+    REVOKED_IS_FENCED = "a_revoked_session_is_fenced":
+        "a session cannot write after its lease was revoked";
+}
 
 /// The number of sessions that stay open until their node stops.
 const KEPT_MAX: usize = 12;
@@ -48,7 +56,7 @@ pub(super) async fn revoke_session(caller: &mut Caller) -> Outcome {
         1 => leadership.proclaim(name).await.is_ok(),
         _ => mutex.try_lock().await.is_ok(),
     };
-    caller.ensure(!has_succeeded, "a_revoked_session_is_fenced", session.id());
+    caller.ensure(!has_succeeded, REVOKED_IS_FENCED, session.id());
     Ok(())
 }
 
@@ -194,7 +202,7 @@ pub(super) async fn counter(caller: &mut Caller) -> Outcome {
     let value = Counter::load(&shared, limit).await?;
     let possible = confirmed + 1..=caller.ledger.lock().increments.0;
     let is_possible = possible.contains(&value);
-    caller.ensure(is_possible, "an_increment_counts_once", (value, possible));
+    caller.ensure(is_possible, INCREMENT_ONCE, (value, possible));
     let own = Counter::new(coordinator, caller.own_name());
     Counter::store(&own, 7, limit).await?;
     Ok(Counter::compare_and_set(&own, 7, 8, limit).await?)
@@ -206,7 +214,7 @@ pub(super) async fn consensus(caller: &mut Caller) -> Outcome {
     let decision = Consensus::propose(&consensus, caller.own_name(), caller.limit).await?;
     let learned = Consensus::learn(&consensus, caller.limit).await?;
     let is_same = learned.as_ref() == Some(&decision);
-    caller.ensure(is_same, "a_decision_is_final", (decision, learned));
+    caller.ensure(is_same, DECISION_FINAL, (decision, learned));
     Ok(())
 }
 

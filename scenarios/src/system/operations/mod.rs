@@ -86,3 +86,20 @@ macro_rules! unless {
     };
 }
 use unless;
+
+#[cfg(test)]
+use crate::manual::Names;
+
+#[cfg(test)]
+pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
+    "whole_system",
+    "whole system",
+    &[
+        actor::INVARIANTS,
+        cluster::INVARIANTS,
+        coordination::INVARIANTS,
+        registry::INVARIANTS,
+        scripted::INVARIANTS,
+        store::INVARIANTS,
+    ],
+)];

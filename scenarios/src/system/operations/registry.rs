@@ -8,8 +8,13 @@ use steadfast::registry::{
 use steadfast_sim::TestError;
 
 use super::Outcome;
+use crate::common::invariants;
 use crate::system::caller::Caller;
 use crate::system::programs::{LookUp, NAMES};
+
+invariants! {
+    RESOLVES_TO_HOLDER = "a_name_resolves_to_its_holder": "a name resolves to its holder";
+}
 
 fn registry(caller: &Caller) -> Result<Registry, TestError> {
     Ok(caller.system.registry()?.clone().with_limit(caller.limit))
@@ -27,7 +32,7 @@ pub(super) async fn register(caller: &mut Caller) -> Outcome {
         .run(node, caller.limit, task)
         .await?;
     let is_own = holder == caller.context.id();
-    caller.ensure(is_own, "a_name_resolves_to_its_holder", holder);
+    caller.ensure(is_own, RESOLVES_TO_HOLDER, holder);
     let metadata = Metadata::new().with("call", caller.id as i64);
     Registry::update(&registry, Update::replace(NAMES, &*name, metadata)).await?;
     if caller.rng.chance(0.5) {

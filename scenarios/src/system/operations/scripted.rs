@@ -9,11 +9,20 @@ use steadfast::runtime::timeout;
 
 use super::Outcome;
 use crate::common::Rng;
+use crate::common::invariants;
 use crate::system::actors::{Order, Wallet};
 use crate::system::caller::Caller;
+use crate::system::history::STATE_INTACT;
 use crate::system::notes::{Excuse, Note};
 use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
 use crate::system::settings::{Deployment, SMALL_QUOTA};
+
+invariants! {
+    REPAIR_PERSISTS = "a_deleted_state_stays_deleted":
+        "a repaired state is not overwritten by an earlier instance";
+    DELETE_WHEN_FULL = "a_full_store_can_be_emptied":
+        "actors can delete their states while the store is full";
+}
 
 /// The time within which a healthy script ends, and the default timeout of an actor's address.
 const SCRIPT_MAX: Duration = Duration::from_secs(60);
@@ -132,7 +141,7 @@ pub(super) async fn repair(caller: &mut Caller) -> Outcome {
     caller.within(deleted).await??;
     let state = address.call(Order::Confirm).await?;
     // The last message may have been on its way.
-    caller.ensure(state.saved <= 1, "a_deleted_state_stays_deleted", state);
+    caller.ensure(state.saved <= 1, REPAIR_PERSISTS, state);
     Ok(())
 }
 
@@ -148,7 +157,7 @@ pub(super) async fn convert(caller: &mut Caller) -> Outcome {
     ];
     for report in reports {
         let is_readable = report.unreadable == 0;
-        caller.ensure(is_readable, "a_stored_state_arrives_intact", report);
+        caller.ensure(is_readable, STATE_INTACT, report);
     }
     Ok(())
 }
@@ -168,7 +177,7 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
         let steps = vec![Step::Tip, Step::Grow(len), Step::Passivate];
         addresses.push(address.clone());
         if let Err(error) = address.call(Order::Run(steps)).await {
-            caller.complain(Excuse::Accident, "a_full_store_can_be_emptied", error);
+            caller.complain(Excuse::Accident, DELETE_WHEN_FULL, error);
         }
     }
     let deletions = addresses.iter().map(async |address| {
@@ -182,7 +191,7 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
         .into_iter()
         .filter_map(Result::err)
     {
-        caller.complain(Excuse::Accident, "a_full_store_can_be_emptied", error);
+        caller.complain(Excuse::Accident, DELETE_WHEN_FULL, error);
     }
     Ok(())
 }

@@ -13,7 +13,19 @@ use steadfast::store::{
 };
 
 use super::{Outcome, unless};
-use crate::system::caller::{AMPLE, Caller};
+use crate::common::invariants;
+use crate::system::caller::{AMPLE, CHANGE_IN_EFFECT, Caller};
+
+invariants! {
+    WRITE_VISIBLE = "a_write_is_visible": "an acknowledged write is visible";
+    APPLIED_ONCE = "a_write_is_applied_once": "a write is applied at most once";
+    READ_COMPLETE = "a_read_is_complete": "a read returns every matching key";
+    WATCH_COMPLETE = "a_watch_delivers_each_change": "a watch delivers each change";
+    KEY_ENDS_WITH_LEASE = "a_key_ends_with_its_lease": "a key is deleted when its lease ends";
+    LEASE_LASTS_TTL = "a_lease_lasts_for_its_ttl": "a lease does not expire before its TTL";
+    REJECTED_NOT_APPLIED = "a_rejected_write_has_no_effect":
+        "a write that fails as unavailable is never applied";
+}
 
 pub(super) async fn put(caller: &mut Caller) -> Outcome {
     let store = caller.store()?;
@@ -28,7 +40,7 @@ pub(super) async fn put(caller: &mut Caller) -> Outcome {
         is_own || entry.mod_revision > revision
     });
     let found = entry.map(|entry| entry.mod_revision);
-    caller.ensure(is_visible, "a_write_is_visible", (revision, found));
+    caller.ensure(is_visible, WRITE_VISIBLE, (revision, found));
     Ok(())
 }
 
@@ -37,7 +49,7 @@ pub(super) async fn check_denied(caller: &Caller) -> Outcome {
     let denied = std::mem::take(&mut caller.ledger.lock().denied);
     for key in denied {
         let entry = caller.store()?.get(key).await?;
-        caller.ensure(entry.is_none(), "a_rejected_write_has_no_effect", entry);
+        caller.ensure(entry.is_none(), REJECTED_NOT_APPLIED, entry);
     }
     Ok(())
 }
@@ -52,7 +64,7 @@ pub(super) async fn read(caller: &mut Caller) -> Outcome {
     let reading = Store::read(&caller.store()?, read).await?;
     caller.saw_revision(known, reading.revision);
     let lens = (reading.entries.len(), reading.count.min(limit));
-    caller.ensure(lens.0 == lens.1, "a_read_is_complete", lens);
+    caller.ensure(lens.0 == lens.1, READ_COMPLETE, lens);
     Ok(())
 }
 
@@ -68,10 +80,10 @@ pub(super) async fn transact(caller: &mut Caller) -> Outcome {
         }
         let done = done?;
         caller.saw_revision(known, done.revision);
-        caller.ensure(done.succeeded == expected, "a_write_is_applied_once", done);
+        caller.ensure(done.succeeded == expected, APPLIED_ONCE, done);
     }
     let deleted = Store::delete(&store, KeyRange::key(key)).await?;
-    caller.ensure(deleted == 1, "a_write_is_applied_once", deleted);
+    caller.ensure(deleted == 1, APPLIED_ONCE, deleted);
     Ok(())
 }
 
@@ -92,7 +104,7 @@ pub(super) async fn lease(caller: &mut Caller) -> Outcome {
     }
     Store::revoke(&store, granted.lease).await?;
     let entry = store.get(key).await?;
-    caller.ensure(entry.is_none(), "a_key_ends_with_its_lease", entry);
+    caller.ensure(entry.is_none(), KEY_ENDS_WITH_LEASE, entry);
     Ok(())
 }
 
@@ -112,7 +124,7 @@ pub(super) async fn lease_lasts(caller: &mut Caller) -> Outcome {
         // The margin covers clock drift.
         let age = clock.now().since(renewed);
         let is_early = matches!(result, Err(LeaseError::NotFound { .. })) && age < ttl * 8 / 10;
-        caller.ensure(!is_early, "a_lease_lasts_for_its_ttl", (lease, age));
+        caller.ensure(!is_early, LEASE_LASTS_TTL, (lease, age));
         result?;
         renewed = sent;
     }
@@ -148,7 +160,7 @@ pub(super) async fn watch(caller: &mut Caller) -> Outcome {
             let changes = caller.within(Watch::next(watch)).await?;
             let changes = unless!(changes, WatchError::Compacted { .. });
             let pair = (changes.revision, *revision);
-            caller.ensure(pair.0 == pair.1, "a_watch_delivers_each_change", pair);
+            caller.ensure(pair.0 == pair.1, WATCH_COMPLETE, pair);
         }
     }
     Ok(())
@@ -188,7 +200,7 @@ pub(super) async fn mirror(caller: &mut Caller) -> Outcome {
     let mut keys = copy.keys().chain(stored.keys());
     let differing = keys.find(|key| copy.get(*key) != stored.get(*key));
     let is_equal = first.more || last.more || differing.is_none();
-    caller.ensure(is_equal, "a_watch_delivers_each_change", (end, differing));
+    caller.ensure(is_equal, WATCH_COMPLETE, (end, differing));
     Ok(())
 }
 
@@ -200,7 +212,7 @@ pub(super) async fn compact(caller: &mut Caller) -> Outcome {
     let earlier = Read::new(KeyRange::key("compaction")).at(Revision(revision.0 - 1));
     if revision.0 > 1 {
         let reading = unless!(store.read(earlier).await, ReadError::Compacted { .. });
-        caller.ensure(false, "a_confirmed_change_holds", (revision, reading));
+        caller.ensure(false, CHANGE_IN_EFFECT, (revision, reading));
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use steadfast::supervision::{
 
 use super::{Outcome, unless};
 use crate::common::Rng;
-use crate::system::caller::Caller;
+use crate::system::caller::{CHANGE_IN_EFFECT, Caller};
 use crate::system::ledger::simulator;
 use crate::system::notes::{Note, Program};
 use crate::system::programs::{Shape, behave, run_shape};
@@ -68,7 +68,7 @@ async fn terminate(caller: &Caller, supervisor: &SupervisorRef, id: &str) {
     let process = child.ok().and_then(|child| child.process);
     if let (Ok(_), Some(process)) = (supervisor.terminate_child(id).await, process) {
         let has_exited = !caller.system.node().is_alive(process);
-        caller.ensure(has_exited, "a_confirmed_change_holds", process);
+        caller.ensure(has_exited, CHANGE_IN_EFFECT, process);
     }
 }
 

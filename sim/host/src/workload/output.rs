@@ -6,6 +6,7 @@ use steadfast_sim::{__host, SimRuntime};
 use super::assertion::{self, Assertion};
 use super::history::{Event, Judgement, QUOTED_MAX, Role, is_event, qualify_process};
 use super::progress::{Progress, Violation, incarnation};
+use crate::invariants;
 
 /// The device that receives assertions. The fallback protocol of Antithesis prescribes its name.
 pub(crate) const ASSERTIONS: &str = "/dev/sdk.jsonl";
@@ -86,7 +87,7 @@ impl Reader {
         result.unwrap_or_else(|reason| {
             let quoted: String = line.chars().take(QUOTED_MAX).collect();
             let violation = Violation {
-                invariant: "the output is valid",
+                invariant: invariants::VALID_OUTPUT,
                 detail: format!("{name} printed a line that cannot be used: {reason}\n{quoted}"),
             };
             violation.report(runtime);

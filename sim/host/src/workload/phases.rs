@@ -15,7 +15,7 @@ use super::history::{Judgement, Role, Tally};
 use super::output::HISTORY;
 use super::progress::{Progress, Violation, incarnation};
 use super::readiness::{Startup, await_hosts};
-use crate::{Process, platform};
+use crate::{Process, invariants, platform};
 
 /// The names of the programs that a workload has at most once.
 pub(super) const SCHEDULE: &str = "workload";
@@ -28,8 +28,6 @@ pub(super) const OBSERVED: &str = "a read succeeds after a write";
 pub(super) const WRITTEN: &str = "a write succeeds";
 pub(super) const UNIQUE: &str = "every acknowledged value is unique";
 pub(super) const OVERLAPPED: &str = "a fault takes effect while a client is running";
-
-const GRACEFUL: &str = "every host stops gracefully";
 
 /// The time for which the simulator watches a restarted host after the faults.
 const PROBATION: Duration = Duration::from_secs(2);
@@ -91,7 +89,7 @@ async fn expire_stop(runtime: &SimRuntime, name: &str, timeout: Duration) {
     until(runtime, |progress| progress.have_faults_ended).await;
     __host::world(runtime).sleep(timeout).await;
     let violation = Violation {
-        invariant: GRACEFUL,
+        invariant: invariants::GRACEFUL_STOP,
         detail: format!(
             "{name} had not exited {timeout:?} after the signal to stop\nif it is only slow, raise \
              `timeout`"
@@ -105,7 +103,7 @@ pub(crate) fn report_abort(runtime: &SimRuntime, name: &str, exit: &str) {
     let have_faults_ended = Progress::with(runtime, |progress| progress.have_faults_ended);
     if have_faults_ended || !__host::restarts_on_failure(runtime) {
         let violation = Violation {
-            invariant: GRACEFUL,
+            invariant: invariants::GRACEFUL_STOP,
             detail: format!("{name} aborted after the signal to stop: {exit}"),
         };
         violation.report(runtime);
@@ -137,9 +135,9 @@ pub(super) async fn run_step(
 
 const fn success_of(role: Role) -> &'static str {
     match role {
-        Role::Setup => "the setup succeeds",
-        Role::Host | Role::Client => "every client succeeds",
-        Role::Check => "the check succeeds",
+        Role::Setup => invariants::SETUP_SUCCEEDS,
+        Role::Host | Role::Client => invariants::CLIENT_SUCCEEDS,
+        Role::Check => invariants::CHECK_SUCCEEDS,
     }
 }
 
@@ -147,7 +145,7 @@ const fn success_of(role: Role) -> &'static str {
 fn outage(runtime: &SimRuntime) -> Option<Violation> {
     let outage = __host::host_outage(runtime)?;
     Some(Violation {
-        invariant: "every host keeps running",
+        invariant: invariants::HOST_KEEPS_RUNNING,
         detail: format!(
             "{outage}\nif a service manager would restart it, set `restart_on_failure`"
         ),
@@ -222,7 +220,7 @@ impl Schedule {
         }
         self.judge_history(runtime, &tally)
             .map_err(|detail| Violation {
-                invariant: "the history can be judged",
+                invariant: invariants::CHECKABLE_HISTORY,
                 detail,
             })?;
         // An exit in this time would otherwise get the simulator's report, with hints for Rust.

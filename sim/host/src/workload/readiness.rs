@@ -11,7 +11,7 @@ use steadfast_sim::sockets::{TcpStream, lookup};
 use steadfast_sim::{__host, SimRuntime};
 
 use super::progress::{Progress, Violation, incarnation};
-use crate::{Process, platform};
+use crate::{Process, invariants, platform};
 
 /// The name under which a readiness command runs.
 pub(super) const PROBE: &str = "ready";
@@ -73,7 +73,7 @@ pub(super) async fn await_hosts(
                 Err(reason) if is_last_round => {
                     let name = host.name;
                     return Err(Violation {
-                        invariant: "every host becomes ready",
+                        invariant: invariants::HOST_READY,
                         detail: format!(
                             "{name} was not ready {timeout:?} after {when}\n{reason}\n\
                              if it is only slow, raise `timeout`"

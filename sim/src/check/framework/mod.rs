@@ -18,6 +18,7 @@ pub(crate) use checker::checker_metadata;
 pub use checker::{Checker, Findings};
 pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
 pub(crate) use deadlines::Deadlines;
-pub(crate) use names::{ANY_CHECKER, Invariant, Names, invariants};
+pub use names::Names;
+pub(crate) use names::{ANY_CHECKER, invariants};
 pub(crate) use records::{note_text, parse_note, remove_terminated, reset_node, write_note};
 pub(crate) use requests::HOST;

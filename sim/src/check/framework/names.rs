@@ -7,15 +7,20 @@ pub(crate) const ANY_CHECKER: &str = "*";
 pub(crate) type Invariant = (&'static str, &'static str);
 
 /// The stored key and the standard name of a checker, with its invariants.
-pub(crate) struct Names {
-    pub(crate) key: &'static str,
-    pub(crate) name: &'static str,
+#[derive(Debug)]
+pub struct Names {
+    /// The stored key of the checker.
+    pub key: &'static str,
+    /// The standard name of the checker.
+    pub name: &'static str,
     /// The invariants that each of its files declares.
     files: &'static [&'static [Invariant]],
 }
 
 impl Names {
-    pub(crate) const fn new(
+    /// Combines the invariants that the files of a checker declare.
+    #[must_use]
+    pub const fn new(
         key: &'static str,
         name: &'static str,
         files: &'static [&'static [Invariant]],
@@ -23,19 +28,22 @@ impl Names {
         Self { key, name, files }
     }
 
-    pub(crate) fn invariants(&self) -> Vec<Invariant> {
+    /// Returns the stored key and the standard name of each invariant.
+    #[must_use]
+    pub fn invariants(&self) -> Vec<Invariant> {
         self.files.concat()
     }
 }
 
 /// Declares the invariants of a file, each as `CONSTANT = "stored key": "standard name";`.
+/// The name can be omitted if it equals the key.
 ///
 /// The constant holds the key. The directory's `NAMES` must list the generated `INVARIANTS`.
 macro_rules! invariants {
-    ($($visibility:vis $constant:ident = $key:literal: $name:literal;)+) => {
+    ($($visibility:vis $constant:ident = $key:literal $(: $name:literal)?;)+) => {
         // The list repeats the literals, so that an unused constant causes a warning.
         $($visibility const $constant: &str = $key;)+
-        pub(super) const INVARIANTS: &[(&str, &str)] = &[$(($key, $name)),+];
+        pub(super) const INVARIANTS: &[(&str, &str)] = &[$(($key, [$($name,)? $key][0])),+];
     };
 }
 

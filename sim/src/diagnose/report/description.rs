@@ -2,12 +2,10 @@
 //!
 //! Traces, capsules and JSON store keys, which never change. Reports print these names instead.
 
-use crate::check::{self, ANY_CHECKER, Invariant};
+use super::generated_names::HIGHER_LAYERS;
+use crate::check::{self, ANY_CHECKER, Names};
 
-/// The names that higher layers use. Its first lines describe the format.
-const TABLE: &str = include_str!("invariants.txt");
-
-/// The checker whose invariants are defined by workloads, so that the table cannot list all.
+/// The checker whose invariants are defined by workloads, so that not all are declared.
 const CLAIMS: &str = "claims";
 
 /// Returns the standard names of a checker and its invariant, or `None` if they are not built
@@ -34,66 +32,34 @@ pub fn describe_key(key: &str) -> Option<String> {
     Some(format!("{checker}: {invariant}"))
 }
 
-/// Returns the key, the name and the invariants of every built-in checker.
-fn checkers() -> impl Iterator<Item = (&'static str, &'static str, Vec<Invariant>)> {
-    let declared = check::names().map(|names| (names.key, names.name, names.invariants()));
-    let listed = TABLE.split("\n[").skip(1).filter_map(|section| {
-        let mut lines = section.lines();
-        let (key, name) = lines.next()?.split_once("] ")?;
-        let invariants = lines.filter_map(|line| line.split_once(" | "));
-        Some((key, name, invariants.collect()))
-    });
-    declared.chain(listed)
+fn checker_names(checker: &str) -> Option<&'static Names> {
+    let mut checkers = check::names().chain(HIGHER_LAYERS);
+    checkers.find(|names| names.key == checker)
 }
 
 fn checker_name(checker: &str) -> Option<&'static str> {
-    let (_, name, _) = checkers().find(|(key, ..)| *key == checker)?;
-    Some(name)
+    Some(checker_names(checker)?.name)
 }
 
 fn invariant_name(checker: &str, invariant: &str) -> Option<&'static str> {
-    let (.., invariants) = checkers().find(|(key, ..)| *key == checker)?;
+    let invariants = checker_names(checker)?.invariants();
     let (_, name) = invariants.into_iter().find(|(key, _)| *key == invariant)?;
     Some(name)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-    use std::{env, fs};
-
     use super::*;
 
-    const UPDATE: &str = "UPDATE_INVARIANTS";
-
-    /// The line of the page after which the generated text begins.
-    const MARKER: &str = "<!-- The rest of this page is generated. See CONTRIBUTING.md. -->\n";
-
     #[test]
-    fn manual_lists_every_invariant() {
-        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-        // The published package does not contain the manual.
-        if package.join("Cargo.toml.orig").exists() {
-            return;
-        }
-        let path = package.join("../docs/invariants.md");
-        let page = fs::read_to_string(&path).unwrap();
-        let (introduction, _) = page.split_once(MARKER).unwrap();
-        let mut expected = format!("{introduction}{MARKER}");
-        for (key, name, invariants) in checkers() {
-            let title = name[..1].to_uppercase() + &name[1..];
-            expected += &format!("\n## {title}\n\n| Standard name | Stored key |\n|---|---|\n");
-            expected += &format!("| **{name}** | `{key}` |\n");
-            for (key, name) in invariants {
-                expected += &format!("| {name} | `{key}` |\n");
-            }
-        }
-        if env::var_os(UPDATE).is_some() {
-            return fs::write(&path, expected).unwrap();
-        }
-        assert!(
-            page == expected,
-            "docs/invariants.md is outdated: run this test with {UPDATE}=1"
+    fn keys_of_higher_layers_have_standard_names() {
+        assert_eq!(
+            description("plan", "the plan can be run"),
+            Some(("plan", "the plan is valid"))
+        );
+        assert_eq!(
+            description("claims", "all or none"),
+            Some(("assertion", "a batch registration is atomic"))
         );
     }
 

@@ -2,6 +2,7 @@
 
 mod description;
 mod failure;
+mod generated_names;
 mod plan;
 #[cfg(test)]
 mod tests;

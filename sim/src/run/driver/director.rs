@@ -16,6 +16,7 @@ use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
 use crate::check::CONVERGENCE_CHECK;
 use crate::plan::{Key, SimulationModel};
+use crate::run::invariants;
 use crate::run::panic::catch;
 use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
 use crate::run::runtime::{
@@ -235,7 +236,7 @@ impl<'a> Director<'a> {
             self.inspect_stall().await;
             stalled
         } else {
-            self.take_workload_result("workload", "the workload sees what it must")
+            self.take_workload_result("workload", invariants::workload::SUCCEEDS)
                 .map(drop)
         };
         workload.abort();
@@ -610,7 +611,7 @@ fn outage(state: &State) -> Option<String> {
 
 /// Ends the run with the violation for a program that did not recover.
 fn fail_recovery(state: &mut State, now: u64, outage: &str) {
-    let invariant = "every program runs after the faults have healed";
+    let invariant = invariants::host::RECOVERS;
     let detail = format!("{outage}\n{REMEDY}");
     state.journal.violate(now, "host", invariant, detail);
 }

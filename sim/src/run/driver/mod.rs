@@ -26,6 +26,7 @@ use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, cras
 use super::scenario::Scenario;
 use crate::plan::{Plan, PlanError, SimulationModel};
 use crate::record::{Outcome, Run, Violation};
+use crate::run::invariants;
 use crate::trace::Capture;
 
 pub(crate) use hang::{IS_PROCESS_RUNNING, busy_tasks};
@@ -164,7 +165,7 @@ fn panic_outcome(caught: Caught, shared: Option<&Shared>) -> Outcome {
 fn invalid_plan(error: &PlanError) -> Run {
     let violation = Violation {
         checker: "plan".to_owned(),
-        invariant: "the plan can be run".to_owned(),
+        invariant: invariants::plan::VALID.to_owned(),
         detail: error.to_string(),
         index: 0,
         time: 0,

@@ -21,6 +21,7 @@ use steadfast::collections::CompactSort;
 
 use super::hints::Hints;
 use super::{call_site, shared_file};
+use crate::run::invariants;
 use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
@@ -182,7 +183,7 @@ impl Monitor {
             )
         };
         if self.policy == RealIo::Deny {
-            let invariant = "no node uses the real network or disk";
+            let invariant = invariants::host::NO_REAL_IO;
             violate(&runtime, invariant, describe());
             return false;
         }

@@ -18,6 +18,7 @@ use crate::check::{CONVERGENCE_CHECK, REAL_TIME};
 use crate::plan::{Plan, PlanError};
 use crate::record::{Outcome, PlannedRun};
 use crate::run::injector::{Injector, Transition};
+use crate::run::invariants;
 use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
 use crate::run::scenario::Scenario;
 use crate::trace::{Capture, NodeEvent, Phase, RunEvent, TaskEvent, TraceEvent};
@@ -371,7 +372,7 @@ impl Controller<'_> {
             }
             Report::Driven(result) => {
                 state.is_driven = true;
-                self.check_result(result, "workload", "the workload sees what it must");
+                self.check_result(result, "workload", invariants::workload::SUCCEEDS);
             }
             Report::Settled(result) => {
                 state.is_settled = true;

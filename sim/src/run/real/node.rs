@@ -23,6 +23,7 @@ use super::protocol::{NodeCommand, NodeConfig};
 use super::world::RealWorld;
 use crate::plan::Plan;
 use crate::record::{Outcome, Violation};
+use crate::run::invariants;
 use crate::run::os::read_frame;
 use crate::run::panic::{catch, catch_poll};
 use crate::run::runtime::{DiskFaults, NodeInstance, RealNode, Report, Reporter, run_on};
@@ -209,7 +210,7 @@ impl LiveNode {
             if let Err(text) = booted {
                 let violation = Violation {
                     checker: "boot".to_owned(),
-                    invariant: "every node boots".to_owned(),
+                    invariant: invariants::boot::SUCCEEDS.to_owned(),
                     detail: format!("{id}: {text}"),
                     index: 0,
                     time: 0,

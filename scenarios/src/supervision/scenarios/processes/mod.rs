@@ -17,11 +17,18 @@ use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use self::operation::{Action, ChildBehavior, Command, PeerCommand, Step};
 use crate::common::tree::{one_for_one, start_top, top_supervisor};
-use crate::common::{Mutex, Rng, fault_profiles, panics};
+use crate::common::{Mutex, Rng, failure_note, fault_profiles, invariants, panics};
 use crate::supervision::workload::discards::Discards;
 use crate::supervision::workload::{
     CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Envelope,
 };
+
+invariants! {
+    PREVIOUS_TRAP_SETTING = "trap_exit returns the previous setting";
+    MAILBOX_CLOSES = "a mailbox ends with its last address":
+        "a mailbox closes when its last address is dropped";
+    LIVE_HAS_PATH = "a process that is alive has a path": "a live process has a path";
+}
 
 /// Number of actor processes, excluding their children.
 const ACTORS: u64 = 6;
@@ -270,7 +277,7 @@ impl Actor {
 
     fn trap_exit(&mut self, traps: bool) {
         if self.context.trap_exit(traps) != self.traps {
-            let text = "failed: trap_exit returns the previous setting: the result differs";
+            let text = failure_note(PREVIOUS_TRAP_SETTING, "the result differs");
             self.context.runtime().note(text);
         }
         self.traps = traps;
@@ -315,9 +322,7 @@ impl Actor {
         let end = timeout(runtime, limit, mailbox.receive()).await;
         if !sent || first != Ok(Some(message)) || end != Ok(None) {
             let note = format!("{first:?}, {end:?}, {writer:?}");
-            runtime.note(format!(
-                "failed: a mailbox ends with its last address: {note}"
-            ));
+            runtime.note(failure_note(MAILBOX_CLOSES, note));
         }
     }
 }
@@ -445,7 +450,7 @@ async fn observe(
 ) {
     let alive = node.is_alive(process);
     if alive != node.path(process).is_some() {
-        world.note("failed: a process that is alive has a path: it has not");
+        world.note(failure_note(LIVE_HAS_PATH, "it has not"));
     }
     if let Some(reason) = exit {
         node.exit(process, &reason);

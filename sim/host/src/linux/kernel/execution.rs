@@ -12,6 +12,7 @@ use super::call::{Call, Failure, Outcome, fail, unsupported};
 use super::image::ExecutableFile;
 use super::paths::{self, Follow, Place};
 use super::{Kernel, descriptor, mapping, metadata, program, signal};
+use crate::invariants;
 use crate::platform::tracer::{ARGUMENT_MAX, memory_file};
 
 /// The maximum number of environment variables, and of arguments of a script on the disk.
@@ -207,7 +208,7 @@ pub(super) async fn execute(
     match program::enter(kernel, &thread.tracee, target.file.path, name.as_ref()) {
         Ok(registers) => thread.registers.set(registers),
         Err(error) => {
-            kernel.fail("every process can be started", &error.to_string());
+            kernel.fail(invariants::PROCESS_STARTS, &error.to_string());
             return Err(Failure::Ended);
         }
     }

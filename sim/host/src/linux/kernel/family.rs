@@ -14,6 +14,7 @@ use super::call::{Call, Failure, NOW, Outcome, fail, unsupported};
 use super::signal::{self, Info};
 use super::thread::{THREADS_MAX, Thread};
 use super::{Exit, Kernel, turn};
+use crate::invariants;
 use crate::platform::tracer::{Registers, Tracee, start_ticks};
 
 /// The ID of the parent of a first process and of orphans.
@@ -135,7 +136,7 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
         Ok(started) => started,
         Err(error) => {
             kernel.fail(
-                "every thread can be started",
+                invariants::THREAD_STARTS,
                 &format!("cannot start a thread: {error}"),
             );
             return Err(Failure::Ended);

@@ -28,11 +28,11 @@ use super::machine::Machine;
 use super::signal::ThreadSignals;
 use super::thread::Thread;
 use super::{Exit, Kernel, metadata, signal, stop, turn};
-use crate::Process;
 use crate::platform::linked::{HIDDEN_VARIABLES, MARKER};
 use crate::platform::tracer::{self, Pages, Registers, Startup, Tracee, mappings};
 use crate::process::Source;
 use crate::workload::report_abort;
+use crate::{Process, invariants};
 
 /// Hides `rdrand` and `rdseed` from OpenSSL, BoringSSL and aws-lc. A process cannot trap them.
 const NO_HARDWARE_RANDOMNESS: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
@@ -275,7 +275,7 @@ pub(crate) async fn run(name: &'static str, process: Arc<Process>) -> Result<(),
     let runtime = SimRuntime::current().ok_or("a process runs only in a simulation")?;
     let started = unmonitored(|| start(&runtime, name, process));
     let (running, thread) = started.map_err(|error| {
-        let invariant = "every process can be started";
+        let invariant = invariants::PROCESS_STARTS;
         violate(&runtime, invariant, format!("{name}: {error}"));
         error.to_string()
     })?;

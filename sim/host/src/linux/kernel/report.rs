@@ -14,6 +14,7 @@ use steadfast_sim::__host::{
 use super::call::{Call, Failure, Outcome, Request};
 use super::dispatch::dispatch;
 use super::{Exit, frame, turn};
+use crate::invariants;
 use crate::platform::linked::request;
 use crate::platform::tracer::{STACK_LIMIT, Stop, mappings, write_core_file};
 
@@ -31,7 +32,7 @@ pub(super) fn unsupported<T>(call: Call<'_>, request: Request, feature: &str) ->
         "called `{name}`, and process hosts do not simulate {feature}\n{site}\n\
          if the program can do without the call, make it fail with `fail_call`"
     );
-    call.kernel.fail("every system call is supported", &detail);
+    call.kernel.fail(invariants::SUPPORTED_CALLS, &detail);
     Err(Failure::Ended)
 }
 
@@ -42,7 +43,7 @@ pub(super) fn spinning<T>(call: Call<'_>) -> Outcome<T> {
         "ran for {limit:?} without a system call\n{site}\na loop is preempted only if it counts \
          nothing: block or yield in a loop that waits, or raise `spin_limit`"
     );
-    call.kernel.fail("no thread spins", &detail);
+    call.kernel.fail(invariants::NO_SPINNING, &detail);
     Err(Failure::Ended)
 }
 
@@ -50,7 +51,7 @@ pub(super) fn fault<T>(call: Call<'_>, signal: Signal) -> Outcome<T> {
     let site = locate(call);
     let cause = "the usual causes are a stack overflow and an invalid memory access";
     let detail = format!("was killed by {signal}: {cause}\n{site}");
-    call.kernel.fail("no process dies", &detail);
+    call.kernel.fail(invariants::NO_PROCESS_DIES, &detail);
     Err(Failure::Ended)
 }
 

@@ -18,6 +18,7 @@ use super::signal::{self, Completion, Info};
 use super::thread::Thread;
 use super::time::{self, MONOTONIC, WALL};
 use super::{Kernel, frame, hints, report};
+use crate::invariants;
 use crate::platform::linked::request;
 use crate::platform::tracer::{Cycle, READINGS_MAX, Stop};
 use crate::process::Source;
@@ -219,7 +220,10 @@ fn resume(call: Call<'_>) -> Outcome<Turn> {
             }
             Ok(Stop::Timeout) => return report::spinning(call),
             Err(_) => {
-                kernel.fail("no process dies", "was killed from outside the simulation");
+                kernel.fail(
+                    invariants::NO_PROCESS_DIES,
+                    "was killed from outside the simulation",
+                );
                 return Err(Failure::Ended);
             }
         }

@@ -11,6 +11,7 @@ use steadfast::runtime::NodeId;
 
 use super::instance::{NodeInstance, SimRuntime};
 use super::service::{ManagedSystem, Service, restart_or_fail};
+use crate::run::invariants;
 use crate::run::panic::catch_poll;
 use crate::run::runtime::ownership::track_program;
 use crate::run::runtime::state::DeadIncarnation;
@@ -199,7 +200,7 @@ fn program_ended(
         && is_fatal
     {
         let detail = format!("{name} on {node}: {error}");
-        let invariant = "without faults no program ends with an error";
+        let invariant = invariants::host::NO_ERROR_WITHOUT_FAULTS;
         state.journal.violate(now, "host", invariant, detail);
     }
 }
@@ -243,7 +244,7 @@ pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, 
         let detail = format!("{node}.{}: {error}", instance.incarnation);
         state
             .journal
-            .violate(now, "boot", "every node boots", detail);
+            .violate(now, "boot", invariants::boot::SUCCEEDS, detail);
     }
 }
 

@@ -9,6 +9,7 @@ use steadfast::Label;
 use steadfast::collections::SortedMap;
 
 use crate::record::Outcome;
+use crate::run::invariants;
 use crate::run::os::SharedList;
 use crate::run::runtime::State;
 use crate::run::runtime::annotate::annotate_as;
@@ -172,16 +173,15 @@ impl Policy {
     /// Returns the invariant that a problem violates, if it fails the run.
     fn invariant(&self, problem: Problem, nodes: usize) -> Option<&'static str> {
         match problem {
-            Problem::Undecodable => (nodes > 1).then_some("every message can be decoded"),
-            Problem::Panic => {
-                (self.checks_tasks || self.denies_panics).then_some("no actor keeps panicking")
-            }
-            Problem::OrphanedTask | Problem::OrphanedActor => {
-                self.checks_tasks.then_some("no task is orphaned")
-            }
-            Problem::SwallowedError | Problem::DroppedReply => {
-                self.checks_tasks.then_some("no error is swallowed")
-            }
+            Problem::Undecodable => (nodes > 1).then_some(invariants::program::DECODABLE),
+            Problem::Panic => (self.checks_tasks || self.denies_panics)
+                .then_some(invariants::program::NO_REPEATED_PANICS),
+            Problem::OrphanedTask | Problem::OrphanedActor => self
+                .checks_tasks
+                .then_some(invariants::program::NO_ORPHANED_TASK),
+            Problem::SwallowedError | Problem::DroppedReply => self
+                .checks_tasks
+                .then_some(invariants::program::NO_SWALLOWED_ERROR),
             Problem::FailedOperation | Problem::FailedProcess | Problem::SystemError => None,
         }
     }
