@@ -21,6 +21,8 @@ use crate::common::{invariants, tree};
 invariants! {
     NAMES_WITHDRAWN = "who stops to share is seen no longer":
         "the names of a node that stops replicating are removed";
+    NAMES_DRAINED = "who hands its names over is seen no longer":
+        "the names of a drained node are removed";
 }
 
 /// Polling interval, in simulated time.
@@ -111,8 +113,7 @@ async fn drain_one(world: &World) {
     };
     // The store may be unreachable, and a node with a local registry has nothing to drain.
     if registry.drain().await.is_ok() {
-        let detail = "who hands its names over is seen no longer";
-        await_removal(world, node, detail, || true).await;
+        await_removal(world, node, NAMES_DRAINED, || true).await;
     }
 }
 

@@ -190,6 +190,7 @@ pub(super) const HIGHER_LAYERS: &[Names] = &[
         ("a holder keeps its name", "a holder keeps its name"),
         ("a successor finds its name free", "a restarted child can register its name"),
         ("who stops to share is seen no longer", "the names of a node that stops replicating are removed"),
+        ("who hands its names over is seen no longer", "the names of a drained node are removed"),
         ("a scope keeps its keys", "a scope cannot be reopened with another key mode"),
         ("an open scope is open", "opening a scope is idempotent"),
         ("open scopes are listed in order", "open scopes are listed in order"),
