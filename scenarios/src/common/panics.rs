@@ -12,9 +12,9 @@ invariants! {
     NO_UNINTENDED_PANIC = "no_unintended_panic": "no process panics unintentionally";
 }
 
-/// Every intentional panic message contains one of these strings. They appear in traces and
-/// must not change.
-const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
+/// Every intentional panic message contains one of these strings. Only `whole_system` uses the
+/// last two.
+const INTENDED: [&str; 3] = ["injected panic", "told to panic", "told not to start"];
 
 /// Returns a scenario builder with the standard checkers and a check for unintended panics.
 pub(crate) fn builder(name: &'static str, description: &'static str) -> ScenarioBuilder {
@@ -39,7 +39,7 @@ impl Drop for PanicOnDrop {
         // A second panic would abort the program.
         assert!(
             !self.0 || std::thread::panicking(),
-            "a destructor was told to panic"
+            "injected panic in a destructor"
         );
     }
 }

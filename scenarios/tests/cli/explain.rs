@@ -111,8 +111,8 @@ fn report_explains_a_lost_restart() {
       at +4.804000238s, record 37 of 39
       relevant events, by record number:
           22 +0.000000478s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" started as <n1.1.5> "top/homemade/child2", start 1
-          31 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: told to panic
-          32 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" exited unasked, was <n1.1.4> "top/homemade/child1": panic: told to panic
+          31 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: injected panic
+          32 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" exited unasked, was <n1.1.4> "top/homemade/child1": panic: injected panic
           33 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" to be restarted in 0ns, 1 in the window
           36 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" started as <n1.1.7> "top/homemade/child1", start 2
       … 34 other records: 11 supervision, 10 process, 9 task, 3 run

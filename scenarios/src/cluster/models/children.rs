@@ -123,7 +123,7 @@ async fn cell(
             Command::Read(reply) => reply.answer(child.state),
             Command::Fail(reply) => {
                 reply.answer(child.state);
-                return Err(ExitReason::failed("the cell was told to fail"));
+                return Err(ExitReason::failed("injected failure in the cell"));
             }
             Command::Return(reply) => {
                 reply.answer(child.state);

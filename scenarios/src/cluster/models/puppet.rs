@@ -89,10 +89,10 @@ impl Puppet {
                     context.send_self(vec![Step::Spin(millis - 1)])?;
                 }
                 Step::Stop => context.stop(),
-                Step::Fail => return Err("the puppet was told to fail".into()),
-                Step::Panic => panic!("the puppet was told to panic"),
+                Step::Fail => return Err("injected failure in the puppet".into()),
+                Step::Panic => panic!("injected panic in the puppet"),
                 Step::FailChild => {
-                    let body = |_| async { Err::<(), _>("the child was told to fail") };
+                    let body = |_| async { Err::<(), _>("injected failure in the child") };
                     context.spawn_child(ProcessSpec::new("child"), body)?;
                 }
             }

@@ -115,7 +115,7 @@ async fn receive(
                 reply.answer(stamp);
             }
             Request::Stall(duration) => context.sleep(duration).await,
-            Request::Panic => panic!("the receiver was told to panic"),
+            Request::Panic => panic!("injected panic in the receiver"),
         }
     }
     Ok(())

@@ -75,7 +75,7 @@ async fn counter(context: Context, mut child: Child<Request, u64>) -> Result<u64
                 child.state += 1;
                 reply.answer((child.state, child.token));
             }
-            Request::Panic => panic!("the counter was told to panic"),
+            Request::Panic => panic!("injected panic in the counter"),
         }
     }
     Ok(child.state)
@@ -88,7 +88,7 @@ async fn poison(context: Context, child: Child) -> Result<(), TestError> {
     );
     context.sleep(Duration::from_millis(10)).await;
     note(&context, format!("fails {}", child.name));
-    panic!("the child was told to panic")
+    panic!("injected panic in the child")
 }
 
 /// Checks that no record is lost, that no two instances share a token, and that the restart

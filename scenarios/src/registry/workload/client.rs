@@ -142,7 +142,7 @@ impl Client {
             Command::FillSmallRegistry { is_partitioned } => {
                 edge_cases.fill_small_registry(is_partitioned).await;
             }
-            Command::Panic => panic!("told to panic"),
+            Command::Panic => panic!("injected panic"),
             Command::Exit => return Some(ExitReason::Normal),
         }
 

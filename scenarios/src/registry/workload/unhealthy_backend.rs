@@ -70,7 +70,7 @@ impl Backend for UnhealthyBackend {
         let mut health = self.inner.health();
         if self.fixture.is_unhealthy(self.node) {
             health.status = HealthStatus::Unhealthy;
-            health.detail = "told to be ill".into();
+            health.detail = "injected health failure".into();
         }
         health
     }

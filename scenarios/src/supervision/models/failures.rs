@@ -55,7 +55,7 @@ async fn hold(context: Context, action: Action) -> ExitReason {
             Action::Escalate => return failure.escalate(),
             Action::Report => failure.report(Severity::Warning),
             Action::Drop => drop(failure),
-            Action::Panic => panic!("told to panic"),
+            Action::Panic => panic!("injected panic"),
             Action::Kill | Action::Exit => std::future::pending().await,
         }
     }

@@ -145,7 +145,7 @@ impl Injected {
 async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
     let injected = context.runtime().shared_state::<Injected>();
     if injected.take_start_failure(context.id().node, &service) {
-        return ExitReason::failed("told not to start");
+        return ExitReason::failed("injected start failure");
     }
     if &*service == WARMUP && context.id().local.is_multiple_of(2) {
         return context.ignore();
@@ -190,10 +190,10 @@ async fn check_health(
     context.runtime().note(checked.to_string());
     match condition {
         Condition::Good => Ok(Health::Good),
-        Condition::Degraded => Ok(Health::Degraded("it works with limits".into())),
-        Condition::Failing => Err(ExitReason::failed("the check fails")),
+        Condition::Degraded => Ok(Health::Degraded("injected degradation".into())),
+        Condition::Failing => Err(ExitReason::failed("injected health check failure")),
         Condition::Hanging => std::future::pending().await,
-        Condition::Panicking => panic!("told to panic in a check"),
+        Condition::Panicking => panic!("injected panic in a health check"),
     }
 }
 
@@ -415,9 +415,9 @@ fn is_explained(service: &ServiceStatus) -> bool {
         (ServiceState::Finished, _) => &["finished"],
         (ServiceState::Ignored, _) => &["declined to start"],
         (ServiceState::Running, HealthStatus::Healthy) => &["good", "running"],
-        (ServiceState::Running, HealthStatus::Degraded) => &["it works with limits"],
+        (ServiceState::Running, HealthStatus::Degraded) => &["injected degradation"],
         (ServiceState::Running, HealthStatus::Unhealthy) => &[
-            "the check fails",
+            "injected health check failure",
             "check timed out after",
             "panic",
             "not checked",

@@ -130,9 +130,9 @@ async fn work(context: Context<SimRuntime>) {
         Behavior::PanicsWhileStopping => {
             context.trap_exit(true);
             let stop = timeout(context.runtime(), LONG, context.exit_requested()).await;
-            assert!(stop.is_err(), "told to panic while stopping");
+            assert!(stop.is_err(), "injected panic during shutdown");
         }
-        Behavior::Panics => panic!("told to panic"),
+        Behavior::Panics => panic!("injected panic"),
         Behavior::Returns => {}
     }
     destructor.disarm();

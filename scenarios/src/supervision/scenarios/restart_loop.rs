@@ -43,8 +43,8 @@ async fn failing_worker(context: Context<SimRuntime>) -> ExitReason {
             .sleep(Duration::from_millis(failures % 7))
             .await;
         match failures % 4 {
-            0 => panic!("told not to start"),
-            1 => return ExitReason::failed("told not to start"),
+            0 => panic!("injected panic during startup"),
+            1 => return ExitReason::failed("injected start failure"),
             2 => return ExitReason::Normal,
             // Never acknowledges its start, so the supervisor times out.
             _ => std::future::pending::<()>().await,

@@ -132,7 +132,7 @@ async fn run_task(context: Context<SimRuntime>, selector: u64, caller: ProcessId
     );
     context.sleep(Duration::from_millis(selector % 97)).await;
     match behavior_of(selector) {
-        Behavior::Panics => panic!("a task was told to panic"),
+        Behavior::Panics => panic!("injected panic in a task"),
         Behavior::Hangs => std::future::pending().await,
         Behavior::Lingers => {
             context.trap_exit(true);
@@ -208,7 +208,7 @@ impl Caller {
             Ok(Some(value)) => *value == selector && behavior_of(selector) != Behavior::Panics,
             Ok(None) => stopped,
             Err(TaskError::Exited { reason, .. }) => {
-                let panicked = ExitReason::Panic("a task was told to panic".into());
+                let panicked = ExitReason::Panic("injected panic in a task".into());
                 *reason == panicked && behavior_of(selector) == Behavior::Panics
                     || *reason == ExitReason::Killed && stopped
             }

@@ -123,8 +123,8 @@ pub(crate) async fn execute_commands(
     context.ready();
     loop {
         match context.next(&mut mailbox).await {
-            Next::Message(Command::Panic) => panic!("told to panic"),
-            Next::Message(Command::Fail) => return ExitReason::failed("told to fail"),
+            Next::Message(Command::Panic) => panic!("injected panic"),
+            Next::Message(Command::Fail) => return ExitReason::failed("injected failure"),
             Next::Message(Command::Exit) => return ExitReason::Normal,
             Next::Message(Command::Shutdown) => return ExitReason::SHUTDOWN,
             Next::Message(Command::StopItself) => stop_itself(context, &name).await,
@@ -134,7 +134,7 @@ pub(crate) async fn execute_commands(
                 context.runtime().sleep(stop.delay).await;
                 destructor.disarm();
                 let panics = stop.fails && context.id().local.is_multiple_of(2);
-                assert!(!panics, "told to panic while stopping");
+                assert!(!panics, "injected panic during shutdown");
                 return if stop.fails {
                     ExitReason::failed("injected failure during shutdown")
                 } else {

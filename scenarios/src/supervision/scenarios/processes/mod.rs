@@ -209,8 +209,8 @@ impl Actor {
             Command::CloseMailbox => self.mailbox.close(),
             Command::Return(reason) => return Some(reason),
             Command::Panic => {
-                record_exit(&self.context, ExitReason::Panic("told to panic".into()));
-                panic!("told to panic");
+                record_exit(&self.context, ExitReason::Panic("injected panic".into()));
+                panic!("injected panic");
             }
             Command::Nothing => {}
         }

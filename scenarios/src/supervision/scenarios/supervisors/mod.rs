@@ -264,7 +264,7 @@ async fn run_child(
     if acknowledges && !runtime.shared_state::<Settling>().0.load(Ordering::Relaxed) {
         let mut rng = runtime.stream(&format!("start of {}", context.id()));
         match rng.below(20) {
-            0 => return ExitReason::failed("told not to start"),
+            0 => return ExitReason::failed("injected start failure"),
             1 => return context.ignore(),
             // Never acknowledges its start.
             2 => return context.exit_requested().await,
@@ -545,8 +545,8 @@ async fn run_job(context: Context<SimRuntime>, job: Job) -> ExitReason {
     context.sleep(duration).await;
     match outcome {
         JobOutcome::Succeeds => ExitReason::Normal,
-        JobOutcome::Fails => ExitReason::failed("a job has failed"),
-        JobOutcome::Panics => panic!("a job was told to panic"),
+        JobOutcome::Fails => ExitReason::failed("injected failure in a job"),
+        JobOutcome::Panics => panic!("injected panic in a job"),
         JobOutcome::Hangs => std::future::pending().await,
     }
 }
