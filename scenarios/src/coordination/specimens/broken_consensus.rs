@@ -156,7 +156,7 @@ impl Proposal<'_> {
                     self.committed(&entry.value.to_string(), entry.create_revision)
                 })
             }
-            Err(_) => self.aborted("the store did not answer"),
+            Err(_) => self.aborted("the store did not respond"),
         }
     }
 }

@@ -147,7 +147,7 @@ impl BrokenDoubleBarrier<'_> {
         self.emit(BarrierEvent::Refused {
             barrier,
             session,
-            why: "too late".into(),
+            why: "timed out".into(),
         });
         // Keep the session, and with it the stale key, alive for a while.
         self.runtime.sleep(within).await;

@@ -1,7 +1,7 @@
 //! Code that the coordination scenarios and specimens share.
 //!
-//! `fixture` starts a node with a store and a coordinator. `fenced_resources` is what the
-//! locks protect. The other modules are the clients of each primitive.
+//! `fixture` starts a node with a store and a coordinator. `fenced_resources` has the
+//! resources that the locks protect. The other modules are the clients of each primitive.
 
 mod barrier_client;
 mod consensus;

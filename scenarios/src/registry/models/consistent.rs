@@ -263,7 +263,7 @@ impl Model<'_> {
         self.replica.expect_names("ac")
     }
 
-    /// Checks that a node switching to the store gives up a conflicting name only if the
+    /// Checks that a node switching to the store releases a conflicting name only if the
     /// switch options allow it.
     async fn switch_backend(&self) -> Checked {
         let config = RegistryConfig::new();

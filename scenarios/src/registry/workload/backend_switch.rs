@@ -119,7 +119,7 @@ pub(crate) fn switching_to_consistent(
     let switches: BackendSelector = Arc::new(move |value| match value % 4 {
         0 => local_backend(&base, 1 + value as usize / 4 % 2 * 3),
         1 => replicated(),
-        _ => Consistent::spec(session.clone(), raft.store()).expect("it was validated"),
+        _ => Consistent::spec(session.clone(), raft.store()).expect("the configuration is valid"),
     });
     Ok(RegistryParts {
         backend: switches(TO_LOCAL),
@@ -159,7 +159,7 @@ fn replicated(
     let make = move || {
         let members = members.clone();
         let feed = move || members.subscribe();
-        Replicated::spec(replication.clone(), feed).expect("it was validated")
+        Replicated::spec(replication.clone(), feed).expect("the configuration is valid")
     };
     Ok((child, make))
 }

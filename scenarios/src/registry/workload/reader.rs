@@ -92,10 +92,10 @@ impl Reader {
 
     /// Runs the query that `number` selects on the scope that it selects.
     pub(crate) fn read_random(&self, number: u64, processes: &[ProcessId]) {
-        let asked = generate(number, processes);
+        let filter = generate(number, processes);
         let scopes = [SERVICES, GROUPS, CLEARED_SCOPE, PREFIXED_SCOPE];
         let scope = scopes[(number % scopes.len() as u64) as usize];
-        self.run_query(scope, asked);
+        self.run_query(scope, filter);
         if let Some(process) = processes.get((number % 8) as usize) {
             self.keys(*process);
         }
@@ -124,14 +124,14 @@ impl Reader {
         }
     }
 
-    fn run_query(&self, scope: &str, asked: Asked) {
-        let query = query(&asked);
+    fn run_query(&self, scope: &str, filter: Asked) {
+        let query = query(&filter);
         match self.registry.count(scope, &query) {
-            Ok(count) => self.count(scope, asked.clone(), count),
+            Ok(count) => self.count(scope, filter.clone(), count),
             Err(error) => return self.unexpected("count", &error),
         }
         match self.registry.select(scope, &query) {
-            Ok(entries) => self.rows(scope, asked, &entries),
+            Ok(entries) => self.rows(scope, filter, &entries),
             Err(error) => self.unexpected("select", &error),
         }
     }
@@ -169,20 +169,20 @@ impl Reader {
         });
     }
 
-    fn count(&self, scope: &str, asked: Asked, count: usize) {
+    fn count(&self, scope: &str, filter: Asked, count: usize) {
         self.note(&Reading::Count {
             registry: self.registry.name().clone(),
             scope: scope.into(),
-            asked,
+            asked: filter,
             count,
         });
     }
 
-    fn rows(&self, scope: &str, asked: Asked, entries: &[RegistryEntry]) {
+    fn rows(&self, scope: &str, filter: Asked, entries: &[RegistryEntry]) {
         self.note(&Reading::Rows {
             registry: self.registry.name().clone(),
             scope: scope.into(),
-            asked,
+            asked: filter,
             rows: entries.iter().map(row).collect(),
         });
     }

@@ -25,15 +25,15 @@ pub(super) async fn watch(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,
     scope: Label,
-    asked: Asked,
+    filter: Asked,
     sleep_max: Duration,
 ) -> ExitReason {
     let watch = context.runtime().shared_state::<Fixture>().next_watch();
-    let subscription = registry.watch(&scope, query(&asked));
+    let subscription = registry.watch(&scope, query(&filter));
     let reader = Reader::new(registry);
     let mut watcher = Watcher {
         reader,
-        filters: vec![(watch, scope, asked)],
+        filters: vec![(watch, scope, filter)],
     };
     let mut subscription = match subscription {
         Ok(subscription) => subscription,
@@ -118,20 +118,20 @@ impl Watcher {
         let mut filters = self.filters.iter();
         let found = filters.find(|(_, known, _)| known == scope);
         // A notice that matches no filter is attributed to a watch that was never started.
-        found.map_or((u64::MAX, Asked::default()), |(watch, _, asked)| {
-            (*watch, asked.clone())
+        found.map_or((u64::MAX, Asked::default()), |(watch, _, filter)| {
+            (*watch, filter.clone())
         })
     }
 
     fn record(&mut self, notice: Notice) {
         match notice {
             Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                let (watch, asked) = self.filter(&snapshot.scope);
+                let (watch, filter) = self.filter(&snapshot.scope);
                 self.reader.note(&Reading::Snapshot {
                     registry: self.reader.registry().name().clone(),
                     watch,
                     scope: snapshot.scope.clone(),
-                    asked,
+                    asked: filter,
                     rows: snapshot.entries.iter().map(row).collect(),
                 });
             }

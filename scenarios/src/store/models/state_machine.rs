@@ -260,11 +260,11 @@ impl Model {
             .extract_if(.., |session| session.id == id)
             .next();
         let serial = session.as_ref().map_or(0, |session| session.forgotten) + rng.between(0, 4);
-        let answered = rng.one_of(&[0, 0, serial.saturating_sub(1), serial]);
+        let acknowledged = rng.one_of(&[0, 0, serial.saturating_sub(1), serial]);
         let stamp = Stamp {
             session: id,
             serial,
-            answered,
+            answered: acknowledged,
         };
         let known = session
             .as_ref()
@@ -295,7 +295,9 @@ impl Model {
                 .responses
                 .keys()
                 .nth_back(self.limits.session_answers_max);
-            let done = answered.min(serial - 1).max(excess.copied().unwrap_or(0));
+            let done = acknowledged
+                .min(serial - 1)
+                .max(excess.copied().unwrap_or(0));
             session.forgotten = session.forgotten.max(done);
             session.responses.retain(|serial, _| *serial > done);
         }

@@ -38,7 +38,7 @@ pub(super) struct Leases {
     revoked: SortedSet<u64>,
 }
 
-/// A description of what is wrong with a response, if anything.
+/// A description of the error in a response, if there is one.
 pub(super) type Mismatch = Option<String>;
 
 impl Leases {

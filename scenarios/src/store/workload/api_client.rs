@@ -455,7 +455,7 @@ impl Client<'_> {
     }
 }
 
-/// Time limit for the final lease of a run to expire and for a watch to report the expiry.
+/// Timeout for the final lease of a run to expire and for a watch to report the expiry.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns whether the store accepts a leased write, delivers it to a watch, and deletes it

@@ -480,7 +480,7 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
         .into());
     }
     match boot
-        .restart_service("unheard of", Duration::from_secs(1))
+        .restart_service("nonexistent", Duration::from_secs(1))
         .await
     {
         Err(RestartServiceError::Unknown(_)) => Ok(()),

@@ -161,7 +161,7 @@ pub(crate) async fn call_own_supervisor(context: &Context<SimRuntime>) {
     };
     let result = group
         .with_limit(Duration::from_secs(5))
-        .delete_child("unheard of")
+        .delete_child("nonexistent")
         .await;
     if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = result {
         fail(context.runtime(), NO_CALL_DEADLOCK, "the call timed out");

@@ -450,7 +450,10 @@ async fn observe(
 ) {
     let alive = node.is_alive(process);
     if alive != node.path(process).is_some() {
-        world.note(failure_note(LIVE_HAS_PATH, "it has not"));
+        world.note(failure_note(
+            LIVE_HAS_PATH,
+            "`is_alive` and `path` disagree",
+        ));
     }
     if let Some(reason) = exit {
         node.exit(process, &reason);
