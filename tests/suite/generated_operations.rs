@@ -1,8 +1,16 @@
 //! Every public `async fn` of the library is called by the scenario `whole_system`, or is listed
 //! here with a reason.
+//!
+//! The calls are taken from the syntax tree, because counting them in a run would require
+//! instrumenting every operation of the library.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+
+use syn::parse::ParseStream;
+use syn::visit::{self, Visit};
+use syn::{Expr, ExprCall, ItemMod, Macro, Token};
 
 /// Prefixes of the paths of operations that are not generated, without `steadfast::`.
 const EXCLUDED: &[(&[&str], &str)] = &[
@@ -79,17 +87,58 @@ const EXCLUDED: &[(&[&str], &str)] = &[
     ),
 ];
 
-/// Appends the code in `folder` to `text`, without comment lines.
-fn read_all(folder: &Path, text: &mut String) {
-    for entry in fs::read_dir(folder).expect("cannot list a folder") {
-        let path = entry.expect("cannot read an entry").path();
-        if path.is_dir() {
-            read_all(&path, text);
-        } else {
-            let file = fs::read_to_string(&path).expect("cannot read a file");
-            let lines = file.split_inclusive('\n');
-            text.extend(lines.filter(|line| !line.trim_start().starts_with("//")));
+/// The functions that are called by path, as `Type::method` or `function`.
+#[derive(Default)]
+struct Calls(BTreeSet<String>);
+
+impl Calls {
+    fn visit_folder(&mut self, folder: &Path) {
+        for entry in fs::read_dir(folder).expect("cannot list a folder") {
+            let path = entry.expect("cannot read an entry").path();
+            if path.is_dir() {
+                self.visit_folder(&path);
+            } else {
+                let text = fs::read_to_string(&path).expect("cannot read a file");
+                self.visit_file(&syn::parse_file(&text).expect("cannot parse a file"));
+            }
         }
+    }
+}
+
+impl Visit<'_> for Calls {
+    fn visit_expr_call(&mut self, call: &ExprCall) {
+        if let Expr::Path(function) = &*call.func {
+            let segments = function.path.segments.iter();
+            let path = Vec::from_iter(segments.map(|segment| segment.ident.to_string()));
+            self.0.insert(without_modules(&path.join("::")));
+        }
+        visit::visit_expr_call(self, call);
+    }
+
+    fn visit_item_mod(&mut self, module: &ItemMod) {
+        if module.ident != "tests" {
+            visit::visit_item_mod(self, module);
+        }
+    }
+
+    /// Visits the arguments up to the first that is not an expression, such as a pattern.
+    fn visit_macro(&mut self, call: &Macro) {
+        drop(
+            call.parse_body_with(|input: ParseStream<'_>| -> syn::Result<()> {
+                loop {
+                    self.visit_expr(&input.parse()?);
+                    input.parse::<Token![,]>()?;
+                }
+            }),
+        );
+    }
+}
+
+fn without_modules(path: &str) -> String {
+    let (parents, name) = path.rsplit_once("::").unwrap_or(("", path));
+    match parents.rsplit("::").next() {
+        Some(owner) if owner.starts_with(char::is_uppercase) => format!("{owner}::{name}"),
+        _ => name.to_owned(),
     }
 }
 
@@ -97,24 +146,11 @@ fn covers(prefix: &str, operation: &str) -> bool {
     operation == prefix || prefix.ends_with("::") && operation.starts_with(prefix)
 }
 
-/// Returns whether `source` contains `Type::method(`, or `function(` for a free function.
-fn is_called(source: &str, operation: &str) -> bool {
-    let mut names = operation.rsplit("::");
-    let name = names.next().unwrap_or_default();
-    let owner = names.next();
-    let call = match owner.filter(|owner| owner.starts_with(char::is_uppercase)) {
-        Some(owner) => format!("{owner}::{name}("),
-        None => format!("{name}("),
-    };
-    let mut calls = source.match_indices(&call);
-    calls.any(|(at, _)| !source[..at].ends_with(char::is_alphanumeric))
-}
-
 #[test]
 fn every_public_operation_is_generated_or_excluded() {
-    let mut source = String::new();
+    let mut calls = Calls::default();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    read_all(&root.join("../scenarios/src/system"), &mut source);
+    calls.visit_folder(&root.join("../scenarios/src/system"));
     let items = include_str!("public_items.txt").lines();
     let operations = items.filter_map(|item| item.strip_prefix("async fn steadfast::"));
     let operations = Vec::from_iter(operations.filter_map(|item| item.split(['(', '<']).next()));
@@ -122,7 +158,7 @@ fn every_public_operation_is_generated_or_excluded() {
     let mut wrong = Vec::new();
     for operation in &operations {
         let is_excluded = excluded.iter().any(|prefix| covers(prefix, operation));
-        match (is_called(&source, operation), is_excluded) {
+        match (calls.0.contains(&without_modules(operation)), is_excluded) {
             (false, false) => wrong.push(format!("{operation} is neither called nor excluded")),
             (true, true) => wrong.push(format!("{operation} is called, but excluded")),
             (false, true) | (true, false) => {}

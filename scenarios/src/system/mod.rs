@@ -19,7 +19,8 @@
 //! | `sources.rs`, `stops.rs`, `views.rs` | the checkers of returned errors, of the results of stops, and of the nodes' views of the store |
 //!
 //! `tests/suite/generated_operations.rs` requires a call of every public `async fn` here, or a
-//! reason why there is none. It looks for the form `Type::method(`.
+//! reason why there is none. It has no type information, so write `Type::method(value)`, not
+//! `value.method()`.
 
 mod actors;
 mod caller;
