@@ -8,7 +8,7 @@ use steadfast::collections::SortedSet;
 use super::stored_plan::StoredPlan;
 use crate::fault::Start;
 use crate::plan::{Key, Plan};
-use crate::record::{Outcome, RunReport};
+use crate::record::{Outcome, RunReport, StallBound};
 use crate::run::{Quiet, Scenario, catch};
 use crate::search::capsule::preconditions;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated, run_source};
@@ -136,7 +136,7 @@ fn run_with_full_duration(
     };
     let planned = run(plan)?;
     let outcome = &planned.run.report.outcome;
-    if !matches!(outcome, Outcome::Stalled { bound, .. } if bound == "safety") {
+    if !outcome.is_stalled_on(StallBound::Safety) {
         return Ok(planned);
     }
     let full = plan_of_seed(scenario, plan).map(|full| full.limits.safety);

@@ -1,4 +1,4 @@
-//! A process reaches nothing real, and does not outlive its test.
+//! A process cannot access the real network or disk, and does not outlive its test.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -15,7 +15,7 @@ use steadfast_host::{Process, ProcessHosts as _};
 
 use super::{Checked, MILLISECOND, SECOND, assert_fails, test};
 
-/// Makes a test run the endless simulation that it kills.
+/// The environment variable that is set in the child execution of a test, which is then killed.
 const VICTIM: &str = "STEADFAST_HOST_VICTIM";
 
 #[test]
@@ -46,9 +46,8 @@ fn real_sockets_and_files_are_out_of_reach() {
         let process = Process::new(main).args(addresses).args([directory.path()]);
         test().process_client("client", process).run_programs();
 
-        tcp.set_nonblocking(true)
-            .and(udp.set_nonblocking(true))
-            .unwrap();
+        tcp.set_nonblocking(true).unwrap();
+        udp.set_nonblocking(true).unwrap();
         assert_eq!(tcp.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
         assert_eq!(
             udp.recv(&mut [0]).unwrap_err().kind(),
@@ -72,19 +71,41 @@ fn status(process: i32, name: &str) -> Option<String> {
     value.map(|value| value.trim().to_owned())
 }
 
-/// Returns the host below `test` and its ancestors up to `test`, once it has several threads.
-fn family(test: i32) -> Option<Vec<i32>> {
-    let entries = fs::read_dir("/proc").unwrap().flatten();
-    let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let mut hosts = processes.filter(|process| {
-        fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|line| line == b"victim\0")
-            && status(*process, "Threads").is_some_and(|threads| threads != "1")
-    });
-    hosts.find_map(|host| {
-        let parent = |process: &i32| status(*process, "PPid")?.parse().ok();
-        let ancestors: Vec<i32> = std::iter::successors(Some(host), parent).collect();
-        Some(ancestors[..=ancestors.iter().position(|ancestor| *ancestor == test)?].to_vec())
-    })
+/// Returns `true` if `process` is a victim host that has started a second thread.
+fn is_running_host(process: i32) -> bool {
+    fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|line| line == b"victim\0")
+        && status(process, "Threads").is_some_and(|threads| threads != "1")
+}
+
+/// Returns `true` if `process` is gone or is a zombie.
+fn is_dead(process: i32) -> bool {
+    status(process, "State").is_none_or(|state| state.starts_with('Z'))
+}
+
+/// Returns the chain of parents from `process` to `ancestor`, inclusive, or `None` if `process`
+/// does not descend from `ancestor`.
+fn ancestry(mut process: i32, ancestor: i32) -> Option<Vec<i32>> {
+    let mut chain = vec![process];
+    while process != ancestor {
+        process = status(process, "PPid")?.parse().ok()?;
+        chain.push(process);
+    }
+    Some(chain)
+}
+
+/// Returns the ancestry of the running host that descends from `test`, starting with the host.
+fn host_ancestry(test: i32) -> Option<Vec<i32>> {
+    fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .filter(|process| is_running_host(*process))
+        .find_map(|host| ancestry(host, test))
+}
+
+/// Returns the running host that descends from `test`.
+fn find_host(test: i32) -> Option<Pid> {
+    host_ancestry(test)?.first().copied().map(Pid::from_raw)
 }
 
 fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
@@ -101,20 +122,48 @@ fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Executes the calling test again as the victim, and kills one ancestor of its host.
-fn kill_ancestor(choose: fn(&[i32]) -> usize) {
+/// The process that a test kills.
+#[derive(Clone, Copy)]
+enum Target {
+    Host,
+    /// The process that runs the seed, which is the parent of the host.
+    Seed,
+    /// The test executable.
+    Test,
+}
+
+impl Target {
+    /// Returns the position of the target in the result of [`host_ancestry`].
+    fn position(self, ancestry: &[i32]) -> usize {
+        match self {
+            Self::Host => 0,
+            Self::Seed => 1,
+            Self::Test => ancestry.len() - 1,
+        }
+    }
+}
+
+/// Runs a simulation that lasts until it is killed.
+fn run_victim() {
+    // The host may be killed while it creates a thread.
+    let main = || {
+        thread::spawn(thread::park);
+        loop {
+            thread::spawn(|| {}).join().unwrap();
+        }
+    };
+    test()
+        .duration(1_000_000 * SECOND)
+        .process_host("victim", Process::new::<()>(main))
+        .run_programs();
+}
+
+/// Executes the calling test again as the victim and kills `target`. Asserts that the descendants
+/// of `target` die and that the victim fails.
+fn assert_kill_propagates(target: Target) {
     if std::env::var_os(VICTIM).is_some() {
-        // The host may be killed while it creates a thread.
-        let main = || {
-            thread::spawn(thread::park);
-            loop {
-                thread::spawn(|| {}).join().unwrap();
-            }
-        };
-        let test = test().duration(1_000_000 * SECOND);
-        return test
-            .process_host("victim", Process::new::<()>(main))
-            .run_programs();
+        run_victim();
+        return;
     }
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
@@ -125,18 +174,19 @@ fn kill_ancestor(choose: fn(&[i32]) -> usize) {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let family = wait_for("the host", || family(victim.id() as i32));
-    let killed = choose(&family);
-    kill(Pid::from_raw(family[killed]), Signal::SIGKILL).unwrap();
-    let is_dead =
-        |process: &i32| status(*process, "State").is_none_or(|state| state.starts_with('Z'));
+    let victim_id = victim.id() as i32;
+    let ancestry = wait_for("the host", || host_ancestry(victim_id));
+    let position = target.position(&ancestry);
+    kill(Pid::from_raw(ancestry[position]), Signal::SIGKILL).unwrap();
+    let descendants = &ancestry[..position];
     wait_for("its descendants to die", || {
-        family[..killed].iter().all(is_dead).then_some(())
+        descendants.iter().copied().all(is_dead).then_some(())
     });
     // A failed seed is run again, so its host must be killed again.
     let exit = wait_for("the test to end", || {
-        if let Some(family) = self::family(victim.id() as i32) {
-            kill(Pid::from_raw(family[0]), Signal::SIGKILL).unwrap_or_default();
+        if let Some(host) = find_host(victim_id) {
+            // The host may have exited in the meantime.
+            let _ = kill(host, Signal::SIGKILL);
         }
         victim.try_wait().unwrap()
     });
@@ -145,17 +195,17 @@ fn kill_ancestor(choose: fn(&[i32]) -> usize) {
 
 #[test]
 fn killing_the_seed_kills_its_hosts() {
-    kill_ancestor(|_| 1);
+    assert_kill_propagates(Target::Seed);
 }
 
 #[test]
 fn killing_the_test_kills_its_seeds_and_hosts() {
-    kill_ancestor(|family| family.len() - 1);
+    assert_kill_propagates(Target::Test);
 }
 
 #[test]
 fn killing_a_host_from_outside_fails_its_run() {
-    kill_ancestor(|_| 0);
+    assert_kill_propagates(Target::Host);
 }
 
 #[test]
@@ -168,7 +218,7 @@ fn killing_a_host_between_its_turns_fails_its_run() {
     };
     let killer = || async {
         steadfast_tokio::time::sleep(SECOND).await;
-        let host = Pid::from_raw(family(std::process::id() as i32).ok_or("no host")?[0]);
+        let host = find_host(std::process::id() as i32).ok_or("no host")?;
         kill(host, Signal::SIGKILL)?;
         // The main thread stops to announce its exit before the simulator resumes it.
         waitid(Id::Pid(host), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT)?;

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Poll;
 use std::time::Duration;
 
 use madsim::runtime::Handle;
@@ -17,6 +17,7 @@ use super::systems::{handle_failure, stop_limit, stop_processes};
 use crate::check::CONVERGENCE_CHECK;
 use crate::plan::{Key, SimulationModel};
 use crate::run::invariants;
+use crate::record::StallBound;
 use crate::run::panic::catch;
 use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
 use crate::run::runtime::{
@@ -40,6 +41,23 @@ const CONTROLLED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// The simulated time in which woken tasks determine what they are waiting for.
 const INSPECTION_TIME: Duration = Duration::from_millis(10);
+
+/// The interval at which the director checks the recovering programs, in simulated time.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The advice in the violation for a program that did not recover.
+const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(…)` or allow it \
+                      with `.allow_failure(…)`";
+
+/// A point in simulated time, measured from the start of the run.
+#[derive(Clone, Copy)]
+struct Deadline(Duration);
+
+impl Deadline {
+    fn as_nanos(self) -> u64 {
+        nanoseconds(self.0)
+    }
+}
 
 /// The run ended early. The journal holds the outcome.
 pub(super) struct Aborted;
@@ -95,9 +113,13 @@ impl<'a> Director<'a> {
                     must_check_systems = std::mem::take(&mut state.must_check_systems);
                     std::mem::take(&mut state.must_poll_phases)
                 };
-                wakers.drain(..).for_each(Waker::wake);
+                for waker in wakers.drain(..) {
+                    waker.wake();
+                }
                 self.shared.tokio.wakers_ran();
-                commands.drain(..).for_each(|command| self.execute(command));
+                for command in commands.drain(..) {
+                    self.execute(command);
+                }
                 if must_check_systems {
                     self.check_systems();
                 }
@@ -116,8 +138,9 @@ impl<'a> Director<'a> {
     pub(super) fn kill_all(&self) {
         let now = self.shared.now();
         let hosts = self.shared.lock().hosts();
+        let wipe_disk = false;
         for node in hosts {
-            let dead = crash(&mut self.shared.lock(), now, node, false);
+            let dead = crash(&mut self.shared.lock(), now, node, wipe_disk);
             self.kill(node);
             drop(dead);
         }
@@ -151,14 +174,15 @@ impl<'a> Director<'a> {
             if suspects.is_empty(&self.shared.lock()) {
                 return Ok(());
             }
+            // Back off, so that a long wait takes few steps.
             let step = (waited / 4)
                 .max(RECOVERY_POLL_INTERVAL)
                 .min(LINGER - waited);
-            self.wait(self.after(step), |_| false).await?;
+            self.sleep(step).await?;
             waited += step;
         }
         suspects.inspect(&self.shared);
-        self.wait(self.after(INSPECTION_TIME), |_| false).await?;
+        self.sleep(INSPECTION_TIME).await?;
         let now = self.shared.now();
         suspects.report_orphans(&mut self.shared.lock(), now, waited);
         Ok(())
@@ -172,7 +196,7 @@ impl<'a> Director<'a> {
         }
         self.shared.lock().conclude(now);
         inspect_all(&self.shared);
-        let deadline = nanoseconds(self.after(INSPECTION_TIME));
+        let deadline = self.after(INSPECTION_TIME).as_nanos();
         self.shared
             .lock()
             .event_queue
@@ -202,14 +226,18 @@ impl<'a> Director<'a> {
         let ids = {
             let mut state = self.shared.lock();
             if !self.scenario.controls_faults() {
-                arm_episodes(&mut state, now, 0);
+                let run_start = 0;
+                arm_episodes(&mut state, now, run_start);
             }
             state.ids()
         };
-        ids.for_each(|node| self.start(node));
-        let limit = BOOT_MAX.min(self.shared.plan.limits.safety);
+        for node in ids {
+            self.start(node);
+        }
+        let deadline = Deadline(BOOT_MAX.min(self.shared.plan.limits.safety));
         let booted = |state: &mut State| !state.nodes.iter().any(|node| node.booting);
-        self.wait(limit, booted).await.map(drop)
+        self.wait_until(deadline, booted).await?;
+        Ok(())
     }
 
     async fn safety(&self) -> Result<(), Aborted> {
@@ -225,14 +253,15 @@ impl<'a> Director<'a> {
             Some(result) => result.is_err() || ends_with_drive,
             None => false,
         };
-        self.wait(limit, is_done).await?;
+        self.wait_until(Deadline(limit), is_done).await?;
         let must_end = self.scenario.drive_must_end();
         if must_end && self.shared.lock().workload.is_none() {
-            let limit = limit.saturating_add(GRACE_PERIOD);
-            self.wait(limit, |state| state.workload.is_some()).await?;
+            let deadline = Deadline(limit.saturating_add(GRACE_PERIOD));
+            self.wait_until(deadline, |state| state.workload.is_some())
+                .await?;
         }
         let result = if must_end && self.shared.lock().workload.is_none() {
-            let stalled = self.stall("safety");
+            let stalled = self.stall(StallBound::Safety);
             self.inspect_stall().await;
             stalled
         } else {
@@ -248,13 +277,14 @@ impl<'a> Director<'a> {
         let core = self.choose_core();
         self.apply(|state, now, commands| heal_core(state, now, core, commands));
         let workload = self.start_workload(|world| self.scenario.settle(world))?;
-        let limit = self.after(self.shared.plan.limits.liveness);
-        self.wait(limit, |state| state.workload.is_some()).await?;
+        let deadline = self.after(self.shared.plan.limits.liveness);
+        self.wait_until(deadline, |state| state.workload.is_some())
+            .await?;
         workload.abort();
         if self.take_workload_result("liveness", CONVERGENCE_CHECK)? {
             return Ok(());
         }
-        self.stall("liveness")
+        self.stall(StallBound::Liveness)
     }
 
     /// Checks that no program of a test is down with an error. If a program has yet to
@@ -273,7 +303,7 @@ impl<'a> Director<'a> {
             };
             let deadline = *deadline.get_or_insert_with(|| {
                 self.apply(heal_all);
-                nanoseconds(self.after(RECOVERY_MAX))
+                self.after(RECOVERY_MAX).as_nanos()
             });
             if now >= deadline {
                 let mut state = self.shared.lock();
@@ -281,8 +311,7 @@ impl<'a> Director<'a> {
                 fail_recovery(&mut state, now, &outage);
                 return Err(Aborted);
             }
-            let next = self.after(RECOVERY_POLL_INTERVAL);
-            self.wait(next, |_| false).await?;
+            self.sleep(RECOVERY_POLL_INTERVAL).await?;
         }
     }
 
@@ -298,7 +327,7 @@ impl<'a> Director<'a> {
     }
 
     /// Ends the run as stalled, unless the error of a program explains the stall.
-    fn stall(&self, bound: &str) -> Result<(), Aborted> {
+    fn stall(&self, bound: StallBound) -> Result<(), Aborted> {
         self.check_programs()?;
         self.shared.lock().stall(bound);
         Err(Aborted)
@@ -327,27 +356,35 @@ impl<'a> Director<'a> {
             stopping += 1;
             self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));
         }
-        let bound = self.after(if self.scenario.controls_faults() {
+        let deadline = self.after(if self.scenario.controls_faults() {
             CONTROLLED_MAX
         } else {
             // The limit applies to each root process separately; a node usually has one.
             limit.saturating_mul(2).saturating_add(BOOT_MAX)
         });
-        if self.wait(bound, |state| state.stopped == stopping).await? {
+        if self
+            .wait_until(deadline, |state| state.stopped == stopping)
+            .await?
+        {
             return Ok(());
         }
-        self.shared.lock().stall("stop");
+        self.shared.lock().stall(StallBound::Stop);
         Err(Aborted)
     }
 
-    /// Waits until `holds` is true or the run's time reaches `until`, and returns whether
-    /// it held.
-    async fn wait(
+    /// Waits for `duration` of simulated time.
+    async fn sleep(&self, duration: Duration) -> Result<(), Aborted> {
+        self.wait_until(self.after(duration), |_| false).await?;
+        Ok(())
+    }
+
+    /// Waits until `condition` is true or the deadline is reached. Returns `false` on timeout.
+    async fn wait_until(
         &self,
-        until: Duration,
-        mut holds: impl FnMut(&mut State) -> bool,
+        deadline: Deadline,
+        mut condition: impl FnMut(&mut State) -> bool,
     ) -> Result<bool, Aborted> {
-        let deadline = nanoseconds(until);
+        let deadline = deadline.as_nanos();
         let now = self.shared.now();
         self.shared
             .lock()
@@ -358,7 +395,7 @@ impl<'a> Director<'a> {
             let mut state = self.shared.lock();
             if state.journal.is_closed() {
                 Poll::Ready(Err(Aborted))
-            } else if holds(&mut state) {
+            } else if condition(&mut state) {
                 Poll::Ready(Ok(true))
             } else if now >= deadline {
                 Poll::Ready(Ok(false))
@@ -405,18 +442,18 @@ impl<'a> Director<'a> {
         self.shared.lock().record(now, None, event);
     }
 
-    /// Returns the run's time after `duration` from now.
-    fn after(&self, duration: Duration) -> Duration {
-        Duration::from_nanos(self.shared.now()).saturating_add(duration)
+    /// Returns the deadline that is `duration` from now.
+    fn after(&self, duration: Duration) -> Deadline {
+        Deadline(Duration::from_nanos(self.shared.now()).saturating_add(duration))
     }
 
     fn apply(&self, change: impl FnOnce(&mut State, u64, &mut Vec<NodeCommand>)) {
         let now = self.shared.now();
         let mut commands = Vec::new();
         change(&mut self.shared.lock(), now, &mut commands);
-        commands
-            .into_iter()
-            .for_each(|command| self.execute(command));
+        for command in commands {
+            self.execute(command);
+        }
     }
 
     /// Starts the workload of a phase.
@@ -597,15 +634,12 @@ async fn stop_node(
     state.wake_director();
 }
 
-/// The interval at which the director checks the recovering programs, in simulated time.
-const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(…)` or allow it \
-                      with `.allow_failure(…)`";
-
 /// Describes the first program that is down with an error and will not start again.
 fn outage(state: &State) -> Option<String> {
-    let node = failed(state).filter(|_| state.model >= SimulationModel::V2)?;
+    if state.model < SimulationModel::V2 {
+        return None;
+    }
+    let node = failed(state)?;
     Some(describe_outage(state, node))
 }
 

@@ -16,7 +16,7 @@ use super::protocol::NodeCommand;
 use super::proxy::Proxy;
 use crate::check::{CONVERGENCE_CHECK, REAL_TIME};
 use crate::plan::{Plan, PlanError};
-use crate::record::{Outcome, PlannedRun};
+use crate::record::{Outcome, PlannedRun, StallBound};
 use crate::run::injector::{Injector, Transition};
 use crate::run::invariants;
 use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
@@ -183,7 +183,7 @@ impl Controller<'_> {
             nodes.all(|node| node.is_up() && node.is_settled)
         };
         if !self.wait(limit, settled)? {
-            return Err(self.stall("liveness"));
+            return Err(self.stall(StallBound::Liveness));
         }
         self.begin(Phase::Stop);
         let limit = self.plan.limits.stop;
@@ -198,7 +198,7 @@ impl Controller<'_> {
         if self.wait(limit * TIMEOUT_FACTOR, has_exited)? {
             return Ok(());
         }
-        Err(self.stall("stop"))
+        Err(self.stall(StallBound::Stop))
     }
 
     fn safety(&mut self) -> Result<(), Aborted> {
@@ -217,7 +217,7 @@ impl Controller<'_> {
         {
             return Ok(());
         }
-        Err(self.stall("safety"))
+        Err(self.stall(StallBound::Safety))
     }
 
     fn begin(&mut self, phase: Phase) {
@@ -265,10 +265,10 @@ impl Controller<'_> {
         self.merge.advance(None, self.now());
         self.flush();
         if self.merge.is_full() {
-            return Err(self.stall("events that wait for a node"));
+            return Err(self.stall(StallBound::MergeBuffer));
         }
         if self.journal.is_full() {
-            return Err(self.stall("records_max"));
+            return Err(self.stall(StallBound::Records));
         }
         if self.journal.is_closed() || self.os_error.is_some() {
             return Err(Aborted::Ended);
@@ -298,7 +298,7 @@ impl Controller<'_> {
         self.flush();
     }
 
-    fn stall(&mut self, bound: &str) -> Aborted {
+    fn stall(&mut self, bound: StallBound) -> Aborted {
         let nodes = self.nodes.states.iter();
         let live = nodes.map(|(node, state)| {
             let booted = state.is_booted;
@@ -308,7 +308,7 @@ impl Controller<'_> {
             format!("{node}.{incarnation}: up {up}, booted {booted}, settled {settled}")
         });
         let live = live.collect();
-        let bound = bound.to_owned();
+        let bound = bound.as_str().to_owned();
         self.end(Outcome::Stalled { bound, live });
         Aborted::Ended
     }

@@ -26,7 +26,7 @@ use super::ownership::{Actors, Findings, Tasks, on_exit, on_spawn};
 use super::sockets::Sockets;
 use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Key, Plan, SimulationModel};
-use crate::record::Outcome;
+use crate::record::{Outcome, StallBound};
 use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::panic::unseen_panic;
 use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, TaskEvent, TraceEvent};
@@ -281,7 +281,7 @@ impl State {
     #[cold]
     fn on_run_ended(&mut self) {
         if self.journal.is_full() {
-            self.stall("records_max");
+            self.stall(StallBound::Records);
         }
         self.wake_director();
     }
@@ -319,15 +319,15 @@ impl State {
     }
 
     /// Ends the run as stalled.
-    pub(crate) fn stall(&mut self, bound: &str) {
+    pub(crate) fn stall(&mut self, bound: StallBound) {
         let mut live = live_tasks(self);
-        if bound == "safety"
+        if bound == StallBound::Safety
             && let Some(workload) = describe_workload(self)
         {
             live.insert(0, workload);
             live.truncate(Outcome::TASKS_MAX);
         }
-        let bound = bound.to_owned();
+        let bound = bound.as_str().to_owned();
         self.journal.end(Outcome::Stalled { bound, live });
         self.wake_director();
     }

@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use super::{fewer_nodes, simpler};
 use crate::fault::{Episode, Start};
 use crate::plan::{Operation, Plan};
-use crate::record::{Outcome, RunReport};
+use crate::record::{Outcome, RunReport, StallBound};
 use crate::sweep::PlannedRun;
 
 /// The granularity of the safety phase's duration.
@@ -52,7 +52,7 @@ pub(super) fn with_one_episode(plan: &Plan) -> Vec<Plan> {
 pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
     let PlannedRun { plan, run } = failed;
     // A run that stalls on this limit would trivially stall on a shorter one.
-    if matches!(&run.report.outcome, Outcome::Stalled { bound, .. } if bound == "safety") {
+    if run.report.outcome.is_stalled_on(StallBound::Safety) {
         return Vec::new();
     }
     let mut lengths = [last_change(plan), end(&run.report), plan.limits.safety / 2];

@@ -15,7 +15,7 @@ use std::cell::Cell;
 use steadfast::collections::{CompactSort, SortedMap};
 
 use super::problem::{NEVER, Operations, end_position};
-use super::stale_reads::{COMPARED_MAX, Changes, comparison};
+use super::stale_reads::{COMPARED_MAX, Changes, comparison_cost};
 use crate::check::linearizability::{Fits, Model};
 use crate::history::Outcome;
 
@@ -24,11 +24,20 @@ use crate::history::Outcome;
 struct Epoch {
     /// The operations, in linearization order.
     order: Vec<usize>,
-    /// The first completion and the last invocation.
+    /// The position of the first completion.
     ended: u64,
+    /// The position of the last invocation.
     invoked: u64,
 }
 
+/// The positions between which an operation took effect.
+struct Interval {
+    invoked: u64,
+    /// [`NEVER`] unless the operation succeeded.
+    ended: u64,
+}
+
+/// The state of the search for a candidate order.
 struct Causes<'a, 'b, M: Model> {
     model: &'a M,
     operations: &'b Operations<'a, M>,
@@ -57,17 +66,19 @@ pub(crate) fn has_caused_order<'a, M: Model>(model: &'a M, operations: &Operatio
 }
 
 impl<M: Model> Causes<'_, '_, M> {
-    /// Returns the positions between which an operation took effect.
-    fn time(&self, index: usize) -> (u64, u64) {
+    fn interval(&self, index: usize) -> Interval {
         let operation = self.operations[index];
         let ended = match operation.outcome {
             Outcome::Ok(_) => end_position(operation),
             Outcome::Failed | Outcome::Unknown => NEVER,
         };
-        (operation.invoked.position, ended)
+        Interval {
+            invoked: operation.invoked.position,
+            ended,
+        }
     }
 
-    fn answer(&self, index: usize) -> Option<&M::Answer> {
+    fn response(&self, index: usize) -> Option<&M::Answer> {
         match &self.operations[index].outcome {
             Outcome::Ok(answer) => Some(answer),
             Outcome::Failed | Outcome::Unknown => None,
@@ -76,18 +87,18 @@ impl<M: Model> Causes<'_, '_, M> {
 
     fn step(&self, state: &M::State, index: usize) -> Option<M::State> {
         let call = &self.operations[index].call;
-        self.model.step(state, call, self.answer(index))
+        self.model.step(state, call, self.response(index))
     }
 
     fn overwrites(&self, index: usize) -> bool {
         let call = &self.operations[index].call;
-        self.model.overwrites(call, self.answer(index))
+        self.model.overwrites(call, self.response(index))
     }
 
     /// Returns the state that an operation must have observed, if it is unique.
-    fn wanted(&self, index: usize) -> Option<M::State> {
+    fn observed_state(&self, index: usize) -> Option<M::State> {
         let call = &self.operations[index].call;
-        match self.model.fits(call, self.answer(index)) {
+        match self.model.fits(call, self.response(index)) {
             Fits::Only(state) => Some(state),
             Fits::Everywhere | Fits::Somewhere => None,
         }
@@ -95,45 +106,49 @@ impl<M: Model> Causes<'_, '_, M> {
 
     /// Returns the operation that caused the state observed by another: `Some(None)` for
     /// the initial state, and `None` if the cause is ambiguous.
-    fn cause(&self, index: usize, wanted: &M::State) -> Option<Option<usize>> {
-        let (invoked, ended) = self.time(index);
-        let since = self.changes.overwritten(invoked);
-        let since = since.map_or(0, |(invoked, _)| invoked);
+    fn cause(&self, index: usize, observed: &M::State) -> Option<Option<usize>> {
+        let Interval { invoked, ended } = self.interval(index);
+        let overwrite = self.changes.last_overwrite(invoked);
+        let since = overwrite.map_or(0, |overwrite| overwrite.invoked);
         let mut causes = self
             .changes
             .between(since, ended)
             .map(|change| change.operation)
-            .filter(|other| *other != index && self.begins(*other, wanted));
+            .filter(|other| *other != index && self.can_cause(*other, observed));
         match (causes.next(), causes.next()) {
             (cause, None) if self.compared.get() < COMPARED_MAX => Some(cause),
             _ => None,
         }
     }
 
-    /// Returns whether `wanted` can derive from the state that an operation writes.
-    fn begins(&self, index: usize, wanted: &M::State) -> bool {
+    /// Returns whether `observed` can derive from the state that an operation writes.
+    fn can_cause(&self, index: usize, observed: &M::State) -> bool {
         self.compared.set(self.compared.get() + 1);
-        if !self.overwrites(index) && self.wanted(index).is_none() {
+        if !self.overwrites(index) && self.observed_state(index).is_none() {
             return false;
         }
-        let cost = comparison(self.model, wanted);
+        let cost = comparison_cost(self.model, observed);
         self.compared.set(self.compared.get() + cost);
-        self.model.serves(&self.operations[index].call, wanted)
+        self.model.serves(&self.operations[index].call, observed)
     }
 
     /// Returns a candidate order of all operations that must take effect.
     fn order(&mut self) -> Option<Vec<usize>> {
         let mut observers = Observers::new();
         let mut roots = Vec::new();
-        let mut known: Vec<usize> = (0..self.operations.len())
-            .filter(|index| self.answer(*index).is_some())
+        let mut unvisited: Vec<usize> = (0..self.operations.len())
+            .filter(|index| self.response(*index).is_some())
             .collect();
-        while let Some(index) = known.pop() {
-            if let Some(wanted) = self.wanted(index) {
-                let cause = self.cause(index, &wanted)?;
+        while let Some(index) = unvisited.pop() {
+            if let Some(observed) = self.observed_state(index) {
+                let cause = self.cause(index, &observed)?;
                 // An indeterminate operation took effect if its effect was observed.
-                let seen = cause.filter(|cause| self.answer(*cause).is_none());
-                known.extend(seen.filter(|_| !observers.contains_key(&cause)));
+                if let Some(writer) = cause
+                    && self.response(writer).is_none()
+                    && !observers.contains_key(&cause)
+                {
+                    unvisited.push(writer);
+                }
                 observers.entry(cause).or_default().push(index);
             } else if self.overwrites(index) {
                 roots.push(index);
@@ -147,8 +162,8 @@ impl<M: Model> Causes<'_, '_, M> {
         // The remaining operations were never observed; each directly precedes an
         // overwrite.
         for index in 0..self.operations.len() {
-            if self.answer(index).is_some() && !self.placed[index] {
-                let (invoked, ended) = self.time(index);
+            if self.response(index).is_some() && !self.placed[index] {
+                let Interval { invoked, ended } = self.interval(index);
                 epochs.push(Epoch {
                     order: vec![index],
                     ended,
@@ -175,14 +190,18 @@ impl<M: Model> Causes<'_, '_, M> {
             let mut waiting = observers.get(&cause).cloned().unwrap_or_default();
             waiting.sort_by_cached_key(|index| {
                 let call = &self.operations[*index].call;
-                let changes = !self.model.observes_only(call, self.answer(*index));
-                (self.wanted(*index), changes, self.time(*index).0)
+                let changes = !self.model.observes_only(call, self.response(*index));
+                (
+                    self.observed_state(*index),
+                    changes,
+                    self.interval(*index).invoked,
+                )
             });
             cause = None;
             for index in waiting {
-                let wanted = self.wanted(index)?;
-                while state != wanted {
-                    let step = self.step_towards(&epoch, &state, &wanted, index)?;
+                let observed = self.observed_state(index)?;
+                while state != observed {
+                    let step = self.step_towards(&epoch, &state, &observed, index)?;
                     state = self.add(&mut epoch, &state, step)?;
                 }
                 state = self.add(&mut epoch, &state, index)?;
@@ -196,34 +215,36 @@ impl<M: Model> Causes<'_, '_, M> {
         }
     }
 
-    /// Returns an operation that moves `state` towards `wanted`, which `reader` observed.
+    /// Returns an operation that moves `state` towards `observed`, which `reader` observed.
     fn step_towards(
         &self,
         epoch: &Epoch,
         state: &M::State,
-        wanted: &M::State,
+        observed: &M::State,
         reader: usize,
     ) -> Option<usize> {
         if self.compared.get() > COMPARED_MAX {
             return None;
         }
-        let between = self.changes.between(epoch.invoked, self.time(reader).1);
+        let between = self
+            .changes
+            .between(epoch.invoked, self.interval(reader).ended);
         let mut others = between.map(|change| change.operation);
         others.find(|other| {
             !self.placed[*other]
                 && *other != reader
                 && !self.overwrites(*other)
-                && self.leads(state, *other, wanted)
+                && self.leads(state, *other, observed)
         })
     }
 
-    /// Returns whether an operation moves `state` closer to `wanted`.
-    fn leads(&self, state: &M::State, index: usize, wanted: &M::State) -> bool {
+    /// Returns whether an operation moves `state` closer to `observed`.
+    fn leads(&self, state: &M::State, index: usize, observed: &M::State) -> bool {
         // Copying and comparing a large state costs less than searching it.
-        let cost = comparison(self.model, state).div_ceil(8);
+        let cost = comparison_cost(self.model, state).div_ceil(8);
         self.compared.set(self.compared.get() + cost);
         let next = self.step(state, index);
-        next.is_some_and(|next| next != *state && self.model.leads(&next, wanted))
+        next.is_some_and(|next| next != *state && self.model.leads(&next, observed))
     }
 
     /// Adds an unassigned operation to the epoch and returns the resulting state.
@@ -232,7 +253,7 @@ impl<M: Model> Causes<'_, '_, M> {
             return None;
         }
         let next = self.step(state, index)?;
-        let (invoked, ended) = self.time(index);
+        let Interval { invoked, ended } = self.interval(index);
         epoch.order.push(index);
         epoch.ended = epoch.ended.min(ended);
         epoch.invoked = epoch.invoked.max(invoked);
@@ -243,16 +264,18 @@ impl<M: Model> Causes<'_, '_, M> {
     /// Returns whether a candidate is a linearization: every required operation takes
     /// effect once, within its interval, with its recorded result.
     fn is_valid(&self, order: &[usize]) -> bool {
-        let required = (0..self.operations.len()).filter(|index| self.answer(*index).is_some());
-        let placed = order.iter().filter(|index| self.answer(**index).is_some());
-        let mut once = vec![false; self.operations.len()];
+        let required = (0..self.operations.len()).filter(|index| self.response(*index).is_some());
+        let placed = order
+            .iter()
+            .filter(|index| self.response(**index).is_some());
+        let mut is_used = vec![false; self.operations.len()];
         let mut state = self.model.initial();
         let mut latest = 0;
         let mut is_valid = required.count() == placed.count();
         for &index in order {
-            let (invoked, ended) = self.time(index);
+            let Interval { invoked, ended } = self.interval(index);
             latest = latest.max(invoked);
-            is_valid &= !std::mem::replace(&mut once[index], true) && ended > latest;
+            is_valid &= !std::mem::replace(&mut is_used[index], true) && ended > latest;
             match self.step(&state, index) {
                 Some(next) if is_valid => state = next,
                 Some(_) | None => return false,
@@ -265,28 +288,30 @@ impl<M: Model> Causes<'_, '_, M> {
 /// Orders the epochs and concatenates their operations. Returns `None` if two epochs would
 /// have to overlap.
 fn merge_epochs(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
-    let (mut lasting, short): (Vec<Epoch>, Vec<Epoch>) = epochs
+    // An epoch whose first completion precedes its last invocation spans the time between them.
+    // Any other epoch can take effect at a single point.
+    let (mut spanning, instantaneous): (Vec<Epoch>, Vec<Epoch>) = epochs
         .into_iter()
         .filter(|epoch| !epoch.order.is_empty())
         .partition(|epoch| epoch.ended < epoch.invoked);
-    lasting.compact_sort_by_key(|epoch| epoch.ended);
-    if lasting.is_sorted_by(|before, after| before.invoked < after.ended) {
-        let mut timed = Vec::new();
-        for epoch in short {
-            // Place it after its last invocation, or after the epoch that spans that time.
-            let before = lasting.partition_point(|other| other.ended < epoch.invoked);
-            let spanning_end = before
-                .checked_sub(1)
-                .map_or(0, |last| lasting[last].invoked);
-            let position = epoch.invoked.max(spanning_end);
-            if position > epoch.ended {
-                return None;
-            }
-            timed.push((position, epoch.order));
-        }
-        timed.extend(lasting.into_iter().map(|epoch| (epoch.ended, epoch.order)));
-        timed.compact_sort_by_key(|(position, _)| *position);
-        return Some(timed.into_iter().flat_map(|(_, order)| order).collect());
+    spanning.compact_sort_by_key(|epoch| epoch.ended);
+    if !spanning.is_sorted_by(|before, after| before.invoked < after.ended) {
+        return None;
     }
-    None
+    let mut timed = Vec::new();
+    for epoch in instantaneous {
+        // Place it after its last invocation, or after the epoch that spans that time.
+        let before = spanning.partition_point(|other| other.ended < epoch.invoked);
+        let spanning_end = before
+            .checked_sub(1)
+            .map_or(0, |last| spanning[last].invoked);
+        let position = epoch.invoked.max(spanning_end);
+        if position > epoch.ended {
+            return None;
+        }
+        timed.push((position, epoch.order));
+    }
+    timed.extend(spanning.into_iter().map(|epoch| (epoch.ended, epoch.order)));
+    timed.compact_sort_by_key(|(position, _)| *position);
+    Some(timed.into_iter().flat_map(|(_, order)| order).collect())
 }

@@ -3,7 +3,7 @@
 use steadfast::collections::CompactSort;
 
 use super::problem::{Operations, items_until, prune_optional};
-use super::stale_reads::stale;
+use super::stale_reads::find_contradiction;
 use super::{SearchResult, decide};
 use crate::check::linearizability::{Bounds, Model};
 use crate::history::Outcome;
@@ -46,7 +46,7 @@ pub(crate) fn refute<'a, M: Model>(
     let results = succeeded::<M>(operations, end);
     if let Some(results) = results
         .last()
-        .and_then(|last| stale(model, operations, *last))
+        .and_then(|last| find_contradiction(model, operations, *last))
     {
         return Some(results);
     }

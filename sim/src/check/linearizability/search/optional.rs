@@ -1,5 +1,7 @@
 //! Optional operations: those that need not take effect.
 
+use std::ops::Range;
+
 use steadfast::collections::{CompactSort, SortedMap};
 
 use super::problem::{Item, NEVER};
@@ -18,9 +20,9 @@ pub(crate) struct Optional {
     /// The expiring operations, in invocation order.
     by_invocation: Vec<u32>,
     /// The prefix maxima of `by_invocation`.
-    greatest: Vec<u32>,
+    prefix_maxima: Vec<u32>,
     /// For each class, the range of operation numbers not yet placed.
-    classes: Vec<(u32, u32)>,
+    classes: Vec<Range<u32>>,
     /// The class of each lasting operation, indexed from the first lasting one.
     class_of: Vec<usize>,
     /// The numbers of the placed operations, ascending.
@@ -44,19 +46,20 @@ impl Optional {
         let mut by_invocation: Vec<u32> = (0..).take(expiring.len()).collect();
         by_invocation.compact_sort_by_key(|number| items[expiring[*number as usize]].invoked);
         let mut highest = 0;
-        let greatest = by_invocation.iter().map(|number| {
+        let prefix_maxima = by_invocation.iter().map(|number| {
             highest = highest.max(*number);
             highest
         });
-        let greatest = greatest.collect();
+        let prefix_maxima = prefix_maxima.collect();
         let mut numbered = expiring;
-        let (mut classes, mut class_of) = (Vec::new(), Vec::new());
+        let mut classes = Vec::new();
+        let mut class_of = Vec::new();
         for mut members in calls.into_values() {
             members.compact_sort_by_key(|index| items[*index].invoked);
             let first = numbered.len() as u32;
             class_of.extend(members.iter().map(|_| classes.len()));
             numbered.extend(members);
-            classes.push((first, numbered.len() as u32));
+            classes.push(first..numbered.len() as u32);
         }
         Self {
             invoked: numbered.iter().map(|index| items[*index].invoked).collect(),
@@ -64,7 +67,7 @@ impl Optional {
             items: numbered,
             ends,
             by_invocation,
-            greatest,
+            prefix_maxima,
             classes,
             class_of,
             placed: Vec::new(),
@@ -95,16 +98,22 @@ impl Optional {
     /// Returns the next available lasting operation in this class or a later one, and the
     /// class at which to continue.
     pub(crate) fn lasting(&self, class: usize, frontier: u64) -> Option<(u32, usize)> {
-        let rest = self.classes.iter().enumerate().skip(class);
-        let mut open = rest.filter(|(_, (next, end))| next < end);
-        open.find(|(_, (next, _))| self.invoked[*next as usize] < frontier)
-            .map(|(class, (next, _))| (*next, class + 1))
+        let (class, unplaced) =
+            self.classes
+                .iter()
+                .enumerate()
+                .skip(class)
+                .find(|(_, unplaced)| {
+                    !unplaced.is_empty() && self.invoked[unplaced.start as usize] < frontier
+                })?;
+        Some((unplaced.start, class + 1))
     }
 
     /// Returns the index at which to start scanning the expiring operations.
     pub(crate) fn begin(&self, latest: u64) -> usize {
         let expired = self.expired(latest);
-        self.greatest.partition_point(|number| *number < expired)
+        self.prefix_maxima
+            .partition_point(|number| *number < expired)
     }
 
     /// Returns the next available expiring operation at or after `from`, and the index at
@@ -124,7 +133,7 @@ impl Optional {
         self.placed.insert(index, operation);
         self.is_placed[operation as usize] = true;
         if let Some(class) = self.class(operation) {
-            self.classes[class].0 += 1;
+            self.classes[class].start += 1;
         }
     }
 
@@ -133,7 +142,7 @@ impl Optional {
         self.placed.remove(index);
         self.is_placed[operation as usize] = false;
         if let Some(class) = self.class(operation) {
-            self.classes[class].0 -= 1;
+            self.classes[class].start -= 1;
         }
     }
 

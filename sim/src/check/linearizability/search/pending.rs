@@ -5,16 +5,20 @@ use steadfast::collections::CompactSort;
 /// The end of the list.
 const NONE: u32 = u32::MAX;
 
+/// The sentinel that precedes the first event.
+const HEAD: Event = Event(0);
+
 /// The invocations and completions of unplaced required operations, in real-time order. An
 /// operation is unlinked when it is placed, and relinked in reverse order on backtracking.
 /// Both take constant time.
 pub(crate) struct Pending {
     next: Vec<u32>,
-    before: Vec<u32>,
+    previous: Vec<u32>,
     positions: Vec<u64>,
 }
 
-/// A node of the list.
+/// A node of the list. Node 0 is the head. Operation `i` has node `2i + 1` for its invocation and
+/// node `2i + 2` for its completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Event(u32);
 
@@ -29,23 +33,23 @@ impl Pending {
         let mut order: Vec<u32> = (1..).take(positions.len() - 1).collect();
         order.compact_sort_by_key(|event| positions[*event as usize]);
         let mut next = vec![NONE; positions.len()];
-        let mut before = vec![NONE; positions.len()];
-        let mut last = 0_u32;
+        let mut previous = vec![NONE; positions.len()];
+        let mut last = HEAD.0;
         for event in order {
             next[last as usize] = event;
-            before[event as usize] = last;
+            previous[event as usize] = last;
             last = event;
         }
         Self {
             next,
-            before,
+            previous,
             positions,
         }
     }
 
     /// Returns the first event, if any operation remains.
     pub(crate) fn first(&self) -> Option<Event> {
-        self.after(Event(0))
+        self.after(HEAD)
     }
 
     /// Returns the next event.
@@ -78,22 +82,24 @@ impl Pending {
         Some(self.position(event))
     }
 
+    /// Removes the events of an operation. They keep their own links, for [`Self::relink`].
     pub(crate) fn unlink(&mut self, operation: u32) {
         for event in [operation * 2 + 1, operation * 2 + 2] {
-            let (before, next) = (self.before[event as usize], self.next[event as usize]);
-            self.next[before as usize] = next;
+            let (previous, next) = (self.previous[event as usize], self.next[event as usize]);
+            self.next[previous as usize] = next;
             if next != NONE {
-                self.before[next as usize] = before;
+                self.previous[next as usize] = previous;
             }
         }
     }
 
+    /// Restores the events of the most recently unlinked operation.
     pub(crate) fn relink(&mut self, operation: u32) {
         for event in [operation * 2 + 2, operation * 2 + 1] {
-            let (before, next) = (self.before[event as usize], self.next[event as usize]);
-            self.next[before as usize] = event;
+            let (previous, next) = (self.previous[event as usize], self.next[event as usize]);
+            self.next[previous as usize] = event;
             if next != NONE {
-                self.before[next as usize] = event;
+                self.previous[next as usize] = event;
             }
         }
     }

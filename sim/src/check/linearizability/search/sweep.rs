@@ -11,6 +11,13 @@ use super::problem::Item;
 use super::states::States;
 use crate::check::linearizability::{Bound, Bounds, Model};
 
+/// The kind of an event in a history. At equal positions, invocations sort first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum EventKind {
+    Invocation,
+    Completion,
+}
+
 /// Number of configuration words that count as one step.
 const WORDS_PER_STEP: usize = 8;
 
@@ -120,11 +127,13 @@ impl<'a, M: Model> Sweep<'a, M> {
         }
     }
 
+    /// Processes all events in real-time order. Returns whether a linearization exists.
     fn pass(&mut self) -> Result<bool, Bound> {
-        let mut events: Vec<(u64, bool, u32)> = Vec::new();
+        let mut events = Vec::new();
         for (index, item) in (0..).zip(self.items) {
             if item.required {
-                events.extend([(item.invoked, false, index), (item.ended, true, index)]);
+                events.push((item.invoked, EventKind::Invocation, index));
+                events.push((item.ended, EventKind::Completion, index));
             }
         }
         events.compact_sort();
@@ -135,16 +144,17 @@ impl<'a, M: Model> Sweep<'a, M> {
             used: Vec::new(),
             after_optional: false,
         });
-        for (position, ends, item) in events {
-            if ends {
-                self.farthest = position;
-                self.complete(item, position)?;
-                self.open.retain(|open| *open != item);
-                if self.reached.is_empty() {
-                    return Ok(false);
+        for (position, kind, item) in events {
+            match kind {
+                EventKind::Invocation => self.open.push(item),
+                EventKind::Completion => {
+                    self.farthest = position;
+                    self.complete(item, position)?;
+                    self.open.retain(|open| *open != item);
+                    if self.reached.is_empty() {
+                        return Ok(false);
+                    }
                 }
-            } else {
-                self.open.push(item);
             }
         }
         Ok(true)

@@ -18,9 +18,9 @@ const STEPS_MAX: u64 = 200_000;
 const CULPRIT_STEPS_MAX: u64 = 3_000_000;
 
 /// The search for small contradictions may use the remaining steps divided by this value.
-const SHARE: u64 = 4;
+const REFUTE_STEPS_DIVISOR: u64 = 4;
 
-fn limited(bounds: Bounds) -> Bounds {
+fn limit_steps(bounds: Bounds) -> Bounds {
     Bounds {
         steps: bounds.steps.min(STEPS_MAX),
         ..bounds
@@ -37,12 +37,12 @@ pub(crate) fn explain<'a, M: Model>(
     between: (u64, u64),
     bounds: Bounds,
 ) -> Witness {
-    let (culprit, earliest) = culprit(model, operations, between, bounds);
+    let (culprit, earliest) = find_culprit(model, operations, between, bounds);
     let end = end_position(operations[culprit]);
     let conflict = minimal_conflict(model, operations, end, bounds);
     let facts = conflict.facts.iter().map(|index| operations[*index]);
     let start = facts.map(|fact| fact.invoked.position).min().unwrap_or(end);
-    let others = others(model, operations, &conflict.facts, (start, end));
+    let others = concurrent_changes(model, operations, &conflict.facts, (start, end));
     let shown = |indices: &[usize]| -> Vec<Fact> {
         let last = &indices[indices.len().saturating_sub(SHOWN_MAX)..];
         last.iter()
@@ -64,14 +64,14 @@ pub(crate) fn explain<'a, M: Model>(
         order: Vec::new(),
         order_count: 0,
     };
-    observe(model, operations, culprit, bounds, &mut witness);
+    add_possible_states(model, operations, culprit, bounds, &mut witness);
     witness
 }
 
 /// Returns the operation whose completion first makes the history non-linearizable, and
 /// whether it is known to be the first. Linearizability is prefix-closed, so bisection
 /// applies. The culprit is usually among the first candidates, so the stride starts small.
-fn culprit<'a, M: Model>(
+fn find_culprit<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
     (farthest, illegal_at): (u64, u64),
@@ -86,9 +86,9 @@ fn culprit<'a, M: Model>(
         .collect();
     ends.compact_sort();
     let mut steps_left = CULPRIT_STEPS_MAX.min(bounds.steps);
-    let mut has_order = |index: usize| {
-        let end = ends[index].0;
-        let share = steps_left / SHARE;
+    let mut check_prefix = |index: usize| {
+        let (end, _) = ends[index];
+        let share = steps_left / REFUTE_STEPS_DIVISOR;
         let mut rest = share;
         let refuted = refute(model, operations, end, bounds, &mut rest);
         steps_left -= share - rest;
@@ -96,7 +96,7 @@ fn culprit<'a, M: Model>(
             return SearchResult::Illegal;
         }
         let items = items_until(model, operations, end, |_| true);
-        let mut search = Search::new(model, &items, limited(bounds));
+        let mut search = Search::new(model, &items, limit_steps(bounds));
         let found = search.run();
         if !matches!(found, SearchResult::Unknown(_)) {
             return found;
@@ -108,32 +108,35 @@ fn culprit<'a, M: Model>(
         found
     };
     // The prefix before the first candidate is linearizable, because the search reached it.
-    let (mut first, mut last, mut certain) = (0, ends.len().saturating_sub(1), true);
-    let (mut middle, mut stride) = (first, 1);
+    let mut first = 0;
+    let mut last = ends.len().saturating_sub(1);
+    let mut is_earliest = true;
+    let mut middle = first;
+    let mut stride = 1;
     while first < last {
-        match has_order(middle) {
+        match check_prefix(middle) {
             SearchResult::Illegal => last = middle,
             SearchResult::Linearizable => first = middle + 1,
             SearchResult::Unknown(_) => {
                 first = middle + 1;
-                certain = false;
+                is_earliest = false;
             }
         }
         stride *= 2;
         middle = usize::midpoint(first, last).min(first + stride);
     }
-    (ends.get(last).map_or(0, |(_, index)| *index), certain)
+    (ends.get(last).map_or(0, |(_, index)| *index), is_earliest)
 }
 
 /// Returns the operations outside `facts` that may have had an effect and overlap the
 /// window.
-fn others<M: Model>(
+fn concurrent_changes<M: Model>(
     model: &M,
     operations: &Operations<'_, M>,
     facts: &[usize],
     (start, end): (u64, u64),
 ) -> Vec<usize> {
-    let open = |index: &usize| {
+    let is_concurrent_change = |index: &usize| {
         let operation = operations[*index];
         let (answer, last) = match &operation.outcome {
             Outcome::Failed => return false,
@@ -148,24 +151,25 @@ fn others<M: Model>(
             && !model.observes_only(&operation.call, answer)
             && !facts.contains(index)
     };
-    (0..operations.len()).filter(open).collect()
+    (0..operations.len()).filter(is_concurrent_change).collect()
 }
 
 /// Adds the possible states, and a linearization of the operations that completed earlier.
-fn observe<'a, M: Model>(
+fn add_possible_states<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
     culprit: usize,
     bounds: Bounds,
     witness: &mut Witness,
 ) {
-    let items = items_until(model, operations, witness.window.1, |_| true);
+    let (_, end) = witness.window;
+    let items = items_until(model, operations, end, |_| true);
     let Some(watched) = items.iter().position(|item| item.source == culprit) else {
         return;
     };
-    let mut search = Search::new(model, &items, limited(bounds));
+    let mut search = Search::new(model, &items, limit_steps(bounds));
     search.watch(watched);
-    let all = search.run() == SearchResult::Illegal;
+    let is_exhaustive = search.run() == SearchResult::Illegal;
     let observed = search.observed();
     let shown = observed.states.iter().take(SHOWN_MAX);
     let shown: Vec<String> = shown.map(ToString::to_string).collect();
@@ -188,7 +192,7 @@ fn observe<'a, M: Model>(
     } else {
         witness.possible = shown.iter().map(truncate).collect();
     }
-    witness.possible_count = all.then_some(observed.states.len());
+    witness.possible_count = is_exhaustive.then_some(observed.states.len());
     witness.order_count = observed.path.len();
     let last = &observed.path[observed.path.len().saturating_sub(SHOWN_MAX)..];
     let placement = |(item, state): &(usize, M::State)| Placement {

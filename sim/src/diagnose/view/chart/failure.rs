@@ -4,7 +4,7 @@ use steadfast::collections::SortedMap;
 
 use super::rows::{Bar, Group, Point, Row};
 use crate::diagnose::report::violation_text;
-use crate::record::Outcome;
+use crate::record::{Outcome, StallBound};
 use crate::trace::Record;
 
 /// The failure of a run, prepared for display.
@@ -60,7 +60,7 @@ impl Failure {
                     [] => "no live tasks".to_owned(),
                     live => format!("live tasks:\n{}", live.join("\n")),
                 };
-                let title = if bound == "safety" {
+                let title = if outcome.is_stalled_on(StallBound::Safety) {
                     "the workload did not finish"
                 } else {
                     bound

@@ -12,24 +12,50 @@ use crate::run::script::{events, script};
 use crate::run::world::World;
 use crate::trace::RunEvent;
 
-/// A node's clock readings, every 100 milliseconds of simulated time.
-type Readings = Vec<(NodeId, u64, Timestamp, Duration)>;
+/// The start of the clock fault in the tests that sample clocks, in milliseconds.
+const FAULT_START_MS: u64 = 200;
 
-fn read(episodes: impl IntoIterator<Item = Episode>) -> (Run, Readings) {
-    let readings = Arc::new(Mutex::new(Readings::new()));
-    let seen = readings.clone();
+/// The end of that fault, in milliseconds.
+const FAULT_END_MS: u64 = 600;
+
+/// The tolerance for the time that a drifting clock gains between two samples.
+const DRIFT_TOLERANCE: Duration = Duration::from_micros(20);
+
+/// One sample of a node's clocks.
+#[derive(Clone, Copy)]
+struct Reading {
+    node: NodeId,
+    /// The true time of the sample.
+    simulated: Duration,
+    monotonic: Timestamp,
+    wall: Duration,
+}
+
+/// Returns the time of a sample in milliseconds. Samples are offset by half an interval, so that
+/// none coincides with the start or end of the fault.
+const fn sample_time_ms(step: u64) -> u64 {
+    100 * step + 50
+}
+
+/// Runs the episodes and samples the clocks of both nodes ten times.
+fn sample_clocks(episodes: impl IntoIterator<Item = Episode>) -> (Run, Vec<Reading>) {
+    let readings = Arc::new(Mutex::new(Vec::new()));
+    let recorded = readings.clone();
     let script = script().drive(move |world: World| {
-        let seen = seen.clone();
+        let recorded = recorded.clone();
         async move {
             for step in 0..10 {
-                world.sleep_until(ms(100 * step + 50)).await;
+                world.sleep_until(ms(sample_time_ms(step))).await;
                 for id in [NodeId(1), NodeId(2)] {
                     let node = world.node(id).expect("every node is up");
-                    let clock = node.runtime().now();
-                    let wall = node.runtime().unix_time();
-                    let time = world.time().as_nanos() as u64;
+                    let reading = Reading {
+                        node: id,
+                        monotonic: node.runtime().now(),
+                        wall: node.runtime().unix_time(),
+                        simulated: world.time(),
+                    };
                     assert_eq!(node.runtime().node(), id);
-                    seen.lock().unwrap().push((id, time, clock, wall));
+                    recorded.lock().unwrap().push(reading);
                 }
             }
             Ok(())
@@ -40,32 +66,33 @@ fn read(episodes: impl IntoIterator<Item = Episode>) -> (Run, Readings) {
     (run, readings)
 }
 
-fn of(readings: &Readings, node: u32) -> Vec<(u64, Timestamp, Duration)> {
-    let of_node = readings.iter().filter(|(id, ..)| *id == NodeId(node));
-    of_node
-        .map(|(_, time, clock, wall)| (*time, *clock, *wall))
+fn readings_of(readings: &[Reading], node: NodeId) -> Vec<Reading> {
+    readings
+        .iter()
+        .filter(|reading| reading.node == node)
+        .copied()
         .collect()
 }
 
 #[test]
 fn active_offset_moves_only_the_wall_clock_of_its_node() {
     let offset = Fault::ClockOffset { offset_ms: -5_000 };
-    let (run, readings) = read([episode(offset, node(2), 200, 600)]);
+    let (run, readings) = sample_clocks([episode(offset, node(2), FAULT_START_MS, FAULT_END_MS)]);
     assert!(run.report.episodes[0].effective);
-    let healthy = of(&readings, 1);
-    let off = of(&readings, 2);
-    let start = off[0].1;
-    for (step, ((time, _, wall), (_, clock, other))) in healthy.iter().zip(&off).enumerate() {
-        let behind = if (2..6).contains(&step) {
+    let healthy = readings_of(&readings, NodeId(1));
+    let skewed = readings_of(&readings, NodeId(2));
+    let healthy_start = healthy[0].simulated;
+    let skewed_start = skewed[0].monotonic;
+    for (step, (healthy, skewed)) in (0..).zip(healthy.iter().zip(&skewed)) {
+        let behind = if (FAULT_START_MS..FAULT_END_MS).contains(&sample_time_ms(step)) {
             ms(5_000)
         } else {
             Duration::ZERO
         };
-        assert_eq!(*other + behind, *wall, "step {step}");
-        let run_time = Duration::from_nanos(time - healthy[0].0);
+        assert_eq!(skewed.wall + behind, healthy.wall, "step {step}");
         assert_eq!(
-            clock.since(start),
-            run_time,
+            skewed.monotonic.since(skewed_start),
+            healthy.simulated - healthy_start,
             "the monotonic clock moved too"
         );
     }
@@ -74,28 +101,31 @@ fn active_offset_moves_only_the_wall_clock_of_its_node() {
 #[test]
 fn active_drift_changes_the_clock_rate_of_its_node() {
     let drift = Fault::ClockDrift { rate_ppm: 100_000 };
-    let (run, readings) = read([episode(drift, node(2), 200, 600)]);
+    let (run, readings) = sample_clocks([episode(drift, node(2), FAULT_START_MS, FAULT_END_MS)]);
     assert!(run.report.episodes[0].effective);
-    let healthy = of(&readings, 1);
-    let fast = of(&readings, 2);
-    for (step, pair) in fast.windows(2).enumerate() {
-        let simulated = pair[1].0 - pair[0].0;
-        let shown = pair[1].1.since(pair[0].1).as_nanos() as u64;
-        let gained = shown.abs_diff(simulated);
+    let healthy = readings_of(&readings, NodeId(1));
+    let fast = readings_of(&readings, NodeId(2));
+    for (step, [before, after]) in fast.array_windows().enumerate() {
+        let simulated = after.simulated - before.simulated;
+        let measured = after.monotonic.since(before.monotonic);
+        let gained = measured.abs_diff(simulated);
+        // The clock gains 10% while the fault is active.
+        let full_gain = simulated / 10;
         let expected = match step {
-            1 | 5 => simulated / 20,
-            2..=4 => simulated / 10,
-            _ => 0,
+            // The fault starts or ends halfway through these intervals.
+            1 | 5 => full_gain / 2,
+            2..=4 => full_gain,
+            _ => Duration::ZERO,
         };
         assert!(
-            gained.abs_diff(expected) < 20_000,
-            "step {step}: {gained}, not {expected}"
+            gained.abs_diff(expected) < DRIFT_TOLERANCE,
+            "step {step}: {gained:?}, not {expected:?}"
         );
     }
-    for pair in healthy.windows(2) {
+    for [before, after] in healthy.array_windows() {
         assert_eq!(
-            pair[1].1.since(pair[0].1).as_nanos() as u64,
-            pair[1].0 - pair[0].0
+            after.monotonic.since(before.monotonic),
+            after.simulated - before.simulated
         );
     }
 }
@@ -122,7 +152,7 @@ fn timer_on_a_fast_clock_fires_early_only_in_simulated_time() {
     let mut notes = events!(run.trace.iter(), Run);
     let fired =
         notes.find_map(|(time, event)| matches!(event, RunEvent::Note { .. }).then_some(time));
-    // 300 at the healthy rate, the other 600 in two thirds of the time.
+    // 300 ms pass at the healthy rate, and the other 600 ms in two thirds of the time.
     assert_eq!(fired.expect("it fired") / 1_000_000, 700);
     assert_eq!(run.report.outcome, crate::record::Outcome::Passed);
 }
