@@ -62,12 +62,11 @@ impl Store {
             if let Ok(response) = self.requester.request(node, COPIES, payload, LIMIT).await {
                 responses.push(serde_json::from_slice(&response)?);
             }
-            if responses.len() == 2 {
-                break;
+            if let [first, second] = responses[..] {
+                return Ok(std::cmp::max(first, second));
             }
         }
-        let latest = responses.iter().max().filter(|_| responses.len() == 2);
-        Ok(*latest.ok_or("no response from a majority")?)
+        Err("no response from a majority".into())
     }
 
     async fn write(&self, number: i64) -> Result<(), TestError> {
@@ -81,7 +80,8 @@ impl Store {
         if !flawed {
             self.quorum_round(latest).await?;
         }
-        Ok(latest.2)
+        let (_, _, value) = latest;
+        Ok(value)
     }
 }
 

@@ -16,8 +16,10 @@ pub(crate) struct InstalledFiles(SortedMap<String, String>);
 impl InstalledFiles {
     /// Hashes the files that can be read.
     pub(crate) fn read(paths: impl IntoIterator<Item = PathBuf>) -> Self {
-        let entry = |path: PathBuf| Some((path.to_str()?.to_owned(), hash(&path)?));
-        Self(paths.into_iter().filter_map(entry).collect())
+        let hashes = paths
+            .into_iter()
+            .filter_map(|path| Some((path.to_str()?.to_owned(), hash(&path)?)));
+        Self(hashes.collect())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -26,26 +28,33 @@ impl InstalledFiles {
 
     /// Returns a sentence about the files that have changed or are missing, if there are any.
     pub(crate) fn changes(&self) -> Option<String> {
-        let files = self.0.iter();
-        let changed = files.filter(|(path, known)| hash(Path::new(path)).as_ref() != Some(known));
-        let mut changed: Vec<String> = changed.map(|(path, _)| path.clone()).collect();
+        let mut changed: Vec<String> = self
+            .0
+            .iter()
+            .filter(|(path, known)| hash(Path::new(path)).as_ref() != Some(known))
+            .map(|(path, _)| path.clone())
+            .collect();
+        if changed.is_empty() {
+            return None;
+        }
         if changed.len() > NAMED_MAX {
             let more = changed.split_off(NAMED_MAX).len();
             changed.push(format!("and {more} more"));
         }
-        (!changed.is_empty()).then(|| {
-            format!(
-                "the run may differ from the recorded one, because installed files have changed \
-                 or are missing: {}",
-                changed.join(", ")
-            )
-        })
+        Some(format!(
+            "the run may differ from the recorded one, because installed files have changed \
+             or are missing: {}",
+            changed.join(", ")
+        ))
     }
 }
 
 /// Returns the hash of a regular file. A capsule can name any path, such as a device.
 fn hash(path: &Path) -> Option<String> {
-    let bytes = path.is_file().then(|| std::fs::read(path))?.ok()?;
+    if !path.is_file() {
+        return None;
+    }
+    let bytes = std::fs::read(path).ok()?;
     Some(format!("{:016x}", xxh3_64(&bytes)))
 }
 

@@ -158,7 +158,7 @@ fn run_in_isolation(
         Separation::Process => isolate(watchdog.limit, || {
             if watchdog.is_silent {
                 // If this fails, the output is only repeated.
-                discard_output().unwrap_or_default();
+                let _ = discard_output();
             }
             work()
         })?,
@@ -217,7 +217,7 @@ pub(crate) fn diagnose_hang(
 ) -> Result<Vec<String>, IsolationError> {
     busy_tasks(watchdog.limit, || {
         // The first run has printed the same output.
-        discard_output().unwrap_or_default();
+        let _ = discard_output();
         run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
     })
 }

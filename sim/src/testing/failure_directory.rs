@@ -75,11 +75,15 @@ impl FailureDirectory {
             .iter()
             .filter(|old| **old != directory)
         {
-            oldest(old, 0)?.iter().for_each(|file| remove(file));
+            for file in &oldest(old, 0)? {
+                remove(file);
+            }
             drop(fs::remove_dir(old));
         }
         let files = oldest(&directory, FILES_MAX - FILES_PER_FAILURE)?;
-        files.iter().for_each(|file| remove(file));
+        for file in &files {
+            remove(file);
+        }
         Ok(Self(directory))
     }
 

@@ -80,7 +80,12 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
         Err(error) => panic!("the plan could not be run: {error}"),
     };
     let text = match kept {
-        Kept::Passed { warning, .. } => return warning.iter().for_each(|text| warn(text)),
+        Kept::Passed { warning, .. } => {
+            if let Some(text) = &warning {
+                warn(text);
+            }
+            return;
+        }
         Kept::Failed { planned, remark } => {
             failure_text(&planned, None, remark.as_slice(), &id.command(None))
         }

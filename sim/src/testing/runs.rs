@@ -72,7 +72,9 @@ impl Runs {
             let changes = stored.installed_files.changes();
             match run_kept(&*self.scenario, stored, watchdog)? {
                 Kept::Passed { reports, warning } => {
-                    reports.iter().for_each(|report| summary.add(report));
+                    for report in &reports {
+                        summary.add(report);
+                    }
                     summary.warnings.extend(warning.into_iter().chain(changes));
                 }
                 Kept::Failed { planned, remark } => {

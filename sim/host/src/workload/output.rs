@@ -110,7 +110,7 @@ impl Reader {
             return Err(format!("a run may print at most {} MiB", OUTPUT_MAX >> 20));
         }
         let may_be_event = stream == Stream::Output && self.role != Role::Host;
-        let judgement = self.judgement.filter(|_| may_be_event);
+        let judgement = if may_be_event { self.judgement } else { None };
         let is_object = line.trim_start().starts_with('{');
         let must_parse = stream == Stream::Assertions || judgement.is_some() && is_object;
         if !is_object && !must_parse {

@@ -292,7 +292,7 @@ impl Schedule {
         if is_set && !tally.readers.contains(&Role::Check) {
             return Err("check printed no successful `read`, which the set model needs".to_owned());
         }
-        if let Some(key) = tally.unchecked_keys.first().filter(|_| is_set) {
+        if is_set && let Some(key) = tally.unchecked_keys.first() {
             let set = if key.is_empty() {
                 "the set".to_owned()
             } else {

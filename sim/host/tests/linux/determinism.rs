@@ -33,7 +33,11 @@ fn observer() {
         println!("{:?}", (0..8).collect::<HashSet<_>>());
         println!("{}", foldhash::fast::RandomState::default().hash_one(0));
     };
-    thread::scope(|scope| (0..3).for_each(|_| drop(scope.spawn(observe))));
+    thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(observe);
+        }
+    });
     observe();
 }
 

@@ -165,9 +165,9 @@ fn redis_loses_writes_if_it_syncs_every_second() {
 
 #[test]
 fn postgres_keeps_acknowledged_writes() {
-    crashing(servers::postgres(), postgres_client)
-        .into_iter()
-        .for_each(Test::run_programs);
+    for test in crashing(servers::postgres(), postgres_client) {
+        test.run_programs();
+    }
 }
 
 #[test]
@@ -181,9 +181,9 @@ fn postgres_loses_writes_without_synchronous_commit() {
 
 #[test]
 fn etcd_keeps_acknowledged_writes() {
-    crashing(servers::etcd(), etcd_client)
-        .into_iter()
-        .for_each(Test::run_programs);
+    for test in crashing(servers::etcd(), etcd_client) {
+        test.run_programs();
+    }
 }
 
 #[test]

@@ -102,8 +102,12 @@ impl ClusterChildren {
                 self.parents.insert(*process, ());
             }
             let is_instance = parent.is_some_and(|parent| self.parents.contains_key(&parent));
-            let name = rest.strip_prefix('/').and_then(|path| path.split_once('/'));
-            let Some((child_type, name)) = name.filter(|_| is_instance) else {
+            if !is_instance {
+                return;
+            }
+            let Some((child_type, name)) =
+                rest.strip_prefix('/').and_then(|path| path.split_once('/'))
+            else {
                 return;
             };
             let child = RegistryKey::new(child_type, name);

@@ -344,9 +344,11 @@ fn check_reset_delay(
     now: u64,
     findings: &mut Findings,
 ) {
-    let waits = reset.filter(|_| participant == Participant::Waiting);
-    let late = waits.map(|reset| Duration::from_nanos(now.saturating_sub(reset)));
-    if let Some(late) = late.filter(|late| *late > RESET_TIMEOUT) {
+    let (Participant::Waiting, Some(reset)) = (participant, reset) else {
+        return;
+    };
+    let late = Duration::from_nanos(now.saturating_sub(reset));
+    if late > RESET_TIMEOUT {
         let detail = format!("{session} waits {late:?} after the reset of {barrier}");
         findings.violated(RESET_WAKES_ALL, detail);
     }

@@ -190,8 +190,9 @@ impl<C: Checker> Checker for PerNamespace<C> {
                 self.is_disturbed = true;
             }
             TraceEvent::Run(_) | TraceEvent::Node(_) if !self.is_disturbed => {
-                let instances = self.instances.values_mut();
-                instances.for_each(|instance| instance.check(Some(record)));
+                for instance in self.instances.values_mut() {
+                    instance.check(Some(record));
+                }
             }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
@@ -230,9 +231,9 @@ impl<C: Checker> Checker for PerNamespace<C> {
 
     fn finish(&mut self, findings: &mut Findings) {
         if !self.is_disturbed {
-            self.instances
-                .values_mut()
-                .for_each(|instance| instance.check(None));
+            for instance in self.instances.values_mut() {
+                instance.check(None);
+            }
         }
         self.report(true, findings);
     }

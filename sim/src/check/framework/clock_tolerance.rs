@@ -269,10 +269,9 @@ mod tests {
 
     fn clocks(trace: Trace) -> ClockTolerance {
         let mut clocks = ClockTolerance::new();
-        trace
-            .into_records()
-            .iter()
-            .for_each(|record| clocks.observe(record));
+        for record in &trace.into_records() {
+            clocks.observe(record);
+        }
         clocks
     }
 

@@ -32,7 +32,7 @@ pub(crate) fn reset_node(record: &Record) -> Option<NodeId> {
         record.event,
         TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. })
     );
-    record.node.filter(|_| is_reset)
+    if is_reset { record.node } else { None }
 }
 
 /// Returns the text of a note, or `None` for any other record.

@@ -121,8 +121,12 @@ impl RecentRequests {
         }
         write!(line, ": {}", fates.join("; ")).ok()?;
         // The addressee may be a cluster child, whose instances have this path.
-        let addressee = what.split_once(" to ").filter(|_| processes.len() < 2);
-        let path = addressee.map(|(_, child)| Subject::Name(format!("{HOST}/{child}").into()));
+        let path = match what.split_once(" to ") {
+            Some((_, child)) if processes.len() < 2 => {
+                Some(Subject::Name(format!("{HOST}/{child}").into()))
+            }
+            _ => None,
+        };
         for subject in processes.into_iter().map(Subject::Process).chain(path) {
             if !subjects.contains(&subject) {
                 subjects.push(subject);

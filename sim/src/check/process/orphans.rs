@@ -171,8 +171,9 @@ impl Orphans {
             }
         };
         let state = self.node_state(task.node);
-        let known = state.tasks.contains_key(&task.ordinal);
-        if let Some(terminated) = state.termination(Some(task.incarnation)).filter(|_| !known) {
+        if !state.tasks.contains_key(&task.ordinal)
+            && let Some(terminated) = state.termination(Some(task.incarnation))
+        {
             let detail = format!("task {task} was seen after its node had {terminated}");
             findings.violated(NO_EVENTS_AFTER_END, detail);
             return;
@@ -197,7 +198,7 @@ impl Orphans {
         let state = self.node_state(task.node);
         let process = state.claim(name, task.ordinal);
         // A process is owned by its parent, not by the task that spawned it.
-        let owner = owner.filter(|_| process.is_none());
+        let owner = if process.is_some() { None } else { owner };
         let is_owner_alive = match owner {
             None => true,
             Some(owner) => match state.tasks.get_mut(&owner.ordinal) {

@@ -176,7 +176,7 @@ impl Receipts {
                 }
             }
             Some(_) | None => {
-                let link = exited.filter(|_| !receiver.is_terminated);
+                let link = if receiver.is_terminated { None } else { exited };
                 self.last_signal = link.map(|link| (to, link));
                 receiver
                     .unread_links
@@ -327,11 +327,14 @@ impl Receipts {
             let subjects = [child, id].map(Subject::Process);
             findings.violated_by(REACHES_PARENT, detail, subjects);
         }
-        let failed = process.failed_children.filter(|_| !process.is_interrupted);
-        for (child, text) in failed.into_iter().flatten() {
-            let detail = format!("supervisor {id} ignored the failure of {child}: {text}");
-            let subjects = [Subject::Process(child)];
-            findings.violated_by(HANDLED_BY_SUPERVISOR, detail, subjects);
+        if !process.is_interrupted
+            && let Some(failed) = process.failed_children
+        {
+            for (child, text) in failed {
+                let detail = format!("supervisor {id} ignored the failure of {child}: {text}");
+                let subjects = [Subject::Process(child)];
+                findings.violated_by(HANDLED_BY_SUPERVISOR, detail, subjects);
+            }
         }
         if let (Some(parent), Body::Ended) = (process.parent, process.body)
             && let Some(text) = failure_text(reason)

@@ -520,10 +520,11 @@ impl Signals {
         process: &Process,
         findings: &mut Findings,
     ) {
-        let since = process
-            .killed
-            .or(process.exit.as_ref().map(|(_, since)| *since));
-        let Some(since) = since.filter(|_| process.returned.is_none()) else {
+        if process.returned.is_some() {
+            return;
+        }
+        let exit_since = process.exit.as_ref().map(|(_, since)| *since);
+        let Some(since) = process.killed.or(exit_since) else {
             return;
         };
         if self.is_overdue(record, id, since) {

@@ -96,7 +96,9 @@ impl Votes {
         self.last.insert(node, vote);
         self.voted.entry(vote).or_default().insert(node);
         let configuration = self.changes.get(&node).and_then(|all| all.values().last());
-        if let Some(voters) = configuration.filter(|_| candidate == node) {
+        if candidate == node
+            && let Some(voters) = configuration
+        {
             self.needed.insert(vote, voters.clone());
         }
     }

@@ -244,9 +244,9 @@ impl Checker for Conflicts {
                 let of_node = |process: &ProcessId| Some(process.node) == record.node;
                 self.alive.retain(|process| !of_node(process));
                 let terminated: Vec<_> = self.names.keys().copied().filter(of_node).collect();
-                terminated
-                    .into_iter()
-                    .for_each(|process| self.remove_process(process));
+                for process in terminated {
+                    self.remove_process(process);
+                }
             }
             TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => {
                 self.check_resolved(findings);

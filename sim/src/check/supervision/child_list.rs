@@ -302,13 +302,16 @@ impl ChildList {
             } else if !child.temporary && child.attempted_at < group.scheduled_at {
                 let detail = format!("{failed} was started again before {}", child.id);
                 report(START_ORDER, detail);
-            } else if let Some(before) =
-                latest.filter(|before| runs && before.started > child.started)
+            } else if runs
+                && let Some(before) = latest
+                && before.started > child.started
             {
                 let detail = format!("{} was started again before {}", child.id, before.id);
                 report(START_ORDER, detail);
             }
-            latest = Some(child).filter(|_| runs).or(latest);
+            if runs {
+                latest = Some(child);
+            }
         }
     }
 

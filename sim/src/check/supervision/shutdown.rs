@@ -331,7 +331,9 @@ impl Checker for Shutdown {
 
     fn finish(&mut self, findings: &mut Findings) {
         // Nodes are stopped only in a run that reached the stop phase.
-        if let Some((node, _)) = self.nodes.first_key_value().filter(|_| self.stopping) {
+        if self.stopping
+            && let Some((node, _)) = self.nodes.first_key_value()
+        {
             let detail = format!("{node} never finished stopping");
             findings.violated(NODE_STOPS_IN_TIME, detail);
         }

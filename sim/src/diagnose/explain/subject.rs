@@ -80,9 +80,10 @@ pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)
         TraceEvent::Run(RunEvent::Note { text }) if text.starts_with(Claims::PREFIX) => {}
         TraceEvent::Run(RunEvent::Note { text }) => match history_of(text) {
             Some(_) => {
-                let named = [value_of(text, "key"), value_of(text, "process")];
-                let named = named.into_iter().flatten();
-                named.for_each(|name| take(Subject::Named(Kind::History, name)));
+                let names = [value_of(text, "key"), value_of(text, "process")];
+                for name in names.into_iter().flatten() {
+                    take(Subject::Named(Kind::History, name));
+                }
             }
             None => words(text).for_each(take),
         },
@@ -144,9 +145,9 @@ fn core<'a>(event: &'a Event, take: &mut impl FnMut(Subject<'a>)) {
         Event::Failure(event) => failure(event, take),
         Event::Membership(event) => take(Subject::Node(member(event))),
         Event::Store(StoreEvent::Stored { entries, .. }) => {
-            entries
-                .iter()
-                .for_each(|entry| take(Subject::Entry(entry.at.index)));
+            for entry in entries {
+                take(Subject::Entry(entry.at.index));
+            }
         }
         Event::Store(_) => {}
     }

@@ -48,9 +48,9 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
             return Difference::END.to_owned();
         };
         let mut renderer = Renderer::new(Options::FULL);
-        expected[..same]
-            .iter()
-            .for_each(|shared| renderer.learn(shared));
+        for shared in &expected[..same] {
+            renderer.learn(shared);
+        }
         renderer.line(record).unwrap_or_default()
     };
     let mut expected = line(left);

@@ -264,10 +264,9 @@ impl Names {
             if let Some(key) = entry.key {
                 self.invoked_keys.insert(client.clone(), key);
             }
-            self.invoked_keys
-                .get(&client)
-                .iter()
-                .for_each(|key| with(key));
+            if let Some(key) = self.invoked_keys.get(&client) {
+                with(key);
+            }
             return;
         }
         let words = self.renderer.marked_text(record);

@@ -389,7 +389,10 @@ impl Injector {
 
     fn finish(&mut self, now: u64, index: u32) -> Option<Duration> {
         let state = self.episodes.get_mut(index as usize)?;
-        let fired = state.fired.filter(|_| state.active)?;
+        if !state.active {
+            return None;
+        }
+        let fired = state.fired?;
         state.active = false;
         state.ended = Some(now);
         state.healed = true;

@@ -140,7 +140,9 @@ impl Wake for Alarm {
             waker.wake();
         }
         if !several.is_empty() {
-            several.drain(..).for_each(Waker::wake);
+            for waker in several.drain(..) {
+                waker.wake();
+            }
             world.lock().fired = several;
         }
     }

@@ -359,14 +359,14 @@ impl State {
                 node.incarnation == panic.task.incarnation.0 && node.instance.is_some();
             is_present && !(panic.is_seen)()
         });
-        let unseen = unseen.filter(|_| !self.ignores_lost_panics);
-        if let Some(TaskPanic {
-            task,
-            name,
-            place,
-            text,
-            ..
-        }) = unseen
+        if !self.ignores_lost_panics
+            && let Some(TaskPanic {
+                task,
+                name,
+                place,
+                text,
+                ..
+            }) = unseen
         {
             let whose = format!("task {task} ({name}) from {place}, which was never joined");
             self.journal.end(unseen_panic(text, &whose));

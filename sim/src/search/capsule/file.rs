@@ -191,7 +191,11 @@ impl Capsule {
         }
         let sections = Sections {
             capsule: self,
-            origin: origin.filter(|_| self.format_version > 1),
+            origin: if self.format_version > 1 {
+                origin
+            } else {
+                None
+            },
         };
         let mut text = serde_json::to_string_pretty(&sections)
             .expect("a capsule serializes to JSON because all map keys are strings");

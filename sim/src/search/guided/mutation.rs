@@ -46,7 +46,9 @@ fn remove_random<T>(items: &mut Vec<T>, key: Key) {
 /// Copies an episode from `other`, if both plans have the same number of nodes.
 fn copy_episode(plan: &mut Plan, other: &Plan, key: Key) {
     let fits = plan.topology.nodes == other.topology.nodes && plan.episodes.len() < EPISODES_MAX;
-    if let Some(index) = any(&other.episodes, key).filter(|_| fits) {
+    if let Some(index) = any(&other.episodes, key)
+        && fits
+    {
         plan.episodes.push(other.episodes[index].clone());
     }
 }

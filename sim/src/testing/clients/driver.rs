@@ -95,7 +95,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
             let started_at = self.world.time();
             let error = self.invoke(operation).await.err();
             let is_starting = started_at < STARTUP && by_name.values().all(|counts| counts.ok == 0);
-            if let Some(error) = error.as_ref().filter(|_| !is_starting) {
+            if !is_starting && let Some(error) = &error {
                 self.report_if_unexplained(operation, started_at, error);
             }
             let name = parse_action(operation).0.to_owned();

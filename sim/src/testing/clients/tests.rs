@@ -71,7 +71,7 @@ fn only_linearizable_histories_pass() {
         .operation("get", |map, call| async move {
             let found = get(map, call.clone()).await?;
             // Some reads miss existing values.
-            Ok(found.filter(|_| call.number() % 5 > 0))
+            Ok(if call.number() % 5 > 0 { found } else { None })
         });
     let text = failure(|| test("forgetful").seeds(0..5).run_clients(lossy));
     assert!(text.contains("clients: linearizable"), "{text}");

@@ -102,7 +102,7 @@ impl Drop for OwnedWriteHalf {
     fn drop(&mut self) {
         if self.ends_on_drop {
             // Fails only if the connection is already closed.
-            self.stream.shut_down_writing().unwrap_or_default();
+            let _ = self.stream.shut_down_writing();
         }
     }
 }

@@ -92,7 +92,9 @@ impl Pollers {
     }
 
     pub(super) fn wake(&self) {
-        self.0.take().into_iter().for_each(Waker::wake);
+        for waker in self.0.take() {
+            waker.wake();
+        }
     }
 }
 

@@ -160,8 +160,10 @@ pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let count = |value: u64| (value as i32).max(0) as usize;
     // No other thread runs between this check and the rest of the operation.
     let expect = |value: u64| {
-        let is_expected = call.memory.int(address)? == value as i32;
-        is_expected.then_some(()).ok_or(Errno::EAGAIN)
+        if call.memory.int(address)? != value as i32 {
+            return Err(Errno::EAGAIN);
+        }
+        Ok(())
     };
     match flags as i32 & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => {

@@ -162,11 +162,10 @@ impl Local {
     }
 
     pub(super) fn accept(&self, kernel: &Kernel) -> Poll<Outcome<Self>> {
-        let backlog = self
-            .backlog
-            .get()
-            .filter(|_| self.is_listening())
-            .ok_or(Errno::EINVAL)?;
+        let backlog = self.backlog.get().ok_or(Errno::EINVAL)?;
+        if !self.is_listening() {
+            return Poll::Ready(Err(Errno::EINVAL.into()));
+        }
         let Some(accepted) = backlog.waiting.borrow_mut().pop_front() else {
             return Poll::Pending;
         };

@@ -378,7 +378,10 @@ pub(super) async fn access(call: Call<'_>, at: At, wanted: i32, flags: i32) -> O
 pub(super) fn check_executable(kernel: &Kernel, path: &Path) -> nix::Result<()> {
     let file = Metadata::peek(kernel, path, true).ok_or(Errno::ENOENT)?;
     let is_executable = file.mode & libc::S_IFMT == libc::S_IFREG && file.mode & 0o111 != 0;
-    is_executable.then_some(()).ok_or(Errno::EACCES)
+    if !is_executable {
+        return Err(Errno::EACCES);
+    }
+    Ok(())
 }
 
 async fn change(

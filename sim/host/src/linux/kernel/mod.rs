@@ -212,8 +212,10 @@ impl Kernel {
         self.exit.set(Some(exit));
         self.machine.futexes.forget(self.id);
         let threads = self.threads.take();
-        for thread in threads.values().filter(|_| self.shares_memory.get()) {
-            self.machine.futexes.abandon_mutexes(self, thread);
+        if self.shares_memory.get() {
+            for thread in threads.values() {
+                self.machine.futexes.abandon_mutexes(self, thread);
+            }
         }
         // Linux reports the end of the main thread only after that of the others.
         for thread in threads.values().rev() {

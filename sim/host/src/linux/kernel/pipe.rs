@@ -246,8 +246,10 @@ impl Pipe {
     }
 
     pub(super) fn shut_down(&self, input: bool, output: bool) {
-        let input = self.input.iter().filter(|_| input);
-        for buffer in input.chain(self.output.iter().filter(|_| output)) {
+        if input && let Some(buffer) = &self.input {
+            buffer.borrow_mut().is_closed = true;
+        }
+        if output && let Some(buffer) = &self.output {
             buffer.borrow_mut().is_closed = true;
         }
     }

@@ -186,7 +186,7 @@ pub(super) fn required_variables(is_linked: bool) -> BTreeMap<OsString, OsString
     let (name, value) = NO_HARDWARE_RANDOMNESS;
     let mut variables = BTreeMap::from([(name.into(), value.into())]);
     // The search path shifts the process's addresses, so it is passed on only if needed.
-    if let Some(search_path) = env::var_os("LD_LIBRARY_PATH").filter(|_| is_linked) {
+    if is_linked && let Some(search_path) = env::var_os("LD_LIBRARY_PATH") {
         let libraries = library_directories();
         let is_used = |path: &PathBuf| {
             path.canonicalize()

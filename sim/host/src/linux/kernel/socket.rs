@@ -198,10 +198,10 @@ pub(super) fn check_route(
         return Ok(());
     }
     let (own, workload) = addresses(&kernel.runtime);
-    [own, workload]
-        .contains(&to)
-        .then_some(())
-        .ok_or(Errno::EINVAL)
+    if to != own && to != workload {
+        return Err(Errno::EINVAL);
+    }
+    Ok(())
 }
 
 pub(super) fn socket(call: Call<'_>, family: i32, kind: i32, protocol: i32) -> Outcome {

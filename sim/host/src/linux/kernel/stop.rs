@@ -33,7 +33,9 @@ pub(super) fn first_abort(stopping: &[Stopping]) -> Option<Exit> {
 pub(super) fn request(first: &Rc<Kernel>) -> Vec<Stopping> {
     let is_wrapper = first.program.process.reader.is_some() && is_wrapper(first);
     // It may no longer listen, as after the `exec` of a shell.
-    if let Some(signal) = signal::termination_signal(first).filter(|_| !is_wrapper) {
+    if let Some(signal) = signal::termination_signal(first)
+        && !is_wrapper
+    {
         // A shell waits for its command, which must receive the signal too.
         let group = first.family.group.get();
         let members = first

@@ -60,7 +60,7 @@ impl Tcp {
         let is_shared = options.is_on(libc::SO_REUSEPORT);
         let mut shared = kernel.machine.ports.0.borrow_mut();
         shared.retain(|_, port| port.strong_count() > 0);
-        if let Some(port) = shared.get(&address).filter(|_| is_shared) {
+        if is_shared && let Some(port) = shared.get(&address) {
             self.port.replace(port.upgrade());
             return Ok(0);
         }

@@ -225,7 +225,8 @@ impl Timer {
                 sleeps.push((waker.clone(), Box::pin(sleep)));
                 sleeps.len() - 1
             });
-            sleeps[index].1.as_mut().poll(context).is_ready()
+            let (_, sleep) = &mut sleeps[index];
+            sleep.as_mut().poll(context).is_ready()
         });
         Events::new(self.changes.get(), 0).with(libc::EPOLLIN, has_expired)
     }
@@ -233,7 +234,10 @@ impl Timer {
     /// Takes the number of expirations.
     pub(super) fn read(&self, kernel: &Kernel, context: &mut Context<'_>) -> Poll<u64> {
         let has_expired = self.watch(kernel, context).mask != 0;
-        let Some(deadline) = self.deadline.get().filter(|_| has_expired) else {
+        if !has_expired {
+            return Poll::Pending;
+        }
+        let Some(deadline) = self.deadline.get() else {
             return Poll::Pending;
         };
         let interval = self.interval.get();

@@ -253,7 +253,7 @@ impl Tracee {
     /// Ends and reaps a thread other than the main one.
     pub(super) fn exit(&self) {
         // Both fail, because the thread does not return from the call.
-        self.call(libc::SYS_exit, [0; 6]).unwrap_or_default();
+        let _ = self.call(libc::SYS_exit, [0; 6]);
         while !self.is_reaped.get() {
             drop(self.wait());
         }
@@ -263,7 +263,7 @@ impl Tracee {
     pub(super) fn kill(&self) {
         // A failure means that the process is ending already.
         while !self.is_reaped.get() {
-            kill(self.id, Signal::SIGKILL).unwrap_or_default();
+            let _ = kill(self.id, Signal::SIGKILL);
             if self.id == self.process {
                 self.reap_other_threads();
             }

@@ -84,7 +84,9 @@ fn shrink<'a, M: Model>(
     steps_left: u64,
 ) -> Conflict {
     let mut kept = vec![false; operations.len()];
-    facts.iter().for_each(|fact| kept[*fact] = true);
+    for fact in facts {
+        kept[*fact] = true;
+    }
     let mut shrinking = Shrinking {
         model,
         operations,
@@ -148,10 +150,14 @@ impl<M: Model> Shrinking<'_, '_, M> {
                 if self.steps_left == 0 {
                     return false;
                 }
-                part.iter().for_each(|fact| self.kept[*fact] = false);
+                for fact in part {
+                    self.kept[*fact] = false;
+                }
                 let remains = self.contradicts();
                 if remains != Some(true) {
-                    part.iter().for_each(|fact| self.kept[*fact] = true);
+                    for fact in part {
+                        self.kept[*fact] = true;
+                    }
                 }
                 minimal &= remains.is_some();
             }

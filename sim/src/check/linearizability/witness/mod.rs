@@ -50,10 +50,10 @@ impl Fact {
                 Outcome::Failed | Outcome::Unknown => None,
             },
             invoked: operation.invoked.position,
-            completed: operation
-                .completed
-                .filter(|_| matches!(operation.outcome, Outcome::Ok(_)))
-                .map(|Moment { position, .. }| position),
+            completed: match operation.outcome {
+                Outcome::Ok(_) => operation.completed.map(|Moment { position, .. }| position),
+                Outcome::Failed | Outcome::Unknown => None,
+            },
             time: operation.invoked.time,
         }
     }

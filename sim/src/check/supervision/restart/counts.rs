@@ -130,9 +130,11 @@ impl RestartCounts {
 
     fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
         while let Some(id) = self.due.pop_overdue(now) {
-            let found = self.supervisors.get(&id);
-            let Some(exceeded) = found.and_then(|found| found.exceeded.filter(|_| !found.stopping))
-            else {
+            let exceeded = match self.supervisors.get(&id) {
+                Some(supervisor) if !supervisor.stopping => supervisor.exceeded,
+                _ => None,
+            };
+            let Some(exceeded) = exceeded else {
                 continue;
             };
             let until = clocks.latest(id.node, exceeded, now, Self::STOPS_WITHIN);

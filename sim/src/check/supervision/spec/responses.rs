@@ -65,10 +65,11 @@ impl CompletedCall<'_> {
             }),
             Response::Ended(reason) => self.exit_reason == Some(reason),
         };
+        if is_valid {
+            return Ok(());
+        }
         let last = self.steps.last().map(|step| &step.view.children);
-        is_valid
-            .then_some(())
-            .ok_or_else(|| format!("the children are {last:?}"))
+        Err(format!("the children are {last:?}"))
     }
 
     fn at_any_step(&self, mut holds: impl FnMut(&View) -> bool) -> bool {

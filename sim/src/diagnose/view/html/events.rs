@@ -164,9 +164,10 @@ const fn program_domain(event: &ProgramEvent) -> &'static str {
 /// Removes the payload hash from a message's text. It is of no use to readers and would
 /// make every template unique.
 fn without_hash<'a>(text: &'a str, event: &TraceEvent) -> &'a str {
-    let is_sent = matches!(event, TraceEvent::Net(NetEvent::Sent { .. }));
-    let split = text.split_once(", hash ").filter(|_| is_sent);
-    split.map_or(text, |(text, _)| text)
+    if !matches!(event, TraceEvent::Net(NetEvent::Sent { .. })) {
+        return text;
+    }
+    text.split_once(", hash ").map_or(text, |(text, _)| text)
 }
 
 /// The name delimiters and the number placeholder, for the scripts.

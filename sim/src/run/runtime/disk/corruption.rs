@@ -45,7 +45,11 @@ fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
     let synced = files.into_iter().filter_map(|file| {
         let sequence = with_content(disk, &file, |content| {
             let has_data = content.durable().is_some_and(|bytes| !bytes.is_empty());
-            content.syncs.sequence().filter(|_| has_data)
+            if has_data {
+                content.syncs.sequence()
+            } else {
+                None
+            }
         })?;
         Some((sequence, file))
     });

@@ -299,7 +299,9 @@ impl FileContent {
                 let start = range.start.clamp(*at, *at + data.len());
                 let end = range.end.clamp(start, *at + data.len());
                 let synced = &data[start - *at..end - *at];
-                earlier.for_each(|(at, data)| overwrite(data, *at, synced, start));
+                for (at, data) in earlier {
+                    overwrite(data, *at, synced, start);
+                }
                 if !synced.is_empty() {
                     write(durable, start, synced);
                 }

@@ -98,7 +98,7 @@ impl State {
         port: Port,
         payload: Vec<u8>,
     ) -> Result<(), SendError> {
-        let Some(receiver) = self.find(to).filter(|_| self.find(from).is_some()) else {
+        let (Some(_), Some(receiver)) = (self.find(from), self.find(to)) else {
             // There is no link to an unknown node or from the workload's host, so there is
             // nothing to record.
             return Err(SendError::Unreachable { peer: to });
@@ -259,7 +259,7 @@ impl State {
     ) -> Option<(u16, &'a [u8])> {
         let workload = self.workload_host();
         let is_traced = id.from != id.to && id.from != workload && id.to != workload;
-        packet.content().filter(|_| is_traced)
+        if is_traced { packet.content() } else { None }
     }
 
     /// Delivers the message of a due entry.

@@ -173,7 +173,9 @@ pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) 
     if signal_waiters.is_empty() {
         return true;
     }
-    signal_waiters.into_iter().for_each(Waker::wake);
+    for waker in signal_waiters {
+        waker.wake();
+    }
     let limit = nanoseconds(limit);
     let deadline = shared.now().saturating_add(limit);
     while instance.is_alive() && (has_own_timeout || shared.now() < deadline) {

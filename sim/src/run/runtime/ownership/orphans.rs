@@ -211,7 +211,9 @@ fn inspect(shared: &Shared, numbers: Vec<u64>, per_site_max: usize) {
         }
     }
     drop(state);
-    wakers.into_iter().for_each(std::task::Waker::wake);
+    for waker in wakers {
+        waker.wake();
+    }
 }
 
 /// Adds an annotation for each distinct wait of the inspected tasks of a site, except for listening.

@@ -254,7 +254,7 @@ impl Connection {
 
     /// Returns the pending error, unless the program has closed the socket.
     pub(crate) fn error(&self) -> Option<Errno> {
-        self.error.filter(|_| !self.released)
+        if self.released { None } else { self.error }
     }
 
     /// Takes the pending [`error`](Self::error).

@@ -204,7 +204,9 @@ pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel
         let mut state = shared.lock();
         work(&mut Kernel::new(&mut state, now, &mut wakers))
     };
-    wakers.into_iter().for_each(Waker::wake);
+    for waker in wakers {
+        waker.wake();
+    }
     result
 }
 
@@ -661,8 +663,9 @@ impl<'a> Kernel<'a> {
         }
         let sockets = std::mem::take(self.state.sockets.host(host));
         self.state.sockets.host(host).last_port = sockets.last_port;
-        let left = self.select(|end| end.host == host);
-        left.into_iter().for_each(|id| self.remove_endpoint(id));
+        for id in self.select(|end| end.host == host) {
+            self.remove_endpoint(id);
+        }
     }
 
     /// Closes the sockets that a program left open when it exited or was killed.

@@ -102,10 +102,9 @@ impl TokioRuntimes {
     /// Wakes the drivers that have ready tasks. Call this after waking wakers of any node.
     pub(crate) fn wakers_ran(&self) {
         if self.any.load(Ordering::Relaxed) {
-            self.runtimes
-                .lock()
-                .iter()
-                .for_each(|runtime| runtime.wakers_ran());
+            for runtime in self.runtimes.lock().iter() {
+                runtime.wakers_ran();
+            }
         }
     }
 
@@ -262,9 +261,12 @@ impl Future for Driver {
         let this = &mut *self;
         let instance = &this.instance;
         let tokio_runtime = &this.tokio_runtime;
-        let Some(runtime) = this.runtime.as_ref().filter(|_| instance.is_alive()) else {
+        let Some(runtime) = &this.runtime else {
             return Poll::Pending;
         };
+        if !instance.is_alive() {
+            return Poll::Pending;
+        }
         let shared = &instance.shared;
         *tokio_runtime.driver.lock() = Some(context.waker().clone());
         let outer_time = shared.cache_time();

@@ -95,7 +95,9 @@ fn figures_add_up_and_their_digest_covers_every_run() {
     let results = sweep(Behavior::FailSometimes, 2);
     let figures = |results: &[SeedResult]| {
         let mut figures = Figures::new(["scripted"]);
-        results.iter().for_each(|result| figures.add(result));
+        for result in &results {
+            figures.add(result);
+        }
         figures
     };
     let all = figures(&results);

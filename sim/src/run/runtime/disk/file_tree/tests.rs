@@ -131,7 +131,9 @@ fn entry_survives_only_if_every_directory_on_its_path_is_synced() {
             tree.create_folder(Path::new(folder)).unwrap();
             write(&mut tree, &format!("{folder}/file"), b"x");
         }
-        synced.iter().for_each(|path| sync(&mut tree, path));
+        for path in synced {
+            sync(&mut tree, path);
+        }
         tree.crash(None);
         assert_eq!(paths(&tree), expected, "{synced:?}");
     }
@@ -183,7 +185,9 @@ fn crash_never_loses_a_durable_file_that_is_being_moved() {
             tree.create_folder(Path::new("/new")).unwrap();
             rename(tree, "/old/file", "/new/file");
             tree.remove_folder(Path::new("/old"), false).unwrap();
-            synced.iter().for_each(|path| sync(tree, path));
+            for path in synced {
+                sync(tree, path);
+            }
         };
         let copies = |tree: &FileTree| paths(tree).matches("file").count().to_string();
         assert_eq!(outcomes(prepare, copies), ["1"], "{synced:?}");
