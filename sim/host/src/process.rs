@@ -62,7 +62,7 @@ impl Process {
     /// The process is a new execution of the test's executable, so it shares no memory with
     /// the test, and `main` cannot be a closure that captures variables.
     pub fn new<T: Termination>(main: fn() -> T) -> Self {
-        Self::of(Source::Linked(Entry::new(main)))
+        Self::from_source(Source::Linked(Entry::new(main)))
     }
 
     /// Creates a process that runs an executable: an installed program, a script, or a binary of
@@ -72,10 +72,10 @@ impl Process {
     /// The process can read the software that is installed under `/usr` and next to the
     /// executable. It writes only to the simulated disk.
     pub fn command(program: impl Into<PathBuf>) -> Self {
-        Self::of(Source::Command(program.into()))
+        Self::from_source(Source::Command(program.into()))
     }
 
-    fn of(source: Source) -> Self {
+    fn from_source(source: Source) -> Self {
         Self {
             source,
             arguments: Vec::new(),

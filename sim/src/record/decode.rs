@@ -50,7 +50,7 @@ enum Encoding {
 impl Encoding {
     /// Detects the encoding from the first bytes and returns it with the length of the
     /// byte-order mark.
-    fn of(start: &[u8]) -> (Self, usize) {
+    fn detect(start: &[u8]) -> (Self, usize) {
         let plain = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
         match *start {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
@@ -96,7 +96,7 @@ impl<'a> DecodedText<'a> {
         };
         let mut raw =
             first_bytes(&mut source).map_err(|error| with_gzip_context(error, compressed))?;
-        let (encoding, mark) = Encoding::of(&raw);
+        let (encoding, mark) = Encoding::detect(&raw);
         raw.drain(..mark);
         Ok(Self {
             source,

@@ -80,7 +80,7 @@ impl Watchdog {
         Self { model, ..self }
     }
 
-    pub(crate) const fn with(self, separation: Separation) -> Self {
+    pub(crate) const fn with_separation(self, separation: Separation) -> Self {
         Self { separation, ..self }
     }
 
@@ -135,9 +135,10 @@ pub(crate) fn run_annotated(
     let list = Arc::new(SharedList::new().map_err(IsolationError::Pipe)?);
     let run = || run_on_this_thread(scenario, source, watchdog.model, None, Keep::Trace);
     let work = || collect_annotations(list.clone(), verbosity, run);
-    let planned = run_in_isolation(scenario, source, false, watchdog, work)?;
+    let diagnoses_hang = false;
+    let planned = run_in_isolation(scenario, source, diagnoses_hang, watchdog, work)?;
     let mut annotations = list.read().map_err(IsolationError::Pipe)?;
-    // If they only restate records, the explanation of the records is more precise.
+    // If the annotations only restate records, the records give a more precise explanation.
     if annotations
         .iter()
         .all(|annotation| annotation.event.replaces_record())

@@ -63,10 +63,10 @@ pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
     if left.known_digest() == right.known_digest() && left.outcome.key() == right.outcome.key() {
         return None;
     }
-    let traces = (&expected.run.trace, &found.run.trace);
-    if !traces.0.is_empty()
-        && !traces.1.is_empty()
-        && let Some(difference) = first_difference(traces.0, traces.1)
+
+    if !expected.run.trace.is_empty()
+        && !found.run.trace.is_empty()
+        && let Some(difference) = first_difference(&expected.run.trace, &found.run.trace)
     {
         return Some(Outcome::Diverged {
             index: difference.index,
@@ -74,12 +74,9 @@ pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
             found: difference.found,
         });
     }
-    let prefixes = (
-        expected.run.prefix_digests.as_slice(),
-        found.run.prefix_digests.as_slice(),
-    );
     Some(diverged(
-        prefixes,
+        &expected.run.prefix_digests,
+        &found.run.prefix_digests,
         left.records.min(right.records),
         summary(left),
         summary(right),
@@ -93,23 +90,23 @@ pub fn compare_with_capsule(capsule: &Capsule, found: &PlannedRun) -> Option<Out
     if capsule.digest == report.known_digest() && capsule.outcome == report.outcome.key() {
         return None;
     }
-    let prefixes = (
-        capsule.prefix_digests.as_slice(),
-        found.run.prefix_digests.as_slice(),
-    );
     Some(diverged(
-        prefixes,
+        &capsule.prefix_digests,
+        &found.run.prefix_digests,
         capsule.records.min(report.records),
         format!(
             "{}, according to the capsule",
-            text(&capsule.outcome, capsule.digest, capsule.records)
+            format_summary(&capsule.outcome, capsule.digest, capsule.records)
         ),
         summary(report),
     ))
 }
 
+/// Locates a divergence by the prefix digests of two runs, of which the shorter has `shorter`
+/// records.
 fn diverged(
-    (left, right): (&[Digest], &[Digest]),
+    left: &[Digest],
+    right: &[Digest],
     shorter: u64,
     expected: String,
     found: String,
@@ -125,10 +122,10 @@ fn diverged(
 }
 
 fn summary(report: &RunReport) -> String {
-    text(&report.outcome.key(), report.known_digest(), report.records)
+    format_summary(&report.outcome.key(), report.known_digest(), report.records)
 }
 
-fn text(outcome: &str, digest: Option<Digest>, records: u64) -> String {
+fn format_summary(outcome: &str, digest: Option<Digest>, records: u64) -> String {
     match digest {
         Some(digest) => format!("{outcome}, {records} records, digest {digest}"),
         None => format!("{outcome}, process killed or crashed"),

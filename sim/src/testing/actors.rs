@@ -107,11 +107,14 @@ impl<A: ClusterActor> Clone for ActorModel<A> {
 
 /// A value with the text that reports show for it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Shown<T>(T, String);
+struct Shown<T> {
+    value: T,
+    text: String,
+}
 
 impl<T> fmt::Display for Shown<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.1)
+        f.write_str(&self.text)
     }
 }
 
@@ -135,7 +138,10 @@ impl<A: ClusterActor> Vocabulary for ActorModel<A> {
         };
         let number = number.unsigned_abs();
         let text = format!("{OPERATION} {}", json(&(self.message)(number)));
-        Ok(Shown((key.clone(), number), text))
+        Ok(Shown {
+            value: (key.clone(), number),
+            text,
+        })
     }
 
     fn answer(&self, _call: &Self::Call, value: &Value) -> Result<String, String> {
@@ -155,21 +161,29 @@ impl<A: ClusterActor<Reply: fmt::Debug>> Model for ActorModel<A> {
     type State = Shown<Option<Vec<u8>>>;
 
     fn initial(&self) -> Self::State {
-        Shown(None, json(&A::default()))
+        Shown {
+            value: None,
+            text: json(&A::default()),
+        }
     }
 
     fn step(
         &self,
-        Shown(state, _): &Self::State,
-        Shown((key, number), _): &Self::Call,
+        state: &Self::State,
+        call: &Self::Call,
         answer: Option<&String>,
     ) -> Option<Self::State> {
-        let (next, reply) = replay::<A>(key.clone(), state.as_deref(), (self.message)(*number))?;
+        let (key, number) = &call.value;
+        let (next, reply) =
+            replay::<A>(key.clone(), state.value.as_deref(), (self.message)(*number))?;
         if answer.is_some_and(|answer| *answer != format!("{reply:?}")) {
             return None;
         }
         Some(match next.as_deref().map(replayed::<A>) {
-            Some(actor) => Shown(next, json(&actor)),
+            Some(actor) => Shown {
+                value: next,
+                text: json(&actor),
+            },
             None => self.initial(),
         })
     }
@@ -182,7 +196,7 @@ impl<A: ClusterActor<Reply: fmt::Debug>> Model for ActorModel<A> {
         false
     }
 
-    fn heap_bytes(&self, Shown(state, text): &Self::State) -> usize {
-        state.as_ref().map_or(0, Vec::len) + text.len()
+    fn heap_bytes(&self, state: &Self::State) -> usize {
+        state.value.as_ref().map_or(0, Vec::len) + state.text.len()
     }
 }

@@ -104,7 +104,7 @@ fn traced(runs: &Runs, digest: u128, seed: u64) -> Result<PlannedRun, String> {
     let scenario: Arc<dyn Scenario> = runs.scenario.clone();
     let limit = runs.limit;
     let run = relay_with_digest(digest, |separation: Separation| {
-        let watchdog = Watchdog::new(limit).with(separation);
+        let watchdog = Watchdog::new(limit).with_separation(separation);
         with_payloads(separation, || {
             run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
         })

@@ -68,10 +68,14 @@ pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
 
 #[track_caller]
 fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
-    let id = TestId::of(Location::caller());
+    let id = TestId::current(Location::caller());
     let digest = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
     let ran = relay_with_digest(digest, |separation| {
-        let kept = run_kept(scenario, stored, Watchdog::new(LIMIT).with(separation));
+        let kept = run_kept(
+            scenario,
+            stored,
+            Watchdog::new(LIMIT).with_separation(separation),
+        );
         kept.map(|kept| (kept, separation == Separation::Thread))
     });
     let (kept, is_property) = match ran {

@@ -64,7 +64,7 @@ impl Runs {
     pub(super) fn run(&self, separation: Separation) -> Result<TestResult, String> {
         let seeds = self.seeds.iter().flat_map(Seeds::range);
         crate::run::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
-        let watchdog = Watchdog::new(self.limit).with(separation);
+        let watchdog = Watchdog::new(self.limit).with_separation(separation);
         let mut summary = Summary::new(self.scenario.name(), separation);
         // On threads, the process is shared with other tests.
         let reachability = (separation == Separation::Process).then(Reachability::collect);
@@ -133,7 +133,7 @@ impl Runs {
 
     /// Runs every seed, continuing after failures.
     pub(super) fn run_all(&self, separation: Separation) -> Result<Vec<PlannedRun>, String> {
-        let watchdog = Watchdog::new(self.limit).with(separation);
+        let watchdog = Watchdog::new(self.limit).with_separation(separation);
         let mut all = Vec::new();
         if let Some(seeds) = self.seeds {
             self.run_seeds(seeds, watchdog, |planned| {

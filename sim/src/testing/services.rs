@@ -64,12 +64,17 @@ impl Services {
             let node = runtime.node();
             let shared = &runtime.0.shared;
             let host = hosts.get(node.0 as usize - 1).copied();
-            let service = self.of(node, host, &shared.plan);
+            let service = self.service_for(node, host, &shared.plan);
             shared.lock().node_mut(node).program.service = service;
         }
     }
 
-    fn of(&self, node: NodeId, host: Option<&'static str>, plan: &Plan) -> Option<Service> {
+    fn service_for(
+        &self,
+        node: NodeId,
+        host: Option<&'static str>,
+        plan: &Plan,
+    ) -> Option<Service> {
         let mut episodes = plan.episodes.iter();
         let wipe = Fault::Crash { wipe_disk: true };
         let wipes = episodes

@@ -30,7 +30,9 @@ pub(super) fn event_log(
     };
     let not_run = |error| format!("seed {seed} could not be run: {error}");
     let text = relay_with_digest(plan_digest(scenario, seed), |separation| {
-        let watchdog = Watchdog::new(runs.limit).with(separation).with_model(model);
+        let watchdog = Watchdog::new(runs.limit)
+            .with_separation(separation)
+            .with_model(model);
         let planned =
             run_isolated(scenario, Source::Seed(seed), Keep::Trace, watchdog).map_err(not_run)?;
         let replay = || AnnotatedRun::replay(scenario, &planned, watchdog);

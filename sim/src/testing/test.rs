@@ -727,7 +727,7 @@ impl Test {
 
     #[track_caller]
     fn run_seeds(self) {
-        let id = TestId::of(self.location);
+        let id = TestId::current(self.location);
         let named = (stored_plan::named(self.name), named_seed());
         let (stored, seeds) = match named {
             (Some(plan), _) => (vec![plan], None),
@@ -802,7 +802,7 @@ impl Test {
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        let id = TestId::of(self.location);
+        let id = TestId::current(self.location);
         let seeds = Seeds::new(self.seeds.clone()).unwrap_or_else(|error| panic!("{error}"));
         let runs = self.driven(drive).into_runs(id, Vec::new(), Some(seeds));
         let digests = relay_with_digest(runs.digest(), |separation| -> Result<Vec<_>, String> {
@@ -859,7 +859,7 @@ impl Test {
         self.services.is_snapshot = true;
         let options = self.render_options;
         let stable = self.stable.take();
-        let id = TestId::of(self.location);
+        let id = TestId::current(self.location);
         snapshot::event_log(
             &self.into_runs(id, Vec::new(), None),
             seed,

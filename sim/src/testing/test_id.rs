@@ -19,7 +19,7 @@ pub(super) struct TestId {
 
 impl TestId {
     /// Returns the names of the calling test, which is defined at `location`.
-    pub(super) fn of(location: &'static Location<'static>) -> Self {
+    pub(super) fn current(location: &'static Location<'static>) -> Self {
         Self {
             package: variable("CARGO_PKG_NAME"),
             test: test_name(),

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::{IoSlice, IoSliceMut};
+use std::mem::offset_of;
 use std::os::unix::ffi::OsStringExt as _;
 
 use nix::errno::Errno;
@@ -17,12 +18,15 @@ const TEXT_MAX: u64 = 1 << 20;
 /// The maximum number of bytes in one read or write, as on Linux.
 const TRANSFER_MAX: usize = 0x7fff_f000;
 
+/// The number of bytes of a C string that are read at a time.
+const STRING_CHUNK: u64 = 256;
+
 /// The address space of a process. An invalid address results in `EFAULT`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Memory(Pid);
 
 impl Memory {
-    pub(super) const fn of(process: Pid) -> Self {
+    pub(super) const fn new(process: Pid) -> Self {
         Self(process)
     }
 
@@ -51,7 +55,7 @@ impl Memory {
         let mut bytes = Vec::new();
         while bytes.len() < libc::PATH_MAX as usize {
             // The next page need not be mapped.
-            let part = self.read(address, (PAGE - address % PAGE).min(256) as usize)?;
+            let part = self.read(address, (PAGE - address % PAGE).min(STRING_CHUNK) as usize)?;
             if let Some(end) = part.iter().position(|byte| *byte == 0) {
                 bytes.extend(&part[..end]);
                 return Ok(OsString::from_vec(bytes));
@@ -67,11 +71,14 @@ impl Memory {
         if count > libc::UIO_MAXIOV as u64 {
             return Err(Errno::EINVAL);
         }
-        let bytes = self.read(address, 16 * count as usize)?;
-        let buffers = bytes.chunks_exact(16).map(|pair| RemoteIoVec {
-            base: usize::from_ne_bytes(field(pair, 0)),
-            len: usize::from_ne_bytes(field(pair, 8)).min(TRANSFER_MAX),
-        });
+        let bytes = self.read(address, size_of::<libc::iovec>() * count as usize)?;
+        let buffers = bytes
+            .chunks_exact(size_of::<libc::iovec>())
+            .map(|iovec| RemoteIoVec {
+                base: usize::from_ne_bytes(field(iovec, offset_of!(libc::iovec, iov_base))),
+                len: usize::from_ne_bytes(field(iovec, offset_of!(libc::iovec, iov_len)))
+                    .min(TRANSFER_MAX),
+            });
         Ok(Buffers(buffers.collect()))
     }
 
@@ -131,17 +138,22 @@ impl Buffers {
         numbers.all(|number| number.is_multiple_of(alignment))
     }
 
+    /// Returns the non-empty parts of the buffers that hold `len` bytes after the first `skip`.
     fn range(&self, mut skip: usize, mut len: usize) -> Vec<RemoteIoVec> {
-        let parts = self.0.iter().map(|buffer| {
+        let mut parts = Vec::new();
+        for buffer in &self.0 {
             let start = skip.min(buffer.len);
             let taken = len.min(buffer.len - start);
-            (skip, len) = (skip - start, len - taken);
-            RemoteIoVec {
-                base: buffer.base.wrapping_add(start),
-                len: taken,
+            skip -= start;
+            len -= taken;
+            if taken > 0 {
+                parts.push(RemoteIoVec {
+                    base: buffer.base.wrapping_add(start),
+                    len: taken,
+                });
             }
-        });
-        parts.filter(|part| part.len > 0).collect()
+        }
+        parts
     }
 }
 

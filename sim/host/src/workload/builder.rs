@@ -108,6 +108,13 @@ impl Host {
 
 type AddChecker = Box<dyn FnOnce(Test) -> Test>;
 
+/// A program that runs to completion in one phase of a workload.
+struct Step {
+    name: &'static str,
+    role: Role,
+    process: Process,
+}
+
 /// A test of programs, in phases:
 ///
 /// 1. The [hosts](Self::host) start and become ready.
@@ -137,7 +144,7 @@ type AddChecker = Box<dyn FnOnce(Test) -> Test>;
 #[must_use = "a workload runs when `run` is called"]
 pub struct Workload {
     hosts: Vec<Host>,
-    steps: Vec<(&'static str, Role, Process)>,
+    steps: Vec<Step>,
     model: Option<(Judgement, AddChecker)>,
     duration: Duration,
     timeout: Duration,
@@ -202,19 +209,31 @@ impl Workload {
 
     /// Sets the program that runs once all hosts are ready, before any fault.
     pub fn setup(mut self, process: Process) -> Self {
-        self.steps.push((SETUP, Role::Setup, process));
+        self.steps.push(Step {
+            name: SETUP,
+            role: Role::Setup,
+            process,
+        });
         self
     }
 
     /// Adds a program that runs during the faults. It must end by itself.
     pub fn client(mut self, name: &'static str, process: Process) -> Self {
-        self.steps.push((name, Role::Client, process));
+        self.steps.push(Step {
+            name,
+            role: Role::Client,
+            process,
+        });
         self
     }
 
     /// Sets the program that runs after the faults and the clients, once all hosts are ready again.
     pub fn check(mut self, process: Process) -> Self {
-        self.steps.push((CHECK, Role::Check, process));
+        self.steps.push(Step {
+            name: CHECK,
+            role: Role::Check,
+            process,
+        });
         self
     }
 
@@ -310,7 +329,12 @@ impl Workload {
             let after = host.after;
             schedule.hosts.push(Startup { name, ready, after });
         }
-        for (name, role, process) in self.steps {
+        for Step {
+            name,
+            role,
+            process,
+        } in self.steps
+        {
             let process = complete(name, process, reader(role, None))?;
             test = test.client(name, move || run_step(name, role, process.clone()));
             schedule.steps.push((name, role));
@@ -326,7 +350,7 @@ impl Workload {
             }
         }
         let hosts = self.hosts.iter().map(|host| (host.name, Role::Host));
-        let steps = self.steps.iter().map(|(name, role, _)| (*name, *role));
+        let steps = self.steps.iter().map(|step| (step.name, step.role));
         let mut names = BTreeSet::new();
         for (name, role) in hosts.chain(steps) {
             let is_chosen = matches!(role, Role::Host | Role::Client);
@@ -337,7 +361,7 @@ impl Workload {
         if let Some(name) = first_blocked(&self.hosts) {
             return Err(WorkloadError::Dependency(name));
         }
-        let has = |role: Role| self.steps.iter().any(|(_, own, _)| *own == role);
+        let has = |role: Role| self.steps.iter().any(|step| step.role == role);
         let judgement = self.model.as_ref().map(|(judgement, _)| *judgement);
         if judgement == Some(Judgement::Set) && !has(Role::Check) {
             let text = "the set model needs a `check` that prints the final read";

@@ -46,7 +46,15 @@ pub struct RemoteMessages {
     audited: BTreeSet<NodeId>,
     /// Whether a request went to a node without evidence, whose deliveries are unknown.
     is_incomplete: bool,
-    violation: Option<(&'static str, String, Subject)>,
+    violation: Option<PendingViolation>,
+}
+
+/// The first violation, which is reported when the run ends.
+#[derive(Debug)]
+struct PendingViolation {
+    invariant: &'static str,
+    detail: String,
+    subject: Subject,
 }
 
 /// The casts of one sender.
@@ -70,9 +78,11 @@ impl RemoteMessages {
         let is_forgotten = requests.len() == HISTORY_MAX && requests.keys().next() > Some(&id);
         if !matches!(requests.get(&id), Some(Some(_))) && !is_forgotten && !self.is_incomplete {
             let detail = format!("message {id} of {from} was confirmed, but never delivered");
-            let invariant = SUCCESS_IS_DELIVERED;
-            self.violation
-                .get_or_insert((invariant, detail, Subject::Node(from.node)));
+            self.violation.get_or_insert(PendingViolation {
+                invariant: SUCCESS_IS_DELIVERED,
+                detail,
+                subject: Subject::Node(from.node),
+            });
         }
     }
 
@@ -88,8 +98,11 @@ impl RemoteMessages {
                 casts.reported
             );
             let subject = caller.map_or(Subject::Node(from.node), Subject::Process);
-            self.violation
-                .get_or_insert((LOSS_REPORTED, detail, subject));
+            self.violation.get_or_insert(PendingViolation {
+                invariant: LOSS_REPORTED,
+                detail,
+                subject,
+            });
         }
     }
 
@@ -112,8 +125,11 @@ impl RemoteMessages {
             let detail = format!("message {id} of {from} {problem}");
             let receiver = receiver.or(earlier.flatten());
             let subject = receiver.map_or(Subject::Node(from.node), Subject::Process);
-            self.violation
-                .get_or_insert((AT_MOST_ONCE, detail, subject));
+            self.violation.get_or_insert(PendingViolation {
+                invariant: AT_MOST_ONCE,
+                detail,
+                subject,
+            });
         }
     }
 }
@@ -190,19 +206,30 @@ impl Checker for RemoteMessages {
             let last = self.last.entry(receiver).or_default().insert(from, id);
             if let Some(last) = last.filter(|last| *last > id) {
                 let detail = format!("{receiver} received message {id} of {from} after {last}");
-                self.violation
-                    .get_or_insert((IN_ORDER, detail, subject.clone()));
+                self.violation.get_or_insert(PendingViolation {
+                    invariant: IN_ORDER,
+                    detail,
+                    subject: subject.clone(),
+                });
             }
             if let Some(addressee) = addressee.filter(|addressee| *addressee != receiver) {
                 let detail = format!("{receiver} received message {id} of {from} to {addressee}");
-                self.violation
-                    .get_or_insert((TO_ADDRESSEE, detail, subject));
+                self.violation.get_or_insert(PendingViolation {
+                    invariant: TO_ADDRESSEE,
+                    detail,
+                    subject,
+                });
             }
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if let Some((invariant, detail, subject)) = self.violation.take() {
+        if let Some(PendingViolation {
+            invariant,
+            detail,
+            subject,
+        }) = self.violation.take()
+        {
             findings.violated_by(invariant, detail, [subject]);
         }
     }

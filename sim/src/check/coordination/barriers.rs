@@ -135,7 +135,7 @@ impl Checker for Barriers {
     checker_metadata!(name: "gates", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match Input::of(record) {
+        match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Barrier(event))) => {
                 self.observe_barrier(node, event, findings);
             }

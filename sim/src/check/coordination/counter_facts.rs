@@ -135,7 +135,9 @@ impl Checker for CounterFacts {
     checker_metadata!(name: "counter_facts", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(Input::Event(node, CoordinationEvent::Counter(event))) = Input::of(record) {
+        if let Some(Input::Event(node, CoordinationEvent::Counter(event))) =
+            Input::from_record(record)
+        {
             return self.event(node, event, findings);
         }
         let entry = note_text(record).and_then(|text| event_of_note(text, self.history));

@@ -158,7 +158,8 @@ impl Checker for Decisions {
         {
             return self.check_result(node, result, findings);
         }
-        let Some(Input::Event(node, CoordinationEvent::Consensus(event))) = Input::of(record)
+        let Some(Input::Event(node, CoordinationEvent::Consensus(event))) =
+            Input::from_record(record)
         else {
             return;
         };

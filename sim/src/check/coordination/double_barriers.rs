@@ -396,7 +396,7 @@ impl Checker for DoubleBarriers {
             }
             return;
         }
-        match Input::of(record) {
+        match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Barrier(event))) => {
                 self.observe_barrier(node, event, now, findings);
             }

@@ -83,7 +83,7 @@ impl Checker for Fencing {
             _,
             CoordinationEvent::Lock(LockEvent::Granted { lock: name, .. })
             | CoordinationEvent::Election(ElectionEvent::Elected { election: name, .. }),
-        )) = Input::of(record)
+        )) = Input::from_record(record)
             && let Some(granted) = &mut self.granted
         {
             granted.insert(name.clone());

@@ -16,7 +16,7 @@ pub(super) enum Input<'a> {
 
 impl<'a> Input<'a> {
     /// Converts a record. Returns `None` if it is unrelated to coordination.
-    pub(super) fn of(record: &'a Record) -> Option<Self> {
+    pub(super) fn from_record(record: &'a Record) -> Option<Self> {
         if let TraceEvent::Core(Event::Coordination(event)) = &record.event {
             return Some(Self::Event(record.node?, event));
         }

@@ -73,7 +73,7 @@ impl<K: Ord + Clone> LateLosses<K> {
             return None;
         }
         self.clocks.observe(record);
-        if let Some(Input::NodeReset(node)) = Input::of(record) {
+        if let Some(Input::NodeReset(node)) = Input::from_record(record) {
             self.expected.retain(|_, expected| expected.node != node);
         }
         let clocks = &self.clocks;

@@ -196,7 +196,7 @@ impl Checker for Leaderships {
         if let Some(detail) = self.late.observe(record) {
             findings.violated(ONE_LEADER, detail);
         }
-        match Input::of(record) {
+        match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Election(event))) => {
                 self.observe_election((node, record.time), event, findings);
             }

@@ -246,7 +246,7 @@ impl Checker for LockHolders {
         if let Some(detail) = self.late.observe(record) {
             findings.violated(COMPATIBLE_MODES, detail);
         }
-        match Input::of(record) {
+        match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Lock(event))) => {
                 self.observe_lock((node, record.time), event, findings);
             }

@@ -19,6 +19,14 @@ invariants! {
         "a leader is not observed before its term starts";
 }
 
+/// Identifies an observer across nodes and elections.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ObserverId {
+    node: NodeId,
+    election: Label,
+    number: u64,
+}
+
 /// An observer's latest observation.
 #[derive(Debug, Clone, Copy)]
 struct Observation {
@@ -41,11 +49,11 @@ const COMPARED_MAX: usize = 1_024;
 /// Memory is bounded by the number of observers and 1,024 observations per election.
 #[derive(Debug, Default)]
 pub struct Observers {
-    observers: SortedMap<(NodeId, Label, u64), Observation>,
+    observers: SortedMap<ObserverId, Observation>,
     leaders: SortedMap<Label, SortedMap<Revision, Option<FencingToken>>>,
 }
 
-fn leader(term: Option<FencingToken>) -> String {
+fn describe_leader(term: Option<FencingToken>) -> String {
     term.map_or_else(|| "no leader".to_owned(), |term| term.to_string())
 }
 
@@ -61,24 +69,30 @@ impl Observers {
 
     fn observed(
         &mut self,
-        (node, name, observer): (NodeId, &Label, u64),
+        node: NodeId,
+        name: &Label,
+        observer: u64,
         term: Option<FencingToken>,
         revision: Revision,
         findings: &mut Findings,
     ) {
         let subject = format!(
             "observer {observer} of {name} on {node} sees {} at {revision}",
-            leader(term)
+            describe_leader(term)
         );
         if term.is_some_and(|term| term.0 > revision) {
             findings.violated(NOT_OBSERVED_EARLY, subject.clone());
         }
-        let key = (node, name.clone(), observer);
+        let key = ObserverId {
+            node,
+            election: name.clone(),
+            number: observer,
+        };
         let before = self.observers.get(&key).copied();
         if let Some(before) = before {
             let later = revision > before.revision && (term.is_none() || term >= before.term);
             if !later {
-                let seen = leader(before.term);
+                let seen = describe_leader(before.term);
                 let at = before.revision;
                 let detail = format!("{subject}, after it saw {seen} and was at {at}");
                 findings.violated(MONOTONIC_OBSERVATIONS, detail);
@@ -93,7 +107,7 @@ impl Observers {
         let leaders = self.leaders.entry(name.clone()).or_default();
         let known = *leaders.entry(revision).or_insert(term);
         if known != term {
-            let detail = format!("{subject}, and another one sees {}", leader(known));
+            let detail = format!("{subject}, and another one sees {}", describe_leader(known));
             findings.violated(OBSERVERS_AGREE, detail);
         }
         if leaders.len() > COMPARED_MAX {
@@ -106,7 +120,7 @@ impl Checker for Observers {
     checker_metadata!(name: "observers", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match Input::of(record) {
+        match Input::from_record(record) {
             Some(Input::Event(
                 node,
                 CoordinationEvent::Election(ElectionEvent::Observed {
@@ -115,9 +129,9 @@ impl Checker for Observers {
                     term,
                     revision,
                 }),
-            )) => self.observed((node, election, *observer), *term, *revision, findings),
+            )) => self.observed(node, election, *observer, *term, *revision, findings),
             Some(Input::NodeReset(node)) => {
-                self.observers.retain(|(other, _, _), _| *other != node);
+                self.observers.retain(|observer, _| observer.node != node);
             }
             Some(Input::Event(..)) | None => {}
         }

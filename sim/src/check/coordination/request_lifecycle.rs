@@ -349,7 +349,7 @@ impl Checker for RequestLifecycle {
         }
         self.is_real |= begins_real_time(record);
         let now = record.time;
-        match Input::of(record) {
+        match Input::from_record(record) {
             Some(Input::Event(_, CoordinationEvent::Lock(event))) => {
                 let (name, session, event) = of_lock(event);
                 self.check_event((name, session), &event, now, findings);

@@ -65,6 +65,7 @@ impl NodeState {
         Some(local)
     }
 
+    /// Describes the processes with the given node-local IDs.
     pub(super) fn list_processes<'a>(&self, locals: impl Iterator<Item = &'a u64>) -> String {
         let name = |local: &u64| match self.processes.get(local) {
             Some(process) => format!("{} ({local})", process.path),
@@ -73,9 +74,13 @@ impl NodeState {
         list(Vec::from_iter(locals).into_iter(), name)
     }
 
+    /// Describes the live processes and the raw tasks whose owner is alive, if there are any.
     pub(super) fn list_alive(&self) -> Option<String> {
-        let stray = |(_, task): &(&u64, &Task)| task.process.is_none() && task.since.is_none();
-        let tasks: Vec<_> = self.tasks.iter().filter(stray).collect();
+        let tasks: Vec<&Task> = self
+            .tasks
+            .values()
+            .filter(|task| task.process.is_none() && task.since.is_none())
+            .collect();
         let mut alive = Vec::new();
         if !self.processes.is_empty() {
             alive.push(format!(
@@ -84,7 +89,7 @@ impl NodeState {
             ));
         }
         if !tasks.is_empty() {
-            let name = |(_, task): &(&u64, &Task)| format!("{} of {}", task.name, task.place);
+            let name = |task: &&Task| format!("{} of {}", task.name, task.place);
             alive.push(format!("tasks {}", list(tasks.iter(), name)));
         }
         (!alive.is_empty()).then(|| alive.join(" and "))

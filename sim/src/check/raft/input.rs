@@ -24,7 +24,7 @@ pub(super) enum Input<'a> {
 
 impl<'a> Input<'a> {
     /// Converts a record. Returns `None` if it is unrelated to Raft.
-    pub(super) fn of(record: &'a Record) -> Option<Self> {
+    pub(super) fn from_record(record: &'a Record) -> Option<Self> {
         match &record.event {
             TraceEvent::Core(Event::Store(event)) => Some(Self::Event(record.node?, event)),
             TraceEvent::Node(NodeEvent::Crashed { wiped: true, .. }) => {

@@ -310,7 +310,7 @@ impl Checker for RaftLogs {
     checker_metadata!(name: "raft_logs", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (node, event) = match Input::of(record) {
+        let (node, event) = match Input::from_record(record) {
             Some(Input::Event(node, event)) => (node, event),
             Some(Input::Wiped(target)) => {
                 for log in self.logs.values_mut() {

@@ -143,7 +143,7 @@ impl Checker for RaftTerms {
     checker_metadata!(name: "raft_terms", reads_traffic: false);
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (node, event) = match Input::of(record) {
+        let (node, event) = match Input::from_record(record) {
             Some(Input::Event(node, event)) => (node, event),
             Some(Input::Wiped(target)) => {
                 for votes in self.stores.values_mut() {

@@ -24,6 +24,14 @@ const BACKEND: &str = "consistent";
 /// Time allowed for a resumed node to detect that its session expired, in nanoseconds.
 const RESUME_GRACE: u64 = 1_000_000;
 
+/// A process's claim to a name in a registry.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Claim {
+    process: ProcessId,
+    registry: Label,
+    key: RegistryKey,
+}
+
 /// Checks registries that are backed by a store shared by all nodes.
 ///
 /// | invariant | violated when |
@@ -39,7 +47,8 @@ const RESUME_GRACE: u64 = 1_000_000;
 #[derive(Default)]
 pub struct Exclusive {
     views: Views,
-    leaving: SortedSet<(ProcessId, Label, RegistryKey)>,
+    /// The claims whose release has been announced.
+    leaving: SortedSet<Claim>,
     /// Paused and recently resumed nodes, with the time until which they are exempt.
     paused: SortedMap<NodeId, u64>,
 }
@@ -55,7 +64,13 @@ impl Exclusive {
         }
     }
 
-    fn event(&mut self, node: NodeId, time: u64, event: &RegistryEvent, findings: &mut Findings) {
+    fn on_registry_event(
+        &mut self,
+        node: NodeId,
+        time: u64,
+        event: &RegistryEvent,
+        findings: &mut Findings,
+    ) {
         if let RegistryEvent::NameRegistered {
             registry,
             key,
@@ -64,21 +79,26 @@ impl Exclusive {
         } = event
             && process.node == node
         {
-            let claim = (*process, registry.clone(), key.clone());
+            let claim = Claim {
+                process: *process,
+                registry: registry.clone(),
+                key: key.clone(),
+            };
             self.leaving.remove(&claim);
-            self.check_holder((node, time), registry, key, *process, findings);
+            self.check_holder(node, time, registry, key, *process, findings);
         } else if let RegistryEvent::BackendSwitched { registry, .. } = event {
             let view = self.views.view(node, registry);
             let own = view.into_iter().flat_map(View::iter);
             for (key, held) in own.filter(|(_, held)| held.process.node == node) {
-                self.check_holder((node, time), registry, key, held.process, findings);
+                self.check_holder(node, time, registry, key, held.process, findings);
             }
         }
     }
 
     fn check_holder(
         &self,
-        (node, time): (NodeId, u64),
+        node: NodeId,
+        time: u64,
         registry: &Label,
         key: &RegistryKey,
         process: ProcessId,
@@ -98,7 +118,11 @@ impl Exclusive {
             held.filter(move |holder| holder.node == other)
         });
         let mut holders = holders.filter(|holder| {
-            let claim = (*holder, registry.clone(), key.clone());
+            let claim = Claim {
+                process: *holder,
+                registry: registry.clone(),
+                key: key.clone(),
+            };
             !self.leaving.contains(&claim)
         });
         if let Some(holder) = holders.next() {
@@ -116,7 +140,7 @@ impl Checker for Exclusive {
         let Some(node) = record.node else { return };
         match &record.event {
             TraceEvent::Core(Event::Registry(event)) => {
-                self.event(node, record.time, event, findings);
+                self.on_registry_event(node, record.time, event, findings);
             }
             TraceEvent::Node(NodeEvent::Paused) => {
                 self.paused.insert(node, u64::MAX);
@@ -126,7 +150,7 @@ impl Checker for Exclusive {
             }
             TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
                 self.paused.remove(&node);
-                self.leaving.retain(|(process, ..)| process.node != node);
+                self.leaving.retain(|claim| claim.process.node != node);
             }
             TraceEvent::Run(_) => {
                 if let Some(Ok(Reading::Leaves {
@@ -135,7 +159,11 @@ impl Checker for Exclusive {
                     key,
                 })) = note_text(record).and_then(Reading::parse)
                 {
-                    self.leaving.insert((process, registry, key));
+                    self.leaving.insert(Claim {
+                        process,
+                        registry,
+                        key,
+                    });
                 }
             }
             TraceEvent::Core(_)

@@ -63,7 +63,7 @@ impl Handover {
             let Some(previous) = self.latest.insert(key, *process) else {
                 return;
             };
-            for (registry, view) in self.views.of(process.node) {
+            for (registry, view) in self.views.on_node(process.node) {
                 if let Some(key) = view.keys_of(previous).first() {
                     let detail = format!(
                         "{child} was started as {process} while {previous} held {key} in {registry}"

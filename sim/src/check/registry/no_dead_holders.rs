@@ -93,7 +93,7 @@ impl NoDeadHolders {
             }
             ProcessEvent::Exited { process, .. } => {
                 self.alive.remove(process);
-                for (registry, view) in self.views.of(process.node) {
+                for (registry, view) in self.views.on_node(process.node) {
                     if let Some(key) = view.keys_of(*process).first() {
                         let detail =
                             format!("{process} has exited and still holds {key} in {registry}");

@@ -37,7 +37,7 @@ impl Views {
     }
 
     /// Returns a node's registries with their views.
-    pub(super) fn of(&self, node: NodeId) -> impl Iterator<Item = (&Label, &View)> {
+    pub(super) fn on_node(&self, node: NodeId) -> impl Iterator<Item = (&Label, &View)> {
         let from = (node, Label::from(""));
         let views = self.0.range(from..);
         views

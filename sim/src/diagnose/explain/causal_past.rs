@@ -43,45 +43,63 @@ mod tests {
     use super::*;
     use crate::trace::{Clocks, RunEvent};
 
-    fn trace(events: &[(u32, u32, u32, bool)]) -> Vec<Record> {
-        let record = |(index, (on, from, to, sent)): (usize, &(u32, u32, u32, bool))| {
-            let message = MessageId {
-                from: NodeId(*from),
-                to: NodeId(*to),
-                ordinal: 1,
-            };
-            let event = match (from, sent) {
-                (0, _) => TraceEvent::Run(RunEvent::Note { text: "x".into() }),
-                (_, true) => TraceEvent::Net(NetEvent::Sent {
-                    message,
-                    port: Port(1),
-                    len: 0,
-                    hash: 0,
-                }),
-                (_, false) => TraceEvent::Net(NetEvent::Delivered { message, copy: 0 }),
-            };
-            Record {
-                index: index as u64,
-                time: 0,
-                node: Some(NodeId(*on)),
-                event,
-            }
+    fn note(node: u32) -> (NodeId, TraceEvent) {
+        (
+            NodeId(node),
+            TraceEvent::Run(RunEvent::Note { text: "x".into() }),
+        )
+    }
+
+    fn message(from: u32, to: u32) -> MessageId {
+        MessageId {
+            from: NodeId(from),
+            to: NodeId(to),
+            ordinal: 1,
+        }
+    }
+
+    fn sent(from: u32, to: u32) -> (NodeId, TraceEvent) {
+        let event = NetEvent::Sent {
+            message: message(from, to),
+            port: Port(1),
+            len: 0,
+            hash: 0,
         };
-        events.iter().enumerate().map(record).collect()
+        (NodeId(from), TraceEvent::Net(event))
+    }
+
+    fn delivered(from: u32, to: u32) -> (NodeId, TraceEvent) {
+        let event = NetEvent::Delivered {
+            message: message(from, to),
+            copy: 0,
+        };
+        (NodeId(to), TraceEvent::Net(event))
+    }
+
+    fn trace(events: impl IntoIterator<Item = (NodeId, TraceEvent)>) -> Vec<Record> {
+        (0..)
+            .zip(events)
+            .map(|(index, (node, event))| Record {
+                index,
+                time: 0,
+                node: Some(node),
+                event,
+            })
+            .collect()
     }
 
     #[test]
     fn causal_past_follows_message_chains_only() {
-        let records = trace(&[
-            (1, 0, 0, false),
-            (1, 1, 2, true),
-            (1, 0, 0, false),
-            (2, 1, 2, false),
-            (2, 2, 3, true),
-            (2, 0, 0, false),
-            (3, 2, 3, false),
-            (4, 4, 3, true),
-            (3, 0, 0, false),
+        let records = trace([
+            note(1),
+            sent(1, 2),
+            note(1),
+            delivered(1, 2),
+            sent(2, 3),
+            note(2),
+            delivered(2, 3),
+            sent(4, 3),
+            note(3),
         ]);
         let causal_past = causal_past(&records, 8);
         let positions = |node| causal_past.get(&NodeId(node)).copied();

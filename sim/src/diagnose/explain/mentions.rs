@@ -60,7 +60,7 @@ pub(super) struct Mentions {
 }
 
 impl Mentions {
-    pub(super) fn of(outcome: &Outcome) -> Self {
+    pub(super) fn from_outcome(outcome: &Outcome) -> Self {
         let mut mentions = Self::default();
         match outcome {
             // For a stall, the pending operations are more informative than the live tasks.

@@ -49,7 +49,7 @@ pub(crate) fn explain_named(
     outcome: &Outcome,
     names: &ProgramNames,
 ) -> Explanation {
-    let mut mentions = Mentions::of(outcome);
+    let mut mentions = Mentions::from_outcome(outcome);
     let position = |index: &u64| {
         records
             .binary_search_by_key(index, |record| record.index)

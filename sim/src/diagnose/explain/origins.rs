@@ -9,8 +9,10 @@ use crate::trace::{Record, RunEvent, TaskEvent, TraceEvent};
 pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Vec<(usize, String)> {
     let records = &records[..records.len().min(end + 1)];
     let mut found = ends_of_owners(records, mentions);
-    if !mentions.records.is_empty() {
-        found.extend(write_of_result(records).into_iter().flatten());
+    if !mentions.records.is_empty()
+        && let Some(write) = write_of_result(records)
+    {
+        found.extend(write);
     }
     found
 }
@@ -30,8 +32,9 @@ fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String
                 ..
             } if mentions.relevance(&Subject::Task(*task)) > 0 => owned.push((task, owner)),
             TaskEvent::Ended { task, .. } => {
-                let owned = owned.iter().find(|(_, owner)| *owner == task);
-                ends.extend(owned.map(|(task, _)| (position, format!("the owner of {task}"))));
+                if let Some((owned, _)) = owned.iter().find(|(_, owner)| *owner == task) {
+                    ends.push((position, format!("the owner of {owned}")));
+                }
             }
             TaskEvent::Spawned { .. } | TaskEvent::Foreign { .. } => {}
         }
@@ -43,40 +46,38 @@ fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String
 /// the same key that has this value as its last argument, and that operation's completion.
 fn write_of_result(records: &[Record]) -> Option<Vec<(usize, String)>> {
     let history = history_of(note(records.last()?)?)?;
-    let entry = |position: usize| {
-        Some((
-            position,
-            event_of_note(note(&records[position])?, history)?.ok()?,
-        ))
+    let entry_at = |position: usize| {
+        let entry = event_of_note(note(&records[position])?, history)?.ok()?;
+        Some((position, entry))
     };
-    let earlier = || (0..records.len()).rev().filter_map(entry);
-    let (_, completion) = earlier()
-        .next()
-        .filter(|(_, entry)| entry.kind == Kind::Ok && !entry.value.is_null())?;
+    let earlier = || (0..records.len()).rev().filter_map(entry_at);
+    let (_, completion) = earlier().next()?;
+    if completion.kind != Kind::Ok || completion.value.is_null() {
+        return None;
+    }
     let invocations = || earlier().filter(|(_, entry)| entry.is_invocation());
     let (read_position, read) =
         invocations().find(|(_, entry)| entry.process == completion.process)?;
-    let writes_it = |entry: &Entry| {
-        entry.key == read.key
-            && (entry.value == completion.value
-                || matches!(&entry.value, Value::List(all) if all.last() == Some(&completion.value)))
-    };
-    let (invoked, write) =
-        invocations().find(|(position, entry)| *position != read_position && writes_it(entry))?;
+    let writes_result =
+        |entry: &Entry| entry.key == read.key && is_last_argument(entry, &completion.value);
+    let (invoked, write) = invocations()
+        .find(|(position, entry)| *position != read_position && writes_result(entry))?;
     let completed = (invoked + 1..records.len())
-        .filter_map(entry)
+        .filter_map(entry_at)
         .find(|(_, entry)| entry.process == write.process);
-    let mut found = vec![(
-        invoked,
-        "the last call with the incorrectly returned value".to_owned(),
-    )];
-    found.extend(completed.map(|(position, _)| {
-        (
-            position,
-            format!("the response to record {}", records[invoked].index),
-        )
-    }));
+    let remark = "the last call with the incorrectly returned value".to_owned();
+    let mut found = vec![(invoked, remark)];
+    if let Some((position, _)) = completed {
+        let remark = format!("the response to record {}", records[invoked].index);
+        found.push((position, remark));
+    }
     Some(found)
+}
+
+/// Returns whether `value` is the only argument of an invocation, or the last of several.
+fn is_last_argument(invocation: &Entry, value: &Value) -> bool {
+    invocation.value == *value
+        || matches!(&invocation.value, Value::List(arguments) if arguments.last() == Some(value))
 }
 
 pub(super) fn note(record: &Record) -> Option<&str> {

@@ -64,7 +64,7 @@ struct Subjects {
 }
 
 impl Subjects {
-    fn of(records: &[Record], mentions: &Mentions) -> Self {
+    fn collect(records: &[Record], mentions: &Mentions) -> Self {
         let mut numbers: SortedMap<Subject<'_>, usize> = SortedMap::new();
         let mut found = Self {
             counts: Vec::new(),
@@ -106,7 +106,7 @@ pub(super) fn rank(
     named: impl IntoIterator<Item = usize>,
 ) -> Vec<Ranked> {
     let records = &records[..records.len().min(end + 1)];
-    let subjects = Subjects::of(records, mentions);
+    let subjects = Subjects::collect(records, mentions);
     let mut weights: Vec<u32> = (0..subjects.counts.len())
         .map(|subject| subjects.relevances[subject] * subjects.rarity(subject))
         .collect();

@@ -29,7 +29,7 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
     let latest = |role: Role, max: usize| {
         let positions = (start + 1..records.len()).rev();
         positions
-            .filter(move |position| Role::of(&records[*position].event) == Some(role))
+            .filter(move |position| Role::from_event(&records[*position].event) == Some(role))
             .take(max)
     };
     let is_note = |position: &usize| {
@@ -68,7 +68,7 @@ enum Role {
 }
 
 impl Role {
-    fn of(event: &TraceEvent) -> Option<Self> {
+    fn from_event(event: &TraceEvent) -> Option<Self> {
         match event {
             TraceEvent::Core(Event::Store(
                 StoreEvent::Stored { .. } | StoreEvent::Applied { .. },

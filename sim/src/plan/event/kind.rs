@@ -3,13 +3,13 @@
 use std::fmt;
 
 use steadfast::event::{
-    BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent as C, CounterEvent, ElectionEvent,
-    Event as E, FailureEvent, LockEvent, MembershipEvent, ProcessEvent, RegistryEvent,
-    SessionEvent, StoreEvent, SupervisionEvent,
+    BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, Event,
+    FailureEvent, LockEvent, MembershipEvent, ProcessEvent, RegistryEvent, SessionEvent,
+    StoreEvent, SupervisionEvent,
 };
 use steadfast::runtime::StorageOperation;
 
-use super::{DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent as T};
+use super::{DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
 /// The kind of a record's event, such as `store.led`.
 ///
@@ -29,7 +29,7 @@ pub struct EventKind(pub(crate) Kind);
 impl EventKind {
     /// Returns the kind of an event.
     #[must_use]
-    pub const fn of(event: &T) -> Self {
+    pub const fn of(event: &TraceEvent) -> Self {
         Self(Kind::of(event))
     }
 
@@ -62,14 +62,14 @@ pub(crate) struct KindSet([u64; 4]);
 
 impl KindSet {
     /// All message events.
-    pub(crate) const MESSAGES: Self = Self::of(&[
+    pub(crate) const MESSAGES: Self = Self::from_kinds(&[
         Kind::MessageSent,
         Kind::MessageDelivered,
         Kind::MessageDropped,
         Kind::MessageRefused,
     ]);
 
-    pub(crate) const fn of(kinds: &[Kind]) -> Self {
+    pub(crate) const fn from_kinds(kinds: &[Kind]) -> Self {
         let mut set = Self([0; 4]);
         let mut index = 0;
         while index < kinds.len() {
@@ -83,12 +83,17 @@ impl KindSet {
     /// Returns the kind with the given name or, if `name` ends with a dot, all kinds with
     /// that prefix.
     pub(crate) fn named(name: &str) -> Self {
-        let is_match = |kind: &EventKind| match name.ends_with('.') {
-            true => kind.name().starts_with(name),
-            false => kind.name() == name,
+        let is_match = |kind: &EventKind| {
+            if name.ends_with('.') {
+                kind.name().starts_with(name)
+            } else {
+                kind.name() == name
+            }
         };
         let kinds = EventKind::all().filter(is_match);
-        kinds.fold(Self::default(), |set, kind| set.union(Self::of(&[kind.0])))
+        kinds.fold(Self::default(), |set, kind| {
+            set.union(Self::from_kinds(&[kind.0]))
+        })
     }
 
     #[must_use]
@@ -135,12 +140,17 @@ macro_rules! kinds {
             const ALL: &[Self] = &[$(Self::$kind,)*];
             const NAMES: &[&str] = &[$($name,)*];
 
-            const fn of(event: &T) -> Self {
+            const fn of(event: &TraceEvent) -> Self {
                 match event { $($event => Self::$kind,)* }
             }
         }
     };
 }
+
+// Abbreviations for the table below.
+type T = TraceEvent;
+type E = Event;
+type C = CoordinationEvent;
 
 #[rustfmt::skip]
 kinds! {

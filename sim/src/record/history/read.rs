@@ -317,9 +317,18 @@ struct TimestampCheck {
     range: Option<(u64, u64)>,
     /// The latest completion time.
     ended: u64,
-    /// The largest backward step: its size, start time, end time and line. Only invocations
-    /// that follow a completion count, because only their order matters.
-    back: Option<(u64, u64, u64, u64)>,
+    /// The largest backward step. Only invocations that follow a completion count, because only
+    /// their order matters.
+    largest_step: Option<BackwardStep>,
+}
+
+/// An invocation whose time precedes that of an earlier completion. Ordered by size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct BackwardStep {
+    size: u64,
+    from: u64,
+    to: u64,
+    line: u64,
 }
 
 impl TimestampCheck {
@@ -330,21 +339,31 @@ impl TimestampCheck {
         if !entry.is_invocation() {
             self.ended = self.ended.max(time);
         } else if time < self.ended {
-            self.back = self
-                .back
-                .max(Some((self.ended - time, self.ended, time, line)));
+            let step = BackwardStep {
+                size: self.ended - time,
+                from: self.ended,
+                to: time,
+                line,
+            };
+            self.largest_step = self.largest_step.max(Some(step));
         }
     }
 
     fn check(&self) -> Result<(), HistoryError> {
-        let Some(((step, before, time, line), (first, last))) = self.back.zip(self.range) else {
+        let (Some(step), Some((first, last))) = (self.largest_step, self.range) else {
             return Ok(());
         };
-        if step <= (last - first) / 2 {
+        if step.size <= (last - first) / 2 {
             return Ok(());
         }
-        let reason = EventError::TimeBackwards { time, before };
-        Err(HistoryError::Line { line, reason })
+        let reason = EventError::TimeBackwards {
+            time: step.to,
+            before: step.from,
+        };
+        Err(HistoryError::Line {
+            line: step.line,
+            reason,
+        })
     }
 }
 

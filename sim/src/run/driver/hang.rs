@@ -144,7 +144,7 @@ mod tests {
                     }
                 })
                 .build();
-            let watchdog = Watchdog::new(Duration::from_secs(1)).with(separation);
+            let watchdog = Watchdog::new(Duration::from_secs(1)).with_separation(separation);
             run_seed(&*scenario, 1, watchdog)
                 .map(|planned| planned.run.report.outcome)
                 .map_err(|error| error.to_string())

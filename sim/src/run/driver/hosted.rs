@@ -68,7 +68,7 @@ impl Future for Workload {
         let mut state = this.host.shared.lock();
         match polled {
             Ok(Poll::Pending) => {
-                state.workload_waker = WakerId::of(context.waker());
+                state.workload_waker = WakerId::new(context.waker());
                 return Poll::Pending;
             }
             Ok(Poll::Ready(result)) => state.workload = Some(result),

@@ -95,7 +95,7 @@ impl Injector {
             let before = counts.entry(identity.bits()).or_default();
             let key = identity.with(*before).bits();
             *before += 1;
-            let (start_events, end_event) = EventPattern::of(&episode.start);
+            let (start_events, end_event) = EventPattern::from_start(&episode.start);
             EpisodeState {
                 start_events,
                 end_event,

@@ -35,7 +35,7 @@ enum Filter {
 impl EventPattern {
     /// Returns the patterns of the events that start an episode, in order, and of the one that
     /// ends it.
-    pub(super) fn of(start: &Start) -> (Vec<Self>, Option<Self>) {
+    pub(super) fn from_start(start: &Start) -> (Vec<Self>, Option<Self>) {
         let Start::On { event, .. } = start else {
             return (Vec::new(), None);
         };
@@ -56,7 +56,7 @@ impl EventPattern {
             Trigger::LeaderApplied => (Kind::StoreApplied, Filter::OfLeader(true)),
             Trigger::Note(prefix) => (Kind::Note, Filter::Prefix(prefix.clone())),
         };
-        let kinds = KindSet::of(&[kind]);
+        let kinds = KindSet::from_kinds(&[kind]);
         (vec![Self { kinds, filter }], None)
     }
 

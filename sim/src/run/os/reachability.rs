@@ -103,7 +103,8 @@ mod tests {
                 })
                 .build();
             let reachability = Reachability::collect();
-            let watchdog = Watchdog::new(std::time::Duration::from_secs(60)).with(separation);
+            let watchdog =
+                Watchdog::new(std::time::Duration::from_secs(60)).with_separation(separation);
             for seed in 0..3 {
                 run_seed(&*scenario, seed, watchdog).unwrap();
             }

@@ -119,16 +119,17 @@ impl PacketFilter {
                 back,
                 probability,
             } = loss;
-            let some = match (probability * PARTS).round() {
+            let sampling = match (probability * PARTS).round() {
                 all if all >= PARTS => String::new(),
                 parts => format!("numgen random mod {PARTS} < {parts} "),
             };
-            let what = format!("{some}counter drop comment \"{} {}\"\n", ends.0.0, ends.1.0);
+            let (NodeId(first), NodeId(second)) = ends;
+            let action = format!("{sampling}counter drop comment \"{first} {second}\"\n");
             let to = proxy_address.ip();
             let from = back.ip();
             let port = proxy_address.port();
-            rules += &format!("ip daddr {to} tcp dport {port} {what}");
-            rules += &format!("ip saddr {from} tcp sport {port} {what}");
+            rules += &format!("ip daddr {to} tcp dport {port} {action}");
+            rules += &format!("ip saddr {from} tcp sport {port} {action}");
         }
         run(Command::new("nft").args(["-f", "-"]), &(rules + "}\n}\n")).map(drop)
     }

@@ -12,7 +12,9 @@ pub(crate) const FEATURES: usize = 1 << 16;
 /// Collects the features of one run: pairs of consecutive event kinds on a node, event
 /// kinds by active faults, and the count of each kind, bucketed by powers of two.
 pub(super) struct Features {
+    /// A bit set of the observed features.
     seen: Vec<u64>,
+    /// The index of the last event kind on each node.
     last: SortedMap<NodeId, u64>,
     counts: SortedMap<EventKind, u32>,
 }
@@ -37,18 +39,19 @@ impl Features {
         let count = self.counts.entry(kind).or_default();
         *count += 1;
         if count.is_power_of_two() {
-            let times = u64::from(count.ilog2());
-            self.see(Key::new(times, "count").with(kind.index() as u64));
+            let bucket = u64::from(count.ilog2());
+            self.insert(Key::new(bucket, "count").with(kind.index() as u64));
         }
         if let Some(node) = node {
             let kind = kind.index() as u64;
+            // Zero stands for the start of the node's events.
             let last = self.last.insert(node, kind).map_or(0, |last| last + 1);
-            self.see(Key::new(last, "pair").with(kind));
-            self.see(Key::new(faults, "faults").with(kind));
+            self.insert(Key::new(last, "pair").with(kind));
+            self.insert(Key::new(faults, "faults").with(kind));
         }
     }
 
-    fn see(&mut self, key: Key) {
+    fn insert(&mut self, key: Key) {
         let feature = key.below(FEATURES as u64) as usize;
         self.seen[feature / 64] |= 1 << (feature % 64);
     }

@@ -22,8 +22,10 @@ use std::time::Duration;
 pub struct ShrinkLimits {
     pub(super) time: Duration,
     pub(super) runs: u64,
-    /// The number of runs for which the time limit is extended, up to the given time.
-    pub(super) minimum: (u64, Duration),
+    /// The time limit is extended until this many runs have been made.
+    pub(super) runs_min: u64,
+    /// The upper bound of that extension.
+    pub(super) extended_time: Duration,
     pub(super) jobs: usize,
     pub(super) stop: Arc<AtomicBool>,
 }
@@ -47,7 +49,8 @@ impl ShrinkLimits {
     /// Extends the time limit until `runs` runs have been made, but not beyond `time`.
     pub(crate) fn at_least(self, runs: u64, time: Duration) -> Self {
         Self {
-            minimum: (runs, time),
+            runs_min: runs,
+            extended_time: time,
             ..self
         }
     }
@@ -71,7 +74,8 @@ impl Default for ShrinkLimits {
         Self {
             time: Duration::from_secs(10),
             runs: 2_000,
-            minimum: (0, Duration::ZERO),
+            runs_min: 0,
+            extended_time: Duration::ZERO,
             jobs: thread::available_parallelism().map_or(1, NonZero::get),
             stop: Arc::default(),
         }

@@ -61,7 +61,7 @@ pub fn shrink(
         elapsed: since.elapsed(),
         finished,
     };
-    let Some(failure) = Failure::of(failed) else {
+    let Some(failure) = Failure::from_run(failed) else {
         return Ok(shrunk(failed.clone(), 0, true));
     };
     let mut runner = Runner::new(scenario, failure, limits, watchdog);

@@ -118,7 +118,7 @@ impl<'a> Runner<'a> {
     /// Counts a run, and returns it if it fails in the same way.
     fn evaluate(&mut self, timed: Timed) -> Option<PlannedRun> {
         self.count += 1;
-        let failure = Failure::of(&timed.planned);
+        let failure = Failure::from_run(&timed.planned);
         if !failure.as_ref().is_some_and(Failure::is_hang) {
             self.longest = self.longest.max(timed.took);
         }
@@ -168,9 +168,10 @@ impl Oracle for Runner<'_> {
 
     fn is_exhausted(&self) -> bool {
         let elapsed = self.since.elapsed();
-        let (runs_min, time_max) = self.limits.minimum;
         // Each run of a hang lasts until its timeout.
-        let is_extended = self.count < runs_min && elapsed < time_max && !self.failure.is_hang();
+        let is_extended = self.count < self.limits.runs_min
+            && elapsed < self.limits.extended_time
+            && !self.failure.is_hang();
         self.count >= self.limits.runs
             || elapsed >= self.limits.time && !is_extended
             || self.limits.stop.load(Ordering::Relaxed)

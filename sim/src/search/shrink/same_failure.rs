@@ -14,7 +14,7 @@ pub(super) struct Failure {
 
 impl Failure {
     /// Returns the failure of a run, or `None` if it passed.
-    pub(super) fn of(planned: &PlannedRun) -> Option<Self> {
+    pub(super) fn from_run(planned: &PlannedRun) -> Option<Self> {
         let outcome = &planned.run.report.outcome;
         let detail = match outcome {
             Outcome::Passed => return None,
@@ -54,7 +54,7 @@ impl Failure {
 
 /// Returns whether two runs have both passed, or have failed in the same way.
 pub(crate) fn is_same_failure(one: &PlannedRun, other: &PlannedRun) -> bool {
-    Failure::of(one) == Failure::of(other)
+    Failure::from_run(one) == Failure::from_run(other)
 }
 
 /// Returns whether the violation is an error returned by the scenario. All errors of one
@@ -83,7 +83,7 @@ mod tests {
     use crate::shrink::tests::lost_run;
 
     fn failure(outcome: Outcome) -> Option<Failure> {
-        Failure::of(&lost_run(Plan::new("any", 1, 3), outcome))
+        Failure::from_run(&lost_run(Plan::new("any", 1, 3), outcome))
     }
 
     fn violated(checker: &str, detail: &str) -> Option<Failure> {

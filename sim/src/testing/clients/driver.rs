@@ -70,10 +70,16 @@ struct ClientState<S> {
     history: HistoryRecorder,
     name: Label,
     number: u16,
-    /// The connection, with the node and incarnation that it belongs to.
-    connected: Option<(NodeId, Option<Incarnation>, Arc<S>)>,
+    connected: Option<Connected<S>>,
     /// The last value observed for each key.
     seen: BTreeMap<Label, Value>,
+}
+
+/// A connection, with the node and incarnation that it belongs to.
+struct Connected<S> {
+    node: NodeId,
+    incarnation: Option<Incarnation>,
+    connection: Arc<S>,
 }
 
 impl<S: Send + Sync + 'static> ClientState<S> {
@@ -169,7 +175,7 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         if !self.is_connected(id) {
             self.connected = None;
         }
-        if let Some((_, _, connection)) = &self.connected {
+        if let Some(Connected { connection, .. }) = &self.connected {
             return Ok(connection.clone());
         }
         let node = self.world.node(id).ok_or_else(|| format!("{id} is down"))?;
@@ -186,15 +192,23 @@ impl<S: Send + Sync + 'static> ClientState<S> {
         let connection = self.world.within(limit, connecting).await;
         let connection =
             connection.ok_or_else(|| format!("no connection to {id} within {limit:?}"))??;
-        self.connected = Some((id, incarnation, connection.clone()));
+        self.connected = Some(Connected {
+            node: id,
+            incarnation,
+            connection: connection.clone(),
+        });
         Ok(connection)
     }
 
     fn is_connected(&self, id: NodeId) -> bool {
         let connected = self.connected.as_ref();
-        connected.is_some_and(|(node, incarnation, _)| {
-            *node == id && self.world.is_up(id) && self.world.incarnation(id) == *incarnation
-        })
+        connected.is_some_and(
+            |Connected {
+                 node, incarnation, ..
+             }| {
+                *node == id && self.world.is_up(id) && self.world.incarnation(id) == *incarnation
+            },
+        )
     }
 
     fn limit(&self) -> Duration {

@@ -114,16 +114,18 @@ fn every_model_accepts_its_generated_operations() {
         ))
     })
     .operation("acquire", |client, _| async move {
-        let mut holder = client.1.lock().unwrap();
+        let (name, holder) = &*client;
+        let mut holder = holder.lock().unwrap();
         let free = holder.is_none();
         if free {
-            *holder = Some(client.0.clone());
+            *holder = Some(name.clone());
         }
         Ok(free)
     })
     .operation("release", |client, _| async move {
-        let mut holder = client.1.lock().unwrap();
-        let ours = holder.as_ref() == Some(&client.0);
+        let (name, holder) = &*client;
+        let mut holder = holder.lock().unwrap();
+        let ours = holder.as_ref() == Some(name);
         if ours {
             *holder = None;
         }
@@ -185,22 +187,30 @@ fn clients_reconnect_after_their_node_crashes() {
 
 #[test]
 fn client_does_not_read_the_late_response_to_an_operation_that_timed_out() {
-    /// The register, and the responses that this connection has not yet delivered.
-    type Connection = (Arc<Mutex<Option<i64>>>, Mutex<VecDeque<Option<i64>>>);
+    struct Connection {
+        register: Arc<Mutex<Option<i64>>>,
+        /// The responses that this connection has not yet delivered.
+        responses: Mutex<VecDeque<Option<i64>>>,
+    }
     async fn request(connection: Arc<Connection>, call: ClientCall, write: bool) -> Option<i64> {
         {
-            let mut register = connection.0.lock().unwrap();
-            *register = write.then_some(call.number()).or(*register);
-            connection.1.lock().unwrap().push_back(*register);
+            let mut register = connection.register.lock().unwrap();
+            if write {
+                *register = Some(call.number());
+            }
+            connection.responses.lock().unwrap().push_back(*register);
         }
         if call.number() % 7 == 0 {
             std::future::pending::<()>().await;
         }
-        connection.1.lock().unwrap().pop_front().flatten()
+        connection.responses.lock().unwrap().pop_front().flatten()
     }
     let clients = || {
         Clients::new(Register, |client| async move {
-            Ok((client.world().shared_state(), Mutex::default()))
+            Ok(Connection {
+                register: client.world().shared_state(),
+                responses: Mutex::default(),
+            })
         })
         .operation("read", |connection, call| async {
             Ok(request(connection, call, false).await)

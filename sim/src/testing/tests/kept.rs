@@ -86,7 +86,7 @@ fn kept_failure_finds_its_bug_after_the_timing_changes() {
 fn kept_failure_warns_only_if_its_events_no_longer_occur() {
     let stored = stored_plan::parse(&shrunk_capsule()).unwrap();
     let warning = |scenario: Arc<dyn Scenario>| {
-        let watchdog = Watchdog::new(millis(60_000)).with(Separation::Thread);
+        let watchdog = Watchdog::new(millis(60_000)).with_separation(Separation::Thread);
         match run_kept(&*scenario, &stored, watchdog).unwrap() {
             Kept::Passed { warning, .. } => warning,
             Kept::Failed { planned, .. } => panic!("{:?}", planned.run.report.outcome),

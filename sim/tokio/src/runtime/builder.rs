@@ -104,6 +104,6 @@ impl Builder {
                  directly instead",
             ));
         }
-        self.0.build().map(Runtime::of)
+        self.0.build().map(Runtime::from_tokio)
     }
 }

@@ -36,7 +36,7 @@ impl Runtime {
         Builder::new_multi_thread().enable_all().finish()
     }
 
-    fn of(runtime: tokio::runtime::Runtime) -> Self {
+    fn from_tokio(runtime: tokio::runtime::Runtime) -> Self {
         let handle = Handle(Kind::Tokio(runtime.handle().clone()));
         Self { runtime, handle }
     }

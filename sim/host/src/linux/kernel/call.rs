@@ -24,7 +24,7 @@ pub(super) struct Request {
 
 impl Request {
     /// Returns the call at which a thread has stopped.
-    pub(super) const fn of(thread: &Thread) -> Self {
+    pub(super) const fn from_registers(thread: &Thread) -> Self {
         let all = thread.registers.get();
         Self {
             number: all.orig_rax as i64,
@@ -79,18 +79,14 @@ impl From<Errno> for Failure {
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        let by_kind = [
-            (io::ErrorKind::AddrNotAvailable, Errno::EADDRNOTAVAIL),
-            (io::ErrorKind::NetworkUnreachable, Errno::ENETUNREACH),
-            (io::ErrorKind::NotConnected, Errno::ENOTCONN),
-        ];
-        let by_kind = by_kind.iter().find(|(kind, _)| *kind == error.kind());
-        let number = error.raw_os_error().map(Errno::from_raw);
-        Self::Errno(
-            number
-                .or(by_kind.map(|entry| entry.1))
-                .unwrap_or(Errno::EIO),
-        )
+        let errno = match (error.raw_os_error(), error.kind()) {
+            (Some(number), _) => Errno::from_raw(number),
+            (None, io::ErrorKind::AddrNotAvailable) => Errno::EADDRNOTAVAIL,
+            (None, io::ErrorKind::NetworkUnreachable) => Errno::ENETUNREACH,
+            (None, io::ErrorKind::NotConnected) => Errno::ENOTCONN,
+            (None, _) => Errno::EIO,
+        };
+        Self::Errno(errno)
     }
 }
 

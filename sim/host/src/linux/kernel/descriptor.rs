@@ -135,7 +135,7 @@ impl Description {
         if let Object::Installed(file) = &self.object {
             return Some(&file.path);
         }
-        Some(&File::of(self, Errno::EBADF).ok()?.path)
+        Some(&File::from_description(self, Errno::EBADF).ok()?.path)
     }
 
     /// Returns the length of a file or directory.
@@ -143,7 +143,13 @@ impl Description {
         if let Object::Installed(file) = &self.object {
             return Some(file.len());
         }
-        Some(File::of(self, Errno::EBADF).ok()?.file.status().len)
+        Some(
+            File::from_description(self, Errno::EBADF)
+                .ok()?
+                .file
+                .status()
+                .len,
+        )
     }
 
     /// Returns the inode of an object without a path. diff does not read two pipes that share one.
@@ -307,11 +313,11 @@ pub(super) fn close(call: Call<'_>, descriptor: i32) -> Outcome {
 }
 
 /// Returns the descriptors for whose number and `FD_CLOEXEC` flag `is_meant` holds.
-fn select(call: Call<'_>, is_meant: impl Fn(i32, bool) -> bool) -> Vec<i32> {
+fn select(call: Call<'_>, predicate: impl Fn(i32, bool) -> bool) -> Vec<i32> {
     let table = &call.kernel.descriptors.borrow().0;
     let selected = table
         .iter()
-        .filter(|(number, (_, flag))| is_meant(**number, *flag));
+        .filter(|(number, (_, flag))| predicate(**number, *flag));
     selected.map(|(number, _)| *number).collect()
 }
 

@@ -1,6 +1,7 @@
 //! Waiting for several descriptors: `epoll`, `poll` and `select`.
 
 use std::cell::RefCell;
+use std::mem::offset_of;
 use std::rc::{Rc, Weak};
 use std::task::Context;
 
@@ -29,7 +30,24 @@ struct Interest {
     seen: Edges,
 }
 
-type Edges = [Option<u64>; 2];
+/// The event counters of a descriptor, each present only if its direction is ready. An
+/// edge-triggered interest is reported when one of them changes.
+#[derive(Clone, Copy, Default)]
+struct Edges {
+    input: Option<u64>,
+    output: Option<u64>,
+}
+
+impl Edges {
+    fn has_new_since(self, seen: Self) -> bool {
+        (self.input.is_some() && self.input != seen.input)
+            || (self.output.is_some() && self.output != seen.output)
+    }
+
+    fn total(self) -> u64 {
+        self.input.unwrap_or(0) + self.output.unwrap_or(0)
+    }
+}
 
 impl Interest {
     /// Returns the events to report, which may be none, and the new value of `seen`.
@@ -39,15 +57,11 @@ impl Interest {
         };
         let events = description.watch(kernel, context);
         let mask = events.mask & (wanted | EPOLLERR | EPOLLHUP);
-        let edges = [
-            (mask & !OUTPUT != 0).then_some(events.input),
-            (mask & OUTPUT != 0).then_some(events.output),
-        ];
-        let is_new = edges
-            .iter()
-            .zip(self.seen)
-            .any(|(now, seen)| now.is_some() && *now != seen);
-        let is_reported = is_new || wanted & libc::EPOLLET == 0;
+        let edges = Edges {
+            input: (mask & !OUTPUT != 0).then_some(events.input),
+            output: (mask & OUTPUT != 0).then_some(events.output),
+        };
+        let is_reported = edges.has_new_since(self.seen) || wanted & libc::EPOLLET == 0;
         (if is_reported { mask } else { 0 }, edges)
     }
 }
@@ -57,15 +71,13 @@ impl Epoll {
     pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
         let mut events = Events::new(0, 0);
         // The borrow fails if the instance is part of a cycle.
-        for interest in self
-            .0
-            .try_borrow_mut()
-            .iter()
-            .flat_map(|interests| interests.iter())
-        {
+        let Ok(interests) = self.0.try_borrow_mut() else {
+            return events;
+        };
+        for interest in interests.iter() {
             let (mask, edges) = interest.check(kernel, context);
             events = events.with(libc::EPOLLIN, mask != 0);
-            events.input += edges.iter().flatten().sum::<u64>();
+            events.input += edges.total();
         }
         events
     }
@@ -80,8 +92,8 @@ impl Epoll {
             if events.len() == max * size_of::<libc::epoll_event>() {
                 break;
             }
-            let mask;
-            (mask, interest.seen) = interest.check(kernel, context);
+            let (mask, edges) = interest.check(kernel, context);
+            interest.seen = edges;
             if mask != 0 {
                 events.extend(mask.to_ne_bytes().into_iter().chain(interest.data));
                 interest
@@ -90,6 +102,7 @@ impl Epoll {
             }
             checked += 1;
         }
+        // The next call starts with the unchecked interests, so that none starves.
         interests.rotate_left(checked);
         events
     }
@@ -108,9 +121,12 @@ pub(super) fn control(
 ) -> Outcome {
     let instance = call.description(epoll)?;
     let target = call.description(descriptor)?;
-    let (Object::Epoll(epoll), false) = (&instance.object, Rc::ptr_eq(&instance, &target)) else {
+    let Object::Epoll(epoll) = &instance.object else {
         return fail(Errno::EINVAL);
     };
+    if Rc::ptr_eq(&instance, &target) {
+        return fail(Errno::EINVAL);
+    }
     if matches!(
         target.object,
         Object::File(_) | Object::Installed(_) | Object::Device(_)
@@ -128,9 +144,12 @@ pub(super) fn control(
         nix::Result::Ok(Interest {
             descriptor,
             description: description.clone(),
-            wanted: Some(i32::from_ne_bytes(field(&event, 0))),
-            data: field(&event, 4),
-            seen: [None; 2],
+            wanted: Some(i32::from_ne_bytes(field(
+                &event,
+                offset_of!(libc::epoll_event, events),
+            ))),
+            data: field(&event, offset_of!(libc::epoll_event, u64)),
+            seen: Edges::default(),
         })
     };
     match (operation, known) {
@@ -152,7 +171,8 @@ pub(super) async fn wait(call: Call<'_>, arguments: [u64; 6], deadline: Option<u
         return fail(Errno::EINVAL);
     };
     let take = |context: &mut Context<'_>| {
-        Some(epoll.take(call.kernel, context, max as usize)).filter(|events| !events.is_empty())
+        let events = epoll.take(call.kernel, context, max as usize);
+        (!events.is_empty()).then_some(events)
     };
     let events = call.wait_for_files(deadline, take).await;
     let events = events.map_err(never_restarted)?.unwrap_or_default();
@@ -174,14 +194,16 @@ pub(super) async fn poll(
     let check = |context: &mut Context<'_>| {
         let mut ready = 0;
         for entry in entries.chunks_exact_mut(ENTRY) {
-            let descriptor = i32::from_ne_bytes(field(entry, 0));
-            let wanted = i32::from(u16::from_ne_bytes(field(entry, 4))) | EPOLLERR | EPOLLHUP;
+            let descriptor = i32::from_ne_bytes(field(entry, offset_of!(libc::pollfd, fd)));
+            let events = u16::from_ne_bytes(field(entry, offset_of!(libc::pollfd, events)));
+            let wanted = i32::from(events) | EPOLLERR | EPOLLHUP;
             let found = match call.description(descriptor) {
                 Ok(description) => description.watch(call.kernel, context).mask & wanted,
                 Err(_) if descriptor < 0 => 0,
                 Err(_) => libc::POLLNVAL.into(),
             };
-            entry[6..].copy_from_slice(&(found as u16).to_ne_bytes());
+            entry[offset_of!(libc::pollfd, revents)..]
+                .copy_from_slice(&(found as u16).to_ne_bytes());
             ready += i64::from(found != 0);
         }
         (ready > 0).then_some(ready)
@@ -209,6 +231,7 @@ pub(super) async fn select(
     ];
     let count = usize::try_from(count.min(call.kernel.descriptors.borrow().capacity()))
         .map_err(|_| Errno::EINVAL)?;
+    // An `fd_set` is read and written in whole 64-bit words.
     let len = count.div_ceil(64) * 8;
     let sets = sets
         .into_iter()

@@ -96,7 +96,7 @@ pub(super) fn announce(kernel: &Kernel, exit: Exit) {
     for child in machine.select(|other| other.family.parent.get() == kernel.id) {
         child.family.parent.set(INIT);
         if let signal @ 1.. = child.family.death_signal.get() {
-            signal::send(&child, Info::of(signal));
+            signal::send(&child, Info::from_kernel(signal));
         }
     }
     if let Some(parent) = machine.process(kernel.family.parent.get()) {
@@ -244,13 +244,13 @@ async fn wait(call: Call<'_>, target: i32, options: i32) -> Outcome<Option<Zombi
     let reap = |_: &mut Context<'_>| {
         let mut zombies = machine.zombies.borrow_mut();
         let mut candidates = zombies.iter();
-        match candidates.position(|zombie| is_meant(zombie.id, zombie.parent, zombie.group)) {
+        match candidates.position(|zombie| predicate(zombie.id, zombie.parent, zombie.group)) {
             Some(index) if options & libc::WNOWAIT != 0 => return Some(Ok(zombies[index])),
             Some(index) => return Some(Ok(zombies.remove(index))),
             None => {}
         }
         let is_child = |other: &Kernel| {
-            is_meant(
+            predicate(
                 other.id,
                 other.family.parent.get(),
                 other.family.group.get(),

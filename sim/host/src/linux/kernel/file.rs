@@ -33,7 +33,10 @@ impl File {
     }
 
     /// Returns the file of a description, or `error` if it is something else.
-    pub(super) const fn of(description: &Description, error: Errno) -> nix::Result<&Self> {
+    pub(super) const fn from_description(
+        description: &Description,
+        error: Errno,
+    ) -> nix::Result<&Self> {
         if let Object::File(file) = &description.object {
             return Ok(file);
         }
@@ -75,7 +78,7 @@ pub(super) async fn read_bytes(
     if let Object::Installed(file) = &description.object {
         return file.read_at(offset, max);
     }
-    let file = File::of(description, Errno::ESPIPE)?;
+    let file = File::from_description(description, Errno::ESPIPE)?;
     Ok(file.file.read_at(offset, max).await?)
 }
 
@@ -100,7 +103,7 @@ pub(super) async fn write(
     data: Data<'_>,
     at: Option<u64>,
 ) -> Outcome {
-    let file = File::of(description, Errno::ESPIPE)?;
+    let file = File::from_description(description, Errno::ESPIPE)?;
     let (offset, _guard) = position(description, data, at).await?;
     let bytes = data.part(call, 0, usize::MAX)?;
     if bytes.is_empty() {
@@ -146,7 +149,10 @@ pub(super) async fn seek(call: Call<'_>, descriptor: i32, distance: i64, whence:
 pub(super) async fn sync(call: Call<'_>, descriptor: i32) -> Outcome {
     let description = call.description(descriptor)?;
     let Object::Installed(directory) = &description.object else {
-        File::of(&description, Errno::EINVAL)?.file.sync().await?;
+        File::from_description(&description, Errno::EINVAL)?
+            .file
+            .sync()
+            .await?;
         return Ok(0);
     };
     // The first new file in a directory of the image has created that directory on the disk.
@@ -175,7 +181,7 @@ pub(super) async fn truncate(call: Call<'_>, descriptor: i32, len: i64) -> Outco
     if let Object::Device(Device::Output(Stream::Assertions)) = description.object {
         return Ok(0);
     }
-    let file = File::of(&description, Errno::EINVAL)?;
+    let file = File::from_description(&description, Errno::EINVAL)?;
     if len < 0 || !description.is_writable() {
         return fail(Errno::EINVAL);
     }
@@ -192,7 +198,7 @@ pub(super) async fn allocate(
     len: i64,
 ) -> Outcome {
     let description = call.description(descriptor)?;
-    let file = File::of(&description, Errno::ESPIPE)?;
+    let file = File::from_description(&description, Errno::ESPIPE)?;
     match mode {
         _ if !description.is_writable() => return fail(Errno::EBADF),
         _ if at < 0 || len <= 0 => return fail(Errno::EINVAL),

@@ -21,9 +21,14 @@ const ROBUST_MAX: usize = 2_048;
 #[derive(Default)]
 pub(super) struct Futexes(RefCell<Vec<Waiter>>);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct ThreadId {
+    process: i32,
+    thread: i32,
+}
+
 struct Waiter {
-    /// The IDs of the process and the thread.
-    thread: (i32, i32),
+    thread: ThreadId,
     word: Word,
     bits: u32,
     waker: Waker,
@@ -32,7 +37,7 @@ struct Waiter {
 /// The identity of a futex.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Word {
-    /// As on Linux, an operation with `FUTEX_PRIVATE_FLAG` does not meet one without it.
+    /// As on Linux, an operation with `FUTEX_PRIVATE_FLAG` does not match one without it.
     InProcess {
         process: i32,
         address: u64,
@@ -69,7 +74,7 @@ impl Futexes {
     pub(super) fn forget(&self, process: i32) {
         self.0
             .borrow_mut()
-            .retain(|waiter| waiter.thread.0 != process);
+            .retain(|waiter| waiter.thread.process != process);
     }
 
     /// Wakes one waiter, as the exit of a thread does.
@@ -85,6 +90,7 @@ impl Futexes {
     pub(super) fn abandon_mutexes(&self, kernel: &Kernel, thread: &Thread) {
         let memory = thread.tracee.memory();
         let head = thread.robust_list.get();
+        // The fields of `robust_list_head`. The list is circular.
         let Ok([first, offset, pending]) = memory.words(head) else {
             return;
         };
@@ -96,24 +102,36 @@ impl Futexes {
                 && value & libc::FUTEX_TID_MASK == thread.id as u32
             {
                 let marked = value & libc::FUTEX_WAITERS | libc::FUTEX_OWNER_DIED;
-                memory
-                    .write(address, &marked.to_ne_bytes())
-                    .unwrap_or_default();
+                // A mutex that cannot be written stays unmarked.
+                let _ = memory.write(address, &marked.to_ne_bytes());
                 self.wake(Word::at(kernel, thread, address, false), 1, ALL_BITS);
             }
         }
     }
 
+    /// Wakes up to `max` waiters whose bit set intersects `bits`, and returns their number.
     fn wake(&self, word: Word, max: usize, bits: u32) -> i64 {
         let mut waiters = self.0.borrow_mut();
-        let woken = waiters.extract_if(.., |waiter| waiter.word == word && waiter.bits & bits != 0);
-        woken.take(max).map(|waiter| waiter.waker.wake()).count() as i64
+        let matching =
+            waiters.extract_if(.., |waiter| waiter.word == word && waiter.bits & bits != 0);
+        let mut woken = 0;
+        for waiter in matching.take(max) {
+            waiter.waker.wake();
+            woken += 1;
+        }
+        woken
     }
 
+    /// Moves up to `max` waiters to another futex, and returns their number.
     fn requeue(&self, from: Word, to: Word, max: usize) -> i64 {
         let mut waiters = self.0.borrow_mut();
-        let moved = waiters.iter_mut().filter(|waiter| waiter.word == from);
-        moved.take(max).map(|waiter| waiter.word = to).count() as i64
+        let matching = waiters.iter_mut().filter(|waiter| waiter.word == from);
+        let mut moved = 0;
+        for waiter in matching.take(max) {
+            waiter.word = to;
+            moved += 1;
+        }
+        moved
     }
 
     /// Waits until the thread is woken, or until a clock shows a time.
@@ -124,7 +142,10 @@ impl Futexes {
         bits: u32,
         until: Option<(usize, u64)>,
     ) -> Outcome {
-        let thread = (call.kernel.id, call.thread.id);
+        let thread = ThreadId {
+            process: call.kernel.id,
+            thread: call.thread.id,
+        };
         let waker = call.thread.waker.borrow().clone();
         self.0.borrow_mut().push(Waiter {
             thread,
@@ -146,7 +167,8 @@ impl Futexes {
 }
 
 pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
-    let [address, flags, value, timeout, other, last] = arguments;
+    // As in futex(2). The requeue operations pass a count in `timeout`.
+    let [address, flags, value, timeout, address2, value3] = arguments;
     let futexes = &call.kernel.machine.futexes;
     let has = |flag: i32| flags as i32 & flag != 0;
     let word = |address| {
@@ -180,18 +202,20 @@ pub(super) async fn futex(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
             };
             let until = time::read_optional(call, timeout)?.map(|time| (clock, time));
             expect(value)?;
-            futexes.wait(call, word(address), last as u32, until).await
+            futexes
+                .wait(call, word(address), value3 as u32, until)
+                .await
         }
         libc::FUTEX_WAKE => Ok(futexes.wake(word(address), count(value).max(1), ALL_BITS)),
         libc::FUTEX_WAKE_BITSET => {
-            Ok(futexes.wake(word(address), count(value).max(1), last as u32))
+            Ok(futexes.wake(word(address), count(value).max(1), value3 as u32))
         }
         operation @ (libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE) => {
             if operation == libc::FUTEX_CMP_REQUEUE {
-                expect(last)?;
+                expect(value3)?;
             }
             let woken = futexes.wake(word(address), count(value), ALL_BITS);
-            Ok(woken + futexes.requeue(word(address), word(other), count(timeout)))
+            Ok(woken + futexes.requeue(word(address), word(address2), count(timeout)))
         }
         // The C library probes for priority inheritance with this operation.
         libc::FUTEX_UNLOCK_PI => fail(Errno::ENOSYS),

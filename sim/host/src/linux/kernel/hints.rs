@@ -185,7 +185,7 @@ pub(super) fn observe(call: Call<'_>, request: Request, error: Errno) {
             | libc::SYS_newfstatat
             | libc::SYS_openat
             | libc::SYS_readlinkat
-            | libc::SYS_statx => At(a as i32, b),
+            | libc::SYS_statx => At::new(a as i32, b),
             _ => return,
         };
         let flags = match request.number {

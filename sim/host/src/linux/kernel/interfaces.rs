@@ -43,7 +43,8 @@ pub(super) const INTERFACES: [Interface; 2] = [
 
 impl Interface {
     fn address(&self, kernel: &Kernel) -> Ipv4Addr {
-        match addresses(&kernel.runtime).0 {
+        let (own, _) = addresses(&kernel.runtime);
+        match own {
             IpAddr::V4(own) if self.flags & libc::IFF_LOOPBACK == 0 => own,
             IpAddr::V4(_) | IpAddr::V6(_) => Ipv4Addr::LOCALHOST,
         }
@@ -55,10 +56,12 @@ impl Interface {
     }
 }
 
+/// Returns a `sockaddr_in` with port 0.
 fn socket_address(address: Ipv4Addr) -> Vec<u8> {
     structure::<sockaddr>(&[(0, &[libc::AF_INET as u8]), (4, &address.octets())])
 }
 
+/// Handles an `SIOCGIF*` request, whose argument is at `address`.
 pub(super) fn ioctl(call: Call<'_>, request: u64, address: u64) -> Outcome {
     let value: fn(&Interface, Ipv4Addr) -> Vec<u8> = match request {
         libc::SIOCGIFCONF => return list(call, address),
@@ -81,24 +84,24 @@ pub(super) fn ioctl(call: Call<'_>, request: u64, address: u64) -> Outcome {
         _ => return hints::refuse(call, &format!("`ioctl` {request:#x}"), Errno::ENOTTY),
     };
     let query = call.memory.read(address, size_of::<ifreq>())?;
-    let is_meant = |interface: &&Interface| match request {
+    let is_requested = |interface: &&Interface| match request {
         libc::SIOCGIFNAME => query[IFNAMSIZ..].starts_with(&interface.index.to_ne_bytes()),
         _ => query.starts_with(interface.name),
     };
-    let interface = INTERFACES.iter().find(is_meant).ok_or(Errno::ENODEV)?;
+    let interface = INTERFACES.iter().find(is_requested).ok_or(Errno::ENODEV)?;
     let value = value(interface, interface.address(call.kernel));
     identity::output(call, address, &interface.response(&value))
 }
 
 /// Fills an `ifconf`. Without a buffer, it receives only the length.
 fn list(call: Call<'_>, address: u64) -> Outcome {
-    let [room, buffer] = call.memory.words(address)?;
+    let [capacity, buffer] = call.memory.words(address)?;
     let describe =
         |interface: Interface| interface.response(&socket_address(interface.address(call.kernel)));
     let mut bytes = INTERFACES.map(describe).concat();
     if buffer != 0 {
-        let room = (room as i32).max(0) as usize;
-        bytes.truncate(room - room % size_of::<ifreq>());
+        let capacity = (capacity as i32).max(0) as usize;
+        bytes.truncate(capacity - capacity % size_of::<ifreq>());
         call.memory.write(buffer, &bytes)?;
     }
     identity::output(call, address, &(bytes.len() as i32).to_ne_bytes())

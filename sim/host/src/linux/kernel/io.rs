@@ -268,7 +268,7 @@ pub(super) async fn each_message(
 /// Checks the descriptor and the flags of a call that needs a socket.
 fn socket(call: Call<'_>, descriptor: u64, flags: u64) -> Outcome<Rc<Description>> {
     let description = call.description(descriptor as i32)?;
-    Socket::of(&description)?;
+    Socket::from_description(&description)?;
     match flags as i32 & !FLAGS {
         0 => Ok(description),
         flags => unsupported(format!("the flags {flags:#x}")),
@@ -328,7 +328,7 @@ async fn receive(
 
 /// Returns whether a TCP stream has fewer than `len` bytes to read, and can receive more.
 fn may_grow(description: &Description, context: &mut Context<'_>, len: usize) -> bool {
-    Socket::of(description).is_ok_and(|socket| {
+    Socket::from_description(description).is_ok_and(|socket| {
         let ended = libc::EPOLLRDHUP | libc::EPOLLHUP | libc::EPOLLERR;
         matches!(socket.protocol, Protocol::Tcp(_))
             && socket.watch(context).mask & ended == 0
@@ -385,7 +385,11 @@ async fn send(
         let written = match call.retry(deadline, attempt).await {
             Err(_) if done > 0 => return Ok(done as i64),
             Err(Failure::Errno(Errno::EPIPE)) if flags & libc::MSG_NOSIGNAL == 0 => {
-                signal::send_to(call.kernel, Some(call.thread), Info::of(libc::SIGPIPE));
+                signal::send_to(
+                    call.kernel,
+                    Some(call.thread),
+                    Info::from_kernel(libc::SIGPIPE),
+                );
                 return fail(Errno::EPIPE);
             }
             written => written?,

@@ -39,6 +39,12 @@ struct Lock {
 }
 
 impl Lock {
+    fn conflicts_with(&self, other: &Self) -> bool {
+        self.owner != other.owner
+            && self.overlaps(other)
+            && (self.is_exclusive || other.is_exclusive)
+    }
+
     fn overlaps(&self, other: &Self) -> bool {
         (self.inode, self.is_flock) == (other.inode, other.is_flock)
             && self.range.start < other.range.end
@@ -50,7 +56,10 @@ impl Locks {
     /// Returns the owner for the locks of a new open file.
     pub(super) fn holder(self: &Rc<Self>) -> Holder {
         self.files_opened.update(|count| count + 1);
-        Holder(self.clone(), Owner::OpenFile(self.files_opened.get()))
+        Holder {
+            locks: self.clone(),
+            owner: Owner::OpenFile(self.files_opened.get()),
+        }
     }
 
     /// Releases the locks of an owner on one file, or on all.
@@ -59,32 +68,34 @@ impl Locks {
     }
 
     fn conflict(&self, new: &Lock) -> Option<Lock> {
-        let excludes = |held: &Lock| held.is_exclusive || new.is_exclusive;
-        let conflicts =
-            |held: &&Lock| held.owner != new.owner && held.overlaps(new) && excludes(held);
-        self.held.borrow().iter().find(conflicts).cloned()
+        self.held
+            .borrow()
+            .iter()
+            .find(|held| held.conflicts_with(new))
+            .cloned()
     }
 
     /// Removes the range of `lock` from the locks of its owner.
     fn unlock(&self, lock: &Lock) {
         for held in self.remove(|held| held.owner == lock.owner && held.overlaps(lock)) {
-            let rest = [
-                held.range.start..lock.range.start,
-                lock.range.end..held.range.end,
-            ];
-            let rest = rest.into_iter().filter(|range| !range.is_empty());
-            self.held.borrow_mut().extend(rest.map(|range| Lock {
-                range,
-                ..held.clone()
-            }));
+            let before = held.range.start..lock.range.start;
+            let after = lock.range.end..held.range.end;
+            for range in [before, after] {
+                if !range.is_empty() {
+                    self.held.borrow_mut().push(Lock {
+                        range,
+                        ..held.clone()
+                    });
+                }
+            }
         }
     }
 
-    fn remove(&self, is_meant: impl Fn(&Lock) -> bool) -> Vec<Lock> {
+    fn remove(&self, predicate: impl Fn(&Lock) -> bool) -> Vec<Lock> {
         let removed: Vec<_> = self
             .held
             .borrow_mut()
-            .extract_if(.., |lock| is_meant(lock))
+            .extract_if(.., |lock| predicate(lock))
             .collect();
         if !removed.is_empty() {
             self.waiters.wake();
@@ -110,11 +121,14 @@ impl Locks {
 }
 
 /// The owner of an open file's locks. Dropping it releases them.
-pub(super) struct Holder(Rc<Locks>, Owner);
+pub(super) struct Holder {
+    locks: Rc<Locks>,
+    owner: Owner,
+}
 
 impl Drop for Holder {
     fn drop(&mut self) {
-        self.0.release(self.1, None);
+        self.locks.release(self.owner, None);
     }
 }
 
@@ -125,7 +139,7 @@ pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: 
     if matches!(description.object, Object::Installed(_)) {
         return Ok(0);
     }
-    let file = File::of(&description, Errno::EINVAL)?;
+    let file = File::from_description(&description, Errno::EINVAL)?;
     let kind = operation & !libc::LOCK_NB;
     if ![libc::LOCK_SH, libc::LOCK_EX, libc::LOCK_UN].contains(&kind) {
         return fail(Errno::EINVAL);
@@ -133,7 +147,7 @@ pub(super) async fn whole_file_lock(call: Call<'_>, descriptor: i32, operation: 
     let new = Lock {
         inode: file.inode(),
         is_flock: true,
-        owner: file.holder.1,
+        owner: file.holder.owner,
         range: 0..u64::MAX,
         is_exclusive: kind == libc::LOCK_EX,
     };
@@ -163,14 +177,14 @@ pub(super) async fn record_lock(
         return Ok(0);
     }
     let locks = &call.kernel.machine.locks;
-    let file = File::of(open, Errno::EBADF)?;
+    let file = File::from_description(open, Errno::EBADF)?;
     let bytes = call.memory.read(address, size_of::<flock>())?;
     let kind = i32::from(i16::from_ne_bytes(field(&bytes, offset_of!(flock, l_type))));
     let new = Lock {
         inode: file.inode(),
         is_flock: false,
         owner: if command >= libc::F_OFD_GETLK {
-            file.holder.1
+            file.holder.owner
         } else {
             Owner::Process(call.kernel.id)
         },

@@ -27,7 +27,11 @@ const ID_BASE: i32 = 5_000_000;
 const ID_STEP: i32 = 1_000;
 
 /// A node and its incarnation.
-type Boot = (u32, u32);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Boot {
+    node: u32,
+    incarnation: u32,
+}
 
 thread_local! {
     /// The machines of the run on this thread. All clients use the same one.
@@ -36,7 +40,7 @@ thread_local! {
 
 /// The state of a run that outlasts its machines.
 #[derive(Default)]
-pub(super) struct Lasting {
+pub(super) struct PersistentState {
     processes_started: BTreeMap<Boot, i32>,
     /// The attributes of files, by node.
     pub(super) inodes: BTreeMap<u32, Inodes>,
@@ -45,7 +49,7 @@ pub(super) struct Lasting {
 /// One incarnation of a node.
 pub(super) struct Machine {
     pub(super) runtime: SimRuntime,
-    lasting: Arc<Mutex<Lasting>>,
+    persistent_state: Arc<Mutex<PersistentState>>,
     /// The running processes by their IDs.
     pub(super) processes: RefCell<BTreeMap<i32, Rc<Kernel>>>,
     pub(super) zombies: RefCell<Vec<Zombie>>,
@@ -63,7 +67,7 @@ pub(super) struct Machine {
 
 impl Machine {
     /// Returns the machine of a node, which exists while a program runs on it.
-    pub(super) fn of(runtime: &SimRuntime) -> Rc<Self> {
+    pub(super) fn get_or_create(runtime: &SimRuntime) -> Rc<Self> {
         MACHINES.with_borrow_mut(|machines| {
             machines.retain(|_, machine| machine.strong_count() > 0);
             let known = machines.entry(boot(runtime)).or_default();
@@ -78,7 +82,7 @@ impl Machine {
     fn new(runtime: &SimRuntime) -> Self {
         Self {
             runtime: runtime.clone(),
-            lasting: runtime.shared_state(),
+            persistent_state: runtime.shared_state(),
             processes: RefCell::default(),
             zombies: RefCell::default(),
             pollers: Rc::default(),
@@ -93,31 +97,36 @@ impl Machine {
         }
     }
 
-    pub(super) fn lasting(&self) -> MutexGuard<'_, Lasting> {
-        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn persistent_state(&self) -> MutexGuard<'_, PersistentState> {
+        self.persistent_state
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn next_process_id(&self) -> i32 {
         let boot = boot(&self.runtime);
-        let mut lasting = self.lasting();
-        let started = lasting.processes_started.entry(boot).or_default();
+        let mut persistent_state = self.persistent_state();
+        let started = persistent_state.processes_started.entry(boot).or_default();
         *started += 1;
         // As on a real machine, a restarted program gets another ID.
-        ID_BASE + *started * ID_STEP + boot.1 as i32
+        ID_BASE + *started * ID_STEP + boot.incarnation as i32
     }
 
     pub(super) fn process(&self, id: i32) -> Option<Rc<Kernel>> {
         self.processes.borrow().get(&id).cloned()
     }
 
-    /// Returns the running processes that `is_meant` selects.
-    pub(super) fn select(&self, is_meant: impl Fn(&Kernel) -> bool) -> Vec<Rc<Kernel>> {
+    /// Returns the running processes that `predicate` selects.
+    pub(super) fn select(&self, predicate: impl Fn(&Kernel) -> bool) -> Vec<Rc<Kernel>> {
         let processes = self.processes.borrow();
-        let selected = processes.values().filter(|kernel| is_meant(kernel));
+        let selected = processes.values().filter(|kernel| predicate(kernel));
         selected.cloned().collect()
     }
 }
 
 fn boot(runtime: &SimRuntime) -> Boot {
-    (runtime.node().0, runtime.incarnation().0)
+    Boot {
+        node: runtime.node().0,
+        incarnation: runtime.incarnation().0,
+    }
 }

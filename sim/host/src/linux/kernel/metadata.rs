@@ -49,7 +49,7 @@ struct Attributes {
 /// has created dates from its first use.
 fn update<T>(kernel: &Kernel, inode: u64, change: impl FnOnce(&mut Attributes, u64) -> T) -> T {
     let now = time::readings(kernel)[WALL];
-    let mut lasting = kernel.machine.lasting();
+    let mut lasting = kernel.machine.persistent_state();
     let inodes = lasting.inodes.entry(kernel.runtime.node().0).or_default();
     let attributes = inodes.0.entry(inode).or_insert(Attributes {
         mode: None,
@@ -109,7 +109,7 @@ pub(super) fn special_kind(kernel: &Kernel, path: &Path) -> Option<u32> {
     if files.link_target(inode).is_some() {
         return Some(libc::S_IFLNK);
     }
-    let lasting = kernel.machine.lasting();
+    let lasting = kernel.machine.persistent_state();
     let inodes = lasting.inodes.get(&kernel.runtime.node().0)?;
     Some(inodes.0.get(&inode)?.mode? & libc::S_IFMT)
 }
@@ -205,7 +205,7 @@ impl Metadata {
         }
     }
 
-    fn of(kernel: &Kernel, description: &Description) -> Self {
+    fn of_description(kernel: &Kernel, description: &Description) -> Self {
         match &description.object {
             Object::File(file) => Self::of_file(kernel, file),
             Object::Installed(file) => Self::installed(&file.path, &file.node),
@@ -225,9 +225,9 @@ impl Metadata {
 
     /// Looks up a normalized path without using the disk.
     pub(super) fn peek(kernel: &Kernel, path: &Path, follows: bool) -> Option<Self> {
-        match Place::of(kernel, path, follows) {
+        match Place::locate(kernel, path, follows) {
             Place::Device(device) => Some(Self::of_device(device)),
-            Place::Open(description) => Some(Self::of(kernel, &description)),
+            Place::Open(description) => Some(Self::of_description(kernel, &description)),
             Place::Installed(node) => Some(Self::installed(path, &node)),
             Place::Absent => None,
             Place::Disk => {
@@ -240,12 +240,15 @@ impl Metadata {
     /// Looks up a path or, with `AT_EMPTY_PATH`, a descriptor. Also returns the path.
     async fn at(call: Call<'_>, at: At, flags: i32) -> Outcome<(Self, PathBuf)> {
         let kernel = call.kernel;
-        let is_empty =
-            flags & libc::AT_EMPTY_PATH != 0 && (at.1 == 0 || call.memory.read(at.1, 1)? == [0]);
-        if is_empty && at.0 != libc::AT_FDCWD {
-            let description = call.description(at.0)?;
+        let is_empty = flags & libc::AT_EMPTY_PATH != 0
+            && (at.address == 0 || call.memory.read(at.address, 1)? == [0]);
+        if is_empty && at.directory != libc::AT_FDCWD {
+            let description = call.description(at.directory)?;
             let path = description.path().map(Path::to_owned);
-            return Ok((Self::of(kernel, &description), path.unwrap_or_default()));
+            return Ok((
+                Self::of_description(kernel, &description),
+                path.unwrap_or_default(),
+            ));
         }
         let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
         let path = if is_empty {
@@ -257,7 +260,7 @@ impl Metadata {
         let uses_disk = match &found {
             // The path can also be that of a descriptor.
             Some(found) => found.device == DISK && kernel.runtime.files().peek(&path).is_some(),
-            None => matches!(Place::of(kernel, &path, false), Place::Disk),
+            None => matches!(Place::locate(kernel, &path, false), Place::Disk),
         };
         if uses_disk {
             kernel.runtime.files().status(&path).await?;

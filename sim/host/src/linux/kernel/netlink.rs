@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::Range;
 use std::task::Poll;
 
 use nix::errno::Errno;
@@ -15,7 +16,17 @@ use super::descriptor::Events;
 use super::interfaces::{INTERFACES, MTU};
 use crate::platform::memory::field;
 
+/// The size of `nlmsghdr`.
 const HEADER_LEN: usize = 16;
+
+/// The offset of `nlmsg_type` in the header.
+const TYPE_OFFSET: usize = 4;
+
+/// The position of `nlmsg_seq` in the header.
+const SEQUENCE: Range<usize> = 8..12;
+
+/// The size of `rtattr`.
+const ATTRIBUTE_HEADER_LEN: u16 = 4;
 
 /// The maximum number of unread responses.
 const QUEUE_MAX: usize = 64;
@@ -70,19 +81,21 @@ impl Netlink {
             [
                 &len,
                 kind.as_flattened(),
-                &request[8..12],
+                &request[SEQUENCE],
                 &self.port.to_ne_bytes(),
                 &body,
             ]
             .concat()
         };
-        let own = addresses(&kernel.runtime).0;
-        let messages: Vec<_> = match u16::from_ne_bytes(field(request, 4)) {
+        let (own, _) = addresses(&kernel.runtime);
+        let messages: Vec<_> = match u16::from_ne_bytes(field(request, TYPE_OFFSET)) {
             libc::RTM_GETLINK => links().map(|link| message(libc::RTM_NEWLINK, link)).into(),
             libc::RTM_GETADDR => {
-                let is_wanted = |body: &Vec<u8>| [0, body[0]].contains(&request[HEADER_LEN]);
-                let bodies = interface_addresses(own).into_iter().filter(is_wanted);
-                bodies
+                // A request and a response both start with the address family.
+                let family = request[HEADER_LEN];
+                interface_addresses(own)
+                    .into_iter()
+                    .filter(|body| i32::from(family) == libc::AF_UNSPEC || family == body[0])
                     .map(|body| message(libc::RTM_NEWADDR, body))
                     .collect()
             }
@@ -96,13 +109,15 @@ impl Netlink {
     }
 }
 
+/// Returns an `rtattr` with its value, padded to four bytes.
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let header = [4 + value.len() as u16, kind].map(u16::to_ne_bytes);
+    let header = [ATTRIBUTE_HEADER_LEN + value.len() as u16, kind].map(u16::to_ne_bytes);
     let mut bytes = [header.as_flattened(), value].concat();
     bytes.resize(bytes.len().next_multiple_of(4), 0);
     bytes
 }
 
+/// Returns the body of an `RTM_NEWLINK` message for each interface: an `ifinfomsg` and attributes.
 fn links() -> [Vec<u8>; 2] {
     INTERFACES.map(|interface| {
         let hardware = u32::from(interface.hardware) << 16;
@@ -114,6 +129,7 @@ fn links() -> [Vec<u8>; 2] {
     })
 }
 
+/// Returns the body of an `RTM_NEWADDR` message for each address: an `ifaddrmsg` and attributes.
 fn interface_addresses(own: IpAddr) -> [Vec<u8>; 3] {
     let describe = |index: u32, address: IpAddr| {
         let (family, prefix, octets) = match address {
@@ -129,9 +145,10 @@ fn interface_addresses(own: IpAddr) -> [Vec<u8>; 3] {
         let attributes = [libc::IFA_ADDRESS, libc::IFA_LOCAL].map(|kind| attribute(kind, &octets));
         [header, attributes.concat()].concat()
     };
+    let [loopback, ethernet] = INTERFACES;
     [
-        describe(1, Ipv4Addr::LOCALHOST.into()),
-        describe(2, own),
-        describe(1, Ipv6Addr::LOCALHOST.into()),
+        describe(loopback.index, Ipv4Addr::LOCALHOST.into()),
+        describe(ethernet.index, own),
+        describe(loopback.index, Ipv6Addr::LOCALHOST.into()),
     ]
 }

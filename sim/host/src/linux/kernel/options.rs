@@ -13,6 +13,7 @@ use super::socket::{Protocol, Socket};
 use super::tcp::Tcp;
 use crate::platform::memory::field;
 
+/// The TCP payload of a 1,500-byte packet with IPv4 headers and the timestamp option.
 const SEGMENT_SIZE: i32 = 1_448;
 
 /// The level and the name of an option.
@@ -41,6 +42,7 @@ impl Options {
     /// Returns whether `SO_LINGER` is on with a time of zero.
     pub(super) fn resets_on_close(&self) -> bool {
         let name = (SOL_SOCKET, libc::SO_LINGER);
+        // A `struct linger` is two integers: the switch and the time.
         self.is_on(libc::SO_LINGER) && self.0.borrow()[&name][4..] == [0; 4]
     }
 
@@ -48,17 +50,21 @@ impl Options {
     pub(super) fn timeout(&self, option: i32) -> Option<u64> {
         let options = self.0.borrow();
         let value = options.get(&(SOL_SOCKET, option))?;
+        // The value is a `timeval`.
         let [seconds, micros] = [0, 8].map(|offset| u64::from_ne_bytes(field(value, offset)));
         let micros = seconds.saturating_mul(1_000_000).saturating_add(micros);
         (micros > 0).then(|| micros.saturating_mul(1_000))
     }
 }
 
-/// Returns the initial value of an option that can be set.
-fn initial(name: Name) -> Outcome<Vec<u8>> {
+/// Returns the default value of an option that can be set. The keepalive settings and the TTL
+/// are the defaults of Linux.
+fn default_value(name: Name) -> Outcome<Vec<u8>> {
     let number: i32 = match name {
-        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Ok(vec![0; 16]),
-        (SOL_SOCKET, libc::SO_LINGER) => return Ok(vec![0; 8]),
+        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => {
+            return Ok(vec![0; size_of::<libc::timeval>()]);
+        }
+        (SOL_SOCKET, libc::SO_LINGER) => return Ok(vec![0; size_of::<libc::linger>()]),
         (SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF) => 65_536,
         (SOL_SOCKET, libc::SO_BROADCAST | libc::SO_KEEPALIVE | libc::SO_PRIORITY)
         | (SOL_SOCKET, libc::SO_OOBINLINE | libc::SO_REUSEADDR | libc::SO_REUSEPORT)
@@ -97,8 +103,8 @@ fn tcp_info(tcp: &Tcp) -> [[u8; 4]; 26] {
 
 pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u32) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
-    let size = initial(name)?.len();
+    let socket = Socket::from_description(&description)?;
+    let size = default_value(name)?.len();
     if (len as usize) < size {
         return fail(Errno::EINVAL);
     }
@@ -112,7 +118,7 @@ pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len
 
 pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u64) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     let code =
         |error: Option<std::io::Error>| error.and_then(|error| error.raw_os_error()).unwrap_or(0);
     let number = match (name, &socket.protocol) {
@@ -135,17 +141,16 @@ pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len
         ((IPPROTO_TCP, libc::TCP_INFO), Protocol::Tcp(tcp)) => {
             let words = tcp_info(tcp);
             let bytes = words.as_flattened();
-            let room = bytes.len().min(call.memory.int(len)? as usize);
-            return write_sized(call, &bytes[..room], address, len);
+            let capacity = bytes.len().min(call.memory.int(len)? as usize);
+            return write_sized(call, &bytes[..capacity], address, len);
         }
         _ => {
             let value = socket.options.0.borrow().get(&name).cloned();
-            return write_sized(
-                call,
-                &value.map_or_else(|| initial(name), Ok)?,
-                address,
-                len,
-            );
+            let value = match value {
+                Some(value) => value,
+                None => default_value(name)?,
+            };
+            return write_sized(call, &value, address, len);
         }
     };
     write_sized(call, &number.to_ne_bytes(), address, len)

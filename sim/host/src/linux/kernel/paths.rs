@@ -33,23 +33,32 @@ impl Follow {
     }
 }
 
-/// A path argument: the descriptor of the directory that it is relative to, and its address.
+/// A path argument of a system call.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct At(pub(super) i32, pub(super) u64);
+pub(super) struct At {
+    /// The descriptor of the directory that a relative path starts from.
+    pub(super) directory: i32,
+    /// The address of the path in the process's memory.
+    pub(super) address: u64,
+}
 
 impl At {
+    pub(super) const fn new(directory: i32, address: u64) -> Self {
+        Self { directory, address }
+    }
+
     pub(super) const fn cwd(address: u64) -> Self {
-        Self(libc::AT_FDCWD, address)
+        Self::new(libc::AT_FDCWD, address)
     }
 
     /// Returns the absolute path without `.`, `..` and links, except for links between installed
     /// files, which the real kernel resolves.
     pub(super) fn resolve(self, call: Call<'_>, follow: Follow) -> nix::Result<PathBuf> {
-        let path = PathBuf::from(call.memory.string(self.1)?);
-        if self.0 == libc::AT_FDCWD || path.is_absolute() {
+        let path = PathBuf::from(call.memory.string(self.address)?);
+        if self.directory == libc::AT_FDCWD || path.is_absolute() {
             return normalize(call.kernel, &path, follow);
         }
-        let description = call.description(self.0)?;
+        let description = call.description(self.directory)?;
         let directory = description.path().ok_or(Errno::ENOTDIR)?;
         normalize_from(call.kernel, directory.to_owned(), &path, follow, &mut 0)
     }
@@ -101,7 +110,7 @@ fn normalize_from(
 
 /// Checks that a path is a directory, and resolves the links in an installed one.
 fn canonical_directory(kernel: &Kernel, path: PathBuf) -> nix::Result<PathBuf> {
-    match Place::of(kernel, &path, true) {
+    match Place::locate(kernel, &path, true) {
         Place::Installed(Node::Real(real, status)) if status.is_dir() => Ok(real),
         Place::Installed(Node::Directory) => Ok(path),
         Place::Installed(_) | Place::Device(_) => Err(Errno::ENOTDIR),
@@ -129,7 +138,7 @@ pub(super) enum Place {
 
 impl Place {
     /// Locates a normalized path. `follows` applies to a link at its end.
-    pub(super) fn of(kernel: &Kernel, path: &Path, follows: bool) -> Self {
+    pub(super) fn locate(kernel: &Kernel, path: &Path, follows: bool) -> Self {
         let files = kernel.runtime.files();
         let image = &kernel.program.image;
         if let Some(device) = Device::at(path) {
@@ -154,7 +163,7 @@ impl Place {
 
 /// Prepares the creation of a path on the disk. A parent in the image is created there too.
 pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
-    match (Place::of(kernel, path, false), path.parent()) {
+    match (Place::locate(kernel, path, false), path.parent()) {
         (Place::Device(_) | Place::Installed(_) | Place::Open(_), _) => fail(Errno::EEXIST),
         (Place::Absent, _) if path.starts_with("/proc") => fail(Errno::ENOENT),
         (Place::Absent, Some(parent)) => {
@@ -167,7 +176,7 @@ pub(super) fn prepare_creation(kernel: &Kernel, path: &Path) -> Outcome<()> {
 
 /// Checks that a path can be changed, and returns its inode if it exists.
 pub(super) fn changeable(kernel: &Kernel, path: &Path) -> Outcome<Option<u64>> {
-    match Place::of(kernel, path, false) {
+    match Place::locate(kernel, path, false) {
         Place::Device(_) | Place::Installed(_) | Place::Open(_) => fail(Errno::EROFS),
         Place::Absent => fail(Errno::ENOENT),
         Place::Disk => Ok(kernel.runtime.files().peek(path).map(|(inode, _)| inode)),
@@ -183,7 +192,7 @@ pub(super) async fn open(call: Call<'_>, at: At, flags: i32, mode: u32) -> Outco
     if has(libc::O_TMPFILE) {
         return fail(Errno::EOPNOTSUPP);
     }
-    let object = match Place::of(kernel, &path, follows) {
+    let object = match Place::locate(kernel, &path, follows) {
         Place::Open(description) => return descriptor::add(kernel, description, flags, 0),
         Place::Device(device) => Object::Device(device),
         Place::Installed(node) => Object::Installed(Installed::open(kernel, path, node, flags)?),
@@ -296,7 +305,9 @@ pub(super) async fn rename(call: Call<'_>, from: At, to: At, flags: u32) -> Outc
     metadata::entry_changed(kernel, &from, libc::IN_MOVED_FROM | kind, cookie);
     metadata::entry_changed(kernel, &to, libc::IN_MOVED_TO | kind, cookie);
     inotify::moved(kernel, moved);
-    inotify::removed(kernel, replaced.filter(|_| replaced != moved));
+    // Renaming a file onto one of its own links removes nothing.
+    let removed = if replaced == moved { None } else { replaced };
+    inotify::removed(kernel, removed);
     Ok(0)
 }
 

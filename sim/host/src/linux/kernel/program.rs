@@ -141,7 +141,7 @@ fn start(
     };
     let program = Rc::new(Program {
         name,
-        machine: Machine::of(runtime),
+        machine: Machine::get_or_create(runtime),
         image: Image::new(name, &process, &libraries),
         hints: Hints::default(),
         pages: Pages::new().map_err(StartError::Memory)?,

@@ -136,7 +136,7 @@ fn backtrace(call: Call<'_>, function: u64) -> Option<String> {
         let Ok(Stop::Call) = turn::run_until_stop(call, BACKTRACE_TIME_MAX) else {
             return None;
         };
-        let request = Request::of(call.thread);
+        let request = Request::from_registers(call.thread);
         if request.number == request::BACKTRACE {
             return call
                 .memory

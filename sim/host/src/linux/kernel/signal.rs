@@ -43,7 +43,7 @@ pub(super) struct Info {
 
 impl Info {
     /// Creates a signal that the kernel sends.
-    pub(super) const fn of(signal: i32) -> Self {
+    pub(super) const fn from_kernel(signal: i32) -> Self {
         Self {
             signal,
             code: libc::SI_KERNEL,
@@ -523,7 +523,7 @@ pub(super) fn kill(call: Call<'_>, target: i32, thread: Option<i32>, signal: i32
             libc::SI_USER
         },
         process: sender.id,
-        ..Info::of(signal)
+        ..Info::from_kernel(signal)
     };
     for receiver in &receivers {
         let find = |id| {

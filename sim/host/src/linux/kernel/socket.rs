@@ -66,7 +66,7 @@ impl Socket {
         )
     }
 
-    pub(super) fn of(description: &Description) -> nix::Result<&Self> {
+    pub(super) fn from_description(description: &Description) -> nix::Result<&Self> {
         if let Object::Socket(socket) = &description.object {
             return Ok(socket);
         }
@@ -245,7 +245,7 @@ pub(super) fn socketpair(call: Call<'_>, family: i32, kind: i32, address: u64) -
 
 pub(super) async fn bind(call: Call<'_>, descriptor: i32, address: u64, len: u64) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     let address = Address::read(call, address, len)?;
     match &socket.protocol {
         Protocol::Tcp(tcp) => tcp.bind(call.kernel, socket.to_bind(&address)?, &socket.options),
@@ -257,7 +257,7 @@ pub(super) async fn bind(call: Call<'_>, descriptor: i32, address: u64, len: u64
 
 pub(super) fn listen(call: Call<'_>, descriptor: i32, backlog: i32) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     // Linux queues one connection more than requested.
     let backlog = (backlog as u32).min(BACKLOG_MAX) + 1;
     match &socket.protocol {
@@ -275,7 +275,7 @@ pub(super) async fn accept(
     flags: i32,
 ) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     let deadline = description.deadline(call.kernel, 0, libc::SO_RCVTIMEO);
     let limit = if deadline.is_none() {
         BLOCKED_MAX
@@ -307,7 +307,7 @@ pub(super) async fn accept(
 pub(super) async fn connect(call: Call<'_>, descriptor: i32, address: u64, len: u64) -> Outcome {
     let kernel = call.kernel;
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     let to = Address::read(call, address, len)?;
     let deadline = description.deadline(kernel, 0, libc::SO_SNDTIMEO);
     let tcp = match &socket.protocol {
@@ -345,7 +345,7 @@ pub(super) fn shutdown(call: Call<'_>, descriptor: i32, how: i32) -> Outcome {
     let input = how != libc::SHUT_WR;
     let output = how != libc::SHUT_RD;
     call.kernel.pollers.wake();
-    match &Socket::of(&description)?.protocol {
+    match &Socket::from_description(&description)?.protocol {
         Protocol::Tcp(tcp) => tcp.shut_down(input, output),
         Protocol::Local(local) => {
             local.pipe()?.shut_down(input, output);
@@ -358,7 +358,7 @@ pub(super) fn shutdown(call: Call<'_>, descriptor: i32, how: i32) -> Outcome {
 /// Implements `getsockname`.
 pub(super) fn own_name(call: Call<'_>, descriptor: i32, buffer: u64, len: u64) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     let reported = |local: Option<SocketAddr>| {
         let mut local = local.unwrap_or(socket.unspecified());
         if socket.is_narrowed.get() {
@@ -378,7 +378,7 @@ pub(super) fn own_name(call: Call<'_>, descriptor: i32, buffer: u64, len: u64) -
 /// Implements `getpeername`.
 pub(super) fn peer_name(call: Call<'_>, descriptor: i32, buffer: u64, len: u64) -> Outcome {
     let description = call.description(descriptor)?;
-    let socket = Socket::of(&description)?;
+    let socket = Socket::from_description(&description)?;
     let name = match &socket.protocol {
         Protocol::Tcp(tcp) => socket.in_family(tcp.peer().ok_or(Errno::ENOTCONN)?),
         Protocol::Udp(udp) => socket.in_family(udp.peer().ok_or(Errno::ENOTCONN)?),

@@ -107,7 +107,7 @@ fn send(kernel: &Rc<Kernel>, signal: i32, members: &[Rc<Kernel>]) -> Stopping {
             .note(format!("{} receives {signal}", program.name));
     }
     for member in members {
-        signal::send(member, Info::of(signal));
+        signal::send(member, Info::from_kernel(signal));
     }
     Stopping {
         kernel: kernel.clone(),

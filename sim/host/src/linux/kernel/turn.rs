@@ -90,7 +90,7 @@ async fn run_until_end(kernel: &Rc<Kernel>, thread: &Thread) {
         }
         thread.waker.borrow_mut().clone_from(context.waker());
         while thread.id == kernel.id && kernel.alarm.read(kernel, context).is_ready() {
-            signal::send(kernel, Info::of(libc::SIGALRM));
+            signal::send(kernel, Info::from_kernel(libc::SIGALRM));
         }
         serving.as_mut().poll(context).map(drop)
     })
@@ -204,7 +204,7 @@ fn resume(call: Call<'_>) -> Outcome<Turn> {
     kernel.cpu_time.update(|time| time + TURN_TIME);
     let turn = loop {
         match run_until_stop(call, kernel.program.process.spin_limit) {
-            Ok(Stop::Call) => break Turn::Call(Request::of(thread)),
+            Ok(Stop::Call) => break Turn::Call(Request::from_registers(thread)),
             Ok(Stop::Cycle(cycle)) => break Turn::Cycle(cycle),
             Ok(Stop::TimeStamp) => {
                 read_time_stamp(call);
@@ -271,7 +271,12 @@ impl Pace {
     /// Returns whether a call uses an open file of `/proc`, and takes no time. A seed's schedule is
     /// thus the same whether or not a file that a runtime probes is simulated.
     fn is_free(&mut self, call: Call<'_>, request: Request) -> bool {
-        let is_in_proc = |description: Rc<Description>| matches!(&description.object, Object::Installed(file) if file.path.starts_with("/proc"));
+        let is_in_proc = |description: Rc<Description>| {
+            let Object::Installed(file) = &description.object else {
+                return false;
+            };
+            file.path.starts_with("/proc")
+        };
         let is_free = READING_CALLS.contains(&request.number)
             && self.free_calls < BURST
             && call

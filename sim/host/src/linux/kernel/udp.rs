@@ -66,9 +66,10 @@ impl Udp {
     pub(super) fn disconnect(&self, kernel: &Kernel) -> Outcome {
         self.is_resolving.set(false);
         drop(self.socket.take());
-        self.bound
-            .get()
-            .map_or(Ok(0), |address| self.bind(kernel, address))
+        match self.bound.get() {
+            Some(address) => self.bind(kernel, address),
+            None => Ok(0),
+        }
     }
 
     pub(super) fn watch(&self, context: &mut Context<'_>) -> Events {
@@ -132,10 +133,9 @@ impl Udp {
 
     pub(super) fn take_error(&self) -> Option<io::Error> {
         let context = &mut Context::from_waker(Waker::noop());
-        match self
-            .with_socket(|socket| socket.poll_receive(context, 0, true, |_| ()))
-            .ok()?
-        {
+        // A peek of zero bytes reports the pending error and consumes no datagram.
+        let polled = self.with_socket(|socket| socket.poll_receive(context, 0, true, |_| ()));
+        match polled.ok()? {
             Poll::Ready(peeked) => peeked.err(),
             Poll::Pending => None,
         }

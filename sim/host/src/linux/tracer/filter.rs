@@ -21,18 +21,8 @@ const ALLOWED: [i64; 6] = [
 /// Returns the instructions of a filter that stops the thread at every call, except for those
 /// that manage private memory and those made from the address `exempt`.
 pub(super) fn program(exempt: u64) -> Vec<u8> {
-    let instruction = |code: u32, k: u32, jf: u8| sock_filter {
-        code: code as u16,
-        jt: 0,
-        jf,
-        k,
-    };
-    let load = |at: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, at as u32, 0);
-    // These guard the next `len` instructions.
-    let if_equal = |value: u32, len| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, len);
-    let mask = |bits: i32| instruction(libc::BPF_ALU | libc::BPF_AND, bits as u32, 0);
-    let finish = |action: u32| instruction(libc::BPF_RET, action, 0);
     let allow = finish(libc::SECCOMP_RET_ALLOW);
+    // BPF loads 32 bits at a time, so the instruction pointer is compared in halves.
     let pointer = offset_of!(seccomp_data, instruction_pointer);
 
     let mut native = vec![
@@ -43,27 +33,58 @@ pub(super) fn program(exempt: u64) -> Vec<u8> {
         allow,
         load(offset_of!(seccomp_data, nr)),
     ];
-    native.extend(
-        ALLOWED
-            .iter()
-            .flat_map(|number| [if_equal(*number as u32, 1), allow]),
-    );
+    for number in ALLOWED {
+        native.extend([if_equal(number as u32, 1), allow]);
+    }
+    // `mmap` is allowed only if its flags, the fourth argument, request private anonymous memory.
     native.extend([
         if_equal(libc::SYS_mmap as u32, 4),
-        load(offset_of!(seccomp_data, args) + 3 * 8),
+        load(offset_of!(seccomp_data, args) + 3 * size_of::<u64>()),
         mask(libc::MAP_ANONYMOUS | libc::MAP_SHARED | libc::MAP_HUGETLB),
         if_equal(libc::MAP_ANONYMOUS as u32, 1),
         allow,
         finish(libc::SECCOMP_RET_TRACE),
     ]);
+    // A call through another ABI has different numbers, and kills the process.
     let mut program = vec![
         load(offset_of!(seccomp_data, arch)),
         if_equal(ARCHITECTURE, native.len() as u8),
     ];
     program.extend(native);
     program.push(finish(libc::SECCOMP_RET_KILL_PROCESS));
-    let encode = |&sock_filter { code, jt, jf, k }: &sock_filter| {
-        [&code.to_ne_bytes()[..], &[jt, jf], &k.to_ne_bytes()].concat()
-    };
-    program.iter().flat_map(encode).collect()
+    program.into_iter().flat_map(encode).collect()
+}
+
+/// Returns an instruction. A failed comparison skips `jf` instructions.
+const fn instruction(code: u32, k: u32, jf: u8) -> sock_filter {
+    sock_filter {
+        code: code as u16,
+        jt: 0,
+        jf,
+        k,
+    }
+}
+
+/// Loads the 32-bit word at an offset in `seccomp_data`.
+const fn load(offset: usize) -> sock_filter {
+    instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0)
+}
+
+/// Skips the next `len` instructions unless the loaded word equals `value`.
+const fn if_equal(value: u32, len: u8) -> sock_filter {
+    instruction(libc::BPF_JMP | libc::BPF_JEQ, value, len)
+}
+
+/// Clears all but the given bits of the loaded word.
+const fn mask(bits: i32) -> sock_filter {
+    instruction(libc::BPF_ALU | libc::BPF_AND, bits as u32, 0)
+}
+
+/// Ends the filter with a `SECCOMP_RET_*` action.
+const fn finish(action: u32) -> sock_filter {
+    instruction(libc::BPF_RET, action, 0)
+}
+
+fn encode(sock_filter { code, jt, jf, k }: sock_filter) -> Vec<u8> {
+    [&code.to_ne_bytes()[..], &[jt, jf], &k.to_ne_bytes()].concat()
 }

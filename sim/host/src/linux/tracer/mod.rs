@@ -106,7 +106,7 @@ impl Tracee {
     }
 
     pub(super) const fn memory(&self) -> Memory {
-        Memory::of(self.id)
+        Memory::new(self.id)
     }
 
     /// Lets the thread run from `registers` for at most `limit` of CPU time, and updates them.

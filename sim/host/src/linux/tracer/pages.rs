@@ -23,13 +23,20 @@ pub(in crate::platform) const ARGUMENT_MAX: usize = (CODE + LEN - SCRATCH - 1) a
 /// The address of the code that returns from a signal handler.
 pub(in crate::platform) const SIGNAL_RETURN: u64 = CODE + 0x10;
 
+// The offsets of the replacements for the vDSO's functions, from the start of the stub.
+pub(super) const CLOCK_GETTIME_OFFSET: u64 = 0x80;
+pub(super) const GETTIMEOFDAY_OFFSET: u64 = 0xe0;
+pub(super) const TIME_OFFSET: u64 = 0x120;
+pub(super) const GETCPU_OFFSET: u64 = 0x140;
+pub(super) const GETRANDOM_OFFSET: u64 = 0x160;
+
 /// The functions of the vDSO, which make no system call, and the offsets of their replacements.
 pub(super) const VDSO: [(&CStr, u64); 5] = [
-    (c"__vdso_clock_gettime", 0x80),
-    (c"__vdso_gettimeofday", 0xe0),
-    (c"__vdso_time", 0x120),
-    (c"__vdso_getcpu", 0x140),
-    (c"__vdso_getrandom", 0x160),
+    (c"__vdso_clock_gettime", CLOCK_GETTIME_OFFSET),
+    (c"__vdso_gettimeofday", GETTIMEOFDAY_OFFSET),
+    (c"__vdso_time", TIME_OFFSET),
+    (c"__vdso_getcpu", GETCPU_OFFSET),
+    (c"__vdso_getrandom", GETRANDOM_OFFSET),
 ];
 
 pub(super) const STUB_LEN: usize = 0x180;

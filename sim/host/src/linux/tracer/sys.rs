@@ -22,7 +22,7 @@ use nix::sys::signal::Signal;
 use nix::sys::{prctl, ptrace};
 use nix::unistd::Pid;
 
-use super::pages::{CODE, Clocks, DATA, READINGS_MAX, SIGNAL_RETURN, STUB_LEN, VDSO};
+use super::pages::{self, CODE, Clocks, DATA, READINGS_MAX, SIGNAL_RETURN, STUB_LEN};
 use super::{Registers, STACK_LIMIT};
 
 /// The register set with the vector and floating-point registers.
@@ -80,11 +80,11 @@ global_asm!(
     sys_clock_gettime = const libc::SYS_clock_gettime,
     enosys = const libc::ENOSYS,
     signal_return = const SIGNAL_RETURN - CODE,
-    clock_gettime = const VDSO[0].1,
-    gettimeofday = const VDSO[1].1,
-    time = const VDSO[2].1,
-    getcpu = const VDSO[3].1,
-    getrandom = const VDSO[4].1,
+    clock_gettime = const pages::CLOCK_GETTIME_OFFSET,
+    gettimeofday = const pages::GETTIMEOFDAY_OFFSET,
+    time = const pages::TIME_OFFSET,
+    getcpu = const pages::GETCPU_OFFSET,
+    getrandom = const pages::GETRANDOM_OFFSET,
     len = const STUB_LEN,
 );
 

@@ -11,13 +11,21 @@ use crate::plan::Key;
 
 type Registers = History<RegisterCall, RegisterAnswer>;
 
+/// An operation that has been invoked and has not completed.
+struct OpenOperation {
+    process: Label,
+    call: RegisterCall,
+    /// The result, once the call has taken effect.
+    answer: Option<RegisterAnswer>,
+}
+
 /// Generates a history of a correct register with overlapping clients: each call takes
 /// effect between its invocation and its completion. `unknown` per thousand calls are
 /// indeterminate; a lost call has no effect.
 pub(super) fn registers(operations: usize, clients: u64, values: u64, unknown: u64) -> Registers {
-    // Room for one more.
+    // Callers may append one operation.
     let mut history = History::new(operations + 1);
-    let mut open: Vec<Option<(Label, RegisterCall, Option<RegisterAnswer>)>> = Vec::new();
+    let mut open: Vec<Option<OpenOperation>> = Vec::new();
     open.resize_with(usize::try_from(clients).unwrap(), || None);
     let mut value = Value::Null;
     let mut position = 0;
@@ -36,11 +44,23 @@ pub(super) fn registers(operations: usize, clients: u64, values: u64, unknown: u
                 history
                     .invoke(process.clone(), "".into(), call.clone(), moment)
                     .unwrap();
-                open[client] = Some((process, call, None));
+                open[client] = Some(OpenOperation {
+                    process,
+                    call,
+                    answer: None,
+                });
             }
             None => {}
-            Some((_, call, answer @ None)) => *answer = Some(perform(call, &mut value)),
-            Some((process, _, Some(answer))) => {
+            Some(OpenOperation {
+                call,
+                answer: answer @ None,
+                ..
+            }) => *answer = Some(perform(call, &mut value)),
+            Some(OpenOperation {
+                process,
+                answer: Some(answer),
+                ..
+            }) => {
                 let completion = match answer {
                     _ if key.with(3).below(1_000) < unknown => Completion::Unknown,
                     RegisterAnswer::Differed => Completion::Failed,

@@ -150,12 +150,12 @@ impl<M: Model> Shrinking<'_, '_, M> {
                 if self.steps_left == 0 {
                     return false;
                 }
-                for fact in part {
+                for fact in &part {
                     self.kept[*fact] = false;
                 }
                 let remains = self.contradicts();
                 if remains != Some(true) {
-                    for fact in part {
+                    for fact in &part {
                         self.kept[*fact] = true;
                     }
                 }

@@ -331,7 +331,10 @@ impl CompletedCall<'_> {
                         if is_match(child) && reason == expected)
                 });
                 // The child may also have been stopped before it finished starting.
-                let removed = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildRemoved { child, .. } if is_match(child));
+                let removed = |event: &SupervisionEvent| {
+                    matches!(event, SupervisionEvent::ChildRemoved { child, .. }
+                        if is_match(child))
+                };
                 has_failed || *expected == ExitReason::SHUTDOWN && self.happened(removed)
             }
             CallError::MaxChildren(max) => self

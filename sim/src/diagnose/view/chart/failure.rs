@@ -37,7 +37,7 @@ pub(super) struct Role {
 
 impl Failure {
     pub(super) fn new(outcome: &Outcome, records: &[Record]) -> Option<Self> {
-        let last = records.last().map_or(Point::START, Point::of);
+        let last = records.last().map_or(Point::START, Point::from_record);
         let (at, title, detail) = match outcome {
             Outcome::Passed => return None,
             Outcome::Violated(violation) => {
@@ -74,7 +74,7 @@ impl Failure {
             } => {
                 let record = records.iter().find(|record| record.index == *index);
                 let detail = format!("expected: {expected}\nfound: {found}");
-                let at = record.map_or(last, Point::of);
+                let at = record.map_or(last, Point::from_record);
                 (at, "two runs of this plan differ".to_owned(), detail)
             }
             Outcome::Panicked { text, place } => {
@@ -86,7 +86,7 @@ impl Failure {
         let at = records
             .iter()
             .find(|record| Some(record.index) == ended)
-            .map_or(at, Point::of);
+            .map_or(at, Point::from_record);
         Some(Self {
             at,
             title,

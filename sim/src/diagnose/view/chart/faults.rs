@@ -15,12 +15,12 @@ const NO_EFFECT: &str = "no effect";
 pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: &mut Rows) {
     let mut open: OpenBars<u32> = OpenBars::new();
     let mut effective = vec![false; plan.episodes.len()];
-    let mut waiting: SortedMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
+    let mut unfired: SortedMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
     for record in records {
         let TraceEvent::Fault(event) = &record.event else {
             continue;
         };
-        let at = Point::of(record);
+        let at = Point::from_record(record);
         match event {
             FaultEvent::Armed { .. } => {}
             FaultEvent::Fired {
@@ -30,7 +30,7 @@ pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: 
             } => {
                 let word = fault.word_on(target);
                 let target_text = describe_target(target, names);
-                waiting.remove(&(*episode as usize));
+                unfired.remove(&(*episode as usize));
                 let row = row(*episode as usize, word, &target_text);
                 let text = describe_parameters(fault).unwrap_or_default();
                 let mut bar = Bar::new(at, text).on(nodes(plan, target));
@@ -48,16 +48,16 @@ pub(super) fn draw(plan: &Plan, records: &[Record], names: &ProgramNames, rows: 
                 }
             }
             FaultEvent::Healed { episode, .. } => {
-                let ending = match effective.get(*episode as usize) {
+                let (end, style) = match effective.get(*episode as usize) {
                     Some(true) => ("", Style::Normal),
                     Some(false) | None => (NO_EFFECT, Style::Faint),
                 };
-                open.end(rows, episode, at, ending.0, ending.1);
+                open.end(rows, episode, at, end, style);
             }
         }
     }
     open.finish(rows);
-    for (number, Episode { fault, target, .. }) in waiting {
+    for (number, Episode { fault, target, .. }) in unfired {
         rows.keep(row(
             number,
             fault.word_on(target),

@@ -25,17 +25,19 @@ pub(super) fn ranks(records: &[Record], culprits: &SortedSet<u64>) -> SortedMap<
             histories.entry(history).or_default().push((moment, entry));
         }
     }
-    let orders = histories.into_values().flat_map(|entries| {
+    let mut ranks = SortedMap::new();
+    for entries in histories.into_values() {
         let entries = without_illegal_keys(entries, culprits);
-        orders(&Register, &entries)
-            .or_else(|| orders(&Kv, &entries))
-            .or_else(|| orders(&Counter, &entries))
-            .or_else(|| orders(&Lock, &entries))
-            .unwrap_or_default()
-    });
-    orders
-        .flat_map(|order| order.into_iter().zip(1..))
-        .collect()
+        // A trace does not name the model of a history, so use the first that parses it.
+        let orders = linearize(&Register, &entries)
+            .or_else(|| linearize(&Kv, &entries))
+            .or_else(|| linearize(&Counter, &entries))
+            .or_else(|| linearize(&Lock, &entries));
+        for order in orders.unwrap_or_default() {
+            ranks.extend(order.into_iter().zip(1..));
+        }
+    }
+    ranks
 }
 
 /// Removes the keys that are known to be non-linearizable, to avoid searching them again.
@@ -43,9 +45,11 @@ fn without_illegal_keys(
     mut entries: Vec<(Moment, Entry)>,
     culprits: &SortedSet<u64>,
 ) -> Vec<(Moment, Entry)> {
-    let is_culprit = |(moment, _): &&(Moment, Entry)| culprits.contains(&moment.position);
-    let keys = entries.iter().filter(is_culprit);
-    let keys: SortedSet<Option<Label>> = keys.map(|(_, entry)| entry.key.clone()).collect();
+    let keys: SortedSet<Option<Label>> = entries
+        .iter()
+        .filter(|(moment, _)| culprits.contains(&moment.position))
+        .map(|(_, entry)| entry.key.clone())
+        .collect();
     // A completion belongs to the client's most recent invocation.
     let mut omitted = SortedSet::new();
     entries.retain(|(_, entry)| {
@@ -62,7 +66,7 @@ fn without_illegal_keys(
 }
 
 /// Returns the linearization of each key, or `None` if the history does not match `model`.
-fn orders<M: Model>(model: &M, entries: &[(Moment, Entry)]) -> Option<Vec<Vec<u64>>> {
+fn linearize<M: Model>(model: &M, entries: &[(Moment, Entry)]) -> Option<Vec<Vec<u64>>> {
     let mut history: HistoryOf<M> = History::new(OPERATIONS_MAX);
     for (moment, entry) in entries {
         if entry.is_invocation() {

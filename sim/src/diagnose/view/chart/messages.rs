@@ -33,7 +33,7 @@ pub(crate) struct Message {
 
 /// Returns the messages whose send and end records are both in `records`, ordered by end
 /// record. Messages that are still in flight have no arrow.
-pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
+pub(super) fn collect(plan: &Plan, records: &[Record]) -> Vec<Message> {
     let healthy = u64::try_from(plan.topology.delay_max.as_nanos()).unwrap_or(u64::MAX);
     let mut sent: SortedMap<MessageId, usize> = SortedMap::new();
     let mut messages = Vec::new();

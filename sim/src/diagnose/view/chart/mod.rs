@@ -62,9 +62,9 @@ impl Chart {
         Self {
             nodes: plan.topology.ids().collect(),
             rows,
-            messages: messages::of(plan, records),
+            messages: messages::collect(plan, records),
             failure,
-            end: records.last().map_or(Point::START, Point::of),
+            end: records.last().map_or(Point::START, Point::from_record),
         }
     }
 

@@ -20,17 +20,28 @@ pub(super) fn row(node: NodeId) -> Row {
     }
 }
 
+/// Ends the bar of a node's incarnation, and that of its pause if it is paused.
+fn end_incarnation(
+    open: &mut OpenBars<(NodeId, State)>,
+    rows: &mut Rows,
+    node: NodeId,
+    at: Point,
+    text: &str,
+    style: Style,
+) {
+    open.end(rows, &(node, State::Paused), at, text, Style::Faint);
+    open.end(rows, &(node, State::Up), at, text, style);
+}
+
+/// Adds a row for each node, with a bar for each incarnation and each pause.
 pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
     let mut open: OpenBars<(NodeId, State)> = OpenBars::new();
     for record in records {
         let (Some(node), TraceEvent::Node(event)) = (record.node, &record.event) else {
             continue;
         };
-        let at = Point::of(record);
-        let ended = |end: &str, style, open: &mut OpenBars<_>, rows: &mut Rows| {
-            open.end(rows, &(node, State::Paused), at, end, Style::Faint);
-            open.end(rows, &(node, State::Up), at, end, style);
-        };
+        let at = Point::from_record(record);
+
         match event {
             NodeEvent::Started { incarnation } => {
                 let bar = Bar::new(at, format!("{node}.{incarnation}")).on([node]);
@@ -51,14 +62,14 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
                 } else {
                     "crashed"
                 };
-                ended(end, Style::Bad, &mut open, rows);
+                end_incarnation(&mut open, rows, node, at, end, Style::Bad);
             }
             NodeEvent::Stopping { .. } => {}
             NodeEvent::Stopped { orderly: true, .. } => {
-                ended("stopped", Style::Normal, &mut open, rows);
+                end_incarnation(&mut open, rows, node, at, "stopped", Style::Normal);
             }
             NodeEvent::Stopped { orderly: false, .. } => {
-                ended("stopped forcibly", Style::Bad, &mut open, rows);
+                end_incarnation(&mut open, rows, node, at, "stopped forcibly", Style::Bad);
             }
         }
     }

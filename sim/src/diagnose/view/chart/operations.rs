@@ -11,18 +11,24 @@ use crate::trace::{Record, RunEvent, TraceEvent};
 
 const UNKNOWN: &str = "outcome unknown";
 
+/// Adds a row for each client, with a bar for each operation. Operations that the failure
+/// mentions are highlighted.
 pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Rows) {
     let mut open: OpenBars<(Label, Label)> = OpenBars::new();
-    let named = failure.map(|failure| failure.operations.clone());
-    let named = named.unwrap_or_default();
-    let culprits = named.iter().filter(|(_, named)| named.is_culprit);
-    let culprits: SortedSet<u64> = culprits.map(|(invoked, _)| *invoked).collect();
+    let roles = failure
+        .map(|failure| failure.operations.clone())
+        .unwrap_or_default();
+    let culprits: SortedSet<u64> = roles
+        .iter()
+        .filter(|(_, role)| role.is_culprit)
+        .map(|(invoked, _)| *invoked)
+        .collect();
     let ranks = linearization::ranks(records, &culprits);
     for record in records {
         let Some((history, entry)) = history_entry(record) else {
             continue;
         };
-        let at = Point::of(record);
+        let at = Point::from_record(record);
         let key = (Label::from(history), entry.process.clone());
         let (end, style) = match entry.kind {
             Kind::Invoke => {
@@ -35,9 +41,9 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
                 UNKNOWN.clone_into(&mut bar.end);
                 bar.style = Style::Faint;
                 bar.rank = ranks.get(&record.index).copied();
-                if let Some(named) = named.get(&record.index) {
-                    bar.marked = named.is_conflicting;
-                    bar.rank = named.rank;
+                if let Some(role) = roles.get(&record.index) {
+                    bar.marked = role.is_conflicting;
+                    bar.rank = role.rank;
                 }
                 open.begin(rows, key, row, bar);
                 continue;
@@ -47,8 +53,8 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
             Kind::Fail => ("failed".to_owned(), Style::Faint),
             Kind::Info => (UNKNOWN.to_owned(), Style::Faint),
         };
-        let invocation = open.get(&key).and_then(|bar| named.get(&bar.from.record));
-        let is_culprit = invocation.is_some_and(|named| named.is_culprit);
+        let invocation = open.get(&key).and_then(|bar| roles.get(&bar.from.record));
+        let is_culprit = invocation.is_some_and(|role| role.is_culprit);
         let style = if is_culprit { Style::Wrong } else { style };
         open.end(rows, &key, at, &end, style);
     }

@@ -13,13 +13,13 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
         };
         let next = match event {
             RunEvent::PhaseStarted { phase } => {
-                Some(Bar::new(Point::of(record), phase_name(*phase)))
+                Some(Bar::new(Point::from_record(record), phase_name(*phase)))
             }
             RunEvent::Finished => None,
             RunEvent::CoreHealed { .. } | RunEvent::Note { .. } => continue,
         };
         if let Some(mut bar) = open.take() {
-            bar.end(Point::of(record), "", Style::Normal);
+            bar.end(Point::from_record(record), "", Style::Normal);
             rows.add(row(), bar);
         }
         open = next;

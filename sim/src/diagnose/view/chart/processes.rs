@@ -12,7 +12,7 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
     let mut open: OpenBars<ProcessId> = OpenBars::new();
     let mut tree = Tree::default();
     for record in records {
-        let at = Point::of(record);
+        let at = Point::from_record(record);
         match &record.event {
             TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
                 process,

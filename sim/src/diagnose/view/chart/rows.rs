@@ -16,7 +16,7 @@ pub(crate) struct Point {
 impl Point {
     pub(crate) const START: Self = Self { time: 0, record: 0 };
 
-    pub(crate) const fn of(record: &Record) -> Self {
+    pub(crate) const fn from_record(record: &Record) -> Self {
         Self {
             time: record.time,
             record: record.index,

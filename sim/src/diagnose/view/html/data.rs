@@ -43,9 +43,7 @@ pub(super) struct Page<'a> {
     left_out: usize,
     /// Whether a filter selected only part of the run.
     selected: bool,
-    /// For each message: the position of its send event relative to the previous message's,
-    /// the offset from there to its end event, and its delivery status.
-    messages: Vec<(i64, u64, &'static str)>,
+    messages: Vec<EncodedMessage>,
     groups: Vec<(Group, &'static str)>,
     rows: Vec<PageRow<'a>>,
 }
@@ -203,12 +201,13 @@ pub(crate) fn is_traffic(record: &Record) -> bool {
     )
 }
 
+/// A message as the page's script reads it, an array of three elements: the position of its send
+/// event relative to the previous message's, the offset from there to its end event, and its
+/// delivery status.
+type EncodedMessage = (i64, u64, &'static str);
+
 /// Encodes the messages whose send and end events are both on the page.
-fn messages(
-    chart: &Chart,
-    timeline: &Timeline<'_>,
-    positions: &[usize],
-) -> Vec<(i64, u64, &'static str)> {
+fn messages(chart: &Chart, timeline: &Timeline<'_>, positions: &[usize]) -> Vec<EncodedMessage> {
     let entry = |record: usize| timeline.position(timeline.records[record].index);
     let recorded = chart.messages.iter().filter_map(|message| {
         Some((
@@ -218,23 +217,32 @@ fn messages(
         ))
     });
     // The records contain only the packets between nodes.
-    let is_client = |position: usize| matches!(timeline.entries[position], Entry::Annotation(annotation) if annotation.source.node.is_none());
+    let is_client = |position: usize| match timeline.entries[position] {
+        Entry::Annotation(annotation) => annotation.source.node.is_none(),
+        Entry::Record(_) => false,
+    };
     let of_clients = timeline
         .reads
         .iter()
         .filter(|(write, read)| is_client(**write) || is_client(**read))
         .map(|(write, read)| (*write, *read, Delivery::Delivered));
-    let mut last = 0_i64;
-    let shown = recorded
-        .chain(of_clients)
-        .filter_map(|(sent, ended, status)| {
-            let sent = positions.binary_search(&sent).ok()?;
-            let ended = positions.binary_search(&ended).ok()?;
-            let difference = sent as i64 - last;
-            last = sent as i64;
-            Some((difference, (ended - sent) as u64, delivery(status)))
-        });
-    shown.collect()
+    let mut encoded = Vec::new();
+    let mut previous = 0_i64;
+    for (sent, ended, status) in recorded.chain(of_clients) {
+        let (Ok(sent), Ok(ended)) = (
+            positions.binary_search(&sent),
+            positions.binary_search(&ended),
+        ) else {
+            continue;
+        };
+        encoded.push((
+            sent as i64 - previous,
+            (ended - sent) as u64,
+            delivery(status),
+        ));
+        previous = sent as i64;
+    }
+    encoded
 }
 
 /// Encodes a delivery status in at most one letter, because there are many messages.

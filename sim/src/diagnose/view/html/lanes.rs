@@ -5,7 +5,10 @@ use serde::Serialize;
 use crate::diagnose::timeline::{Entry, Timeline};
 use crate::plan::Plan;
 
-/// The number and the name of each lane. Lane 0 stands for events outside all lanes.
+/// The lane number of events that belong to no node or client.
+const NO_LANE: u32 = 0;
+
+/// The number and the name of each lane. Clients are numbered after the nodes.
 #[derive(Serialize)]
 pub(super) struct Lanes {
     nodes: Vec<(u32, String)>,
@@ -19,11 +22,8 @@ impl Lanes {
             .ids()
             .map(|node| (node.0, timeline.names.node(node)));
         let mut clients: Vec<String> = Vec::new();
-        for source in timeline
-            .annotations
-            .iter()
-            .map(|annotation| &annotation.source)
-        {
+        for annotation in timeline.annotations.iter() {
+            let source = &annotation.source;
             if source.node.is_none() && !clients.iter().any(|name| *name == *source.name) {
                 clients.push(source.name.to_string());
             }
@@ -36,13 +36,13 @@ impl Lanes {
 
     pub(super) fn lane(&self, entry: Entry<'_>) -> u32 {
         let source = match entry {
-            Entry::Record(record) => return record.node.map_or(0, |node| node.0),
+            Entry::Record(record) => return record.node.map_or(NO_LANE, |node| node.0),
             Entry::Annotation(annotation) => &annotation.source,
         };
-        let client = || self.clients.iter().find(|(_, name)| *name == *source.name);
-        match source.node {
-            Some(node) => node.0,
-            None => client().map_or(0, |(lane, _)| *lane),
+        if let Some(node) = source.node {
+            return node.0;
         }
+        let client = self.clients.iter().find(|(_, name)| *name == *source.name);
+        client.map_or(NO_LANE, |(lane, _)| *lane)
     }
 }

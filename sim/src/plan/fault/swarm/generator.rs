@@ -37,13 +37,14 @@ impl<'a> Generator<'a> {
     }
 
     pub(super) fn episodes(&self) -> Vec<Episode> {
-        let mut episodes = self.of_kinds();
+        let mut episodes = self.basic_episodes();
         episodes.extend(self.slow_disks());
         episodes.extend(at_events(self));
         episodes.extend(sequences(self));
         episodes.extend(extended(self));
         episodes.extend(chains(self));
         episodes.truncate(Swarm::EPISODES_MAX);
+        // Timed episodes come first, by start time, and then triggered ones, by event count.
         episodes.compact_sort_by_key(|episode| match episode.start {
             Start::At(at) => (0, at),
             Start::On { count, .. } => (1, Duration::from_secs(u64::from(count))),
@@ -51,11 +52,13 @@ impl<'a> Generator<'a> {
         episodes
     }
 
-    fn of_kinds(&self) -> Vec<Episode> {
+    /// Generates the episodes of the configured fault kinds, or none in a calm run.
+    fn basic_episodes(&self) -> Vec<Episode> {
         let kinds = self.mixture();
         if kinds.is_empty() || self.nodes.is_empty() || self.part("calm").chance(self.swarm.calm) {
             return Vec::new();
         }
+        // The number of episodes is between a quarter of the intensity and twice the intensity.
         let share = 0.25 + 1.75 * self.part("count").unit();
         let count = (self.swarm.intensity * share).round().max(1.0) as u64;
         let mut episodes: Vec<Episode> = Vec::new();
@@ -93,8 +96,9 @@ impl<'a> Generator<'a> {
         episodes.collect()
     }
 
-    pub(super) fn part(&self, what: &str) -> Key {
-        self.key.with_text(what)
+    /// Returns the key of the random stream with the given label.
+    pub(super) fn part(&self, label: &str) -> Key {
+        self.key.with_text(label)
     }
 
     /// Selects a nonempty subset of the allowed kinds, favoring those with higher weights.
@@ -104,6 +108,8 @@ impl<'a> Generator<'a> {
             return kinds;
         }
         let count = 1 + self.part("kinds").below(kinds.len() as u64) as usize;
+        // Weighted sampling without replacement (Efraimidis and Spirakis): keep the kinds with the
+        // largest `u^(1/weight)`, where `u` is uniform in the unit interval.
         kinds.compact_sort_by(|(left, left_weight), (right, right_weight)| {
             let rank = |kind: FaultKind, weight: u32| {
                 let unit = self.part("mixture").with(kind as u64).unit();
@@ -115,12 +121,14 @@ impl<'a> Generator<'a> {
         kinds
     }
 
+    /// Generates an episode. A correlated one shares its target and timing with `last`.
     fn episode(&self, key: Key, kind: FaultKind, last: Option<&Episode>) -> Episode {
         let fault = self.fault(key.with_text("strength"), kind);
         let is_correlated = key.with_text("along").chance(self.swarm.correlated);
-        let follows =
-            last.filter(|last| is_correlated && last.fault.is_on_links() == kind.is_on_links());
-        if let Some(last) = follows {
+        if is_correlated
+            && let Some(last) = last
+            && last.fault.is_on_links() == kind.is_on_links()
+        {
             return Episode {
                 fault,
                 ..last.clone()
@@ -135,6 +143,7 @@ impl<'a> Generator<'a> {
         }
     }
 
+    /// Samples the duration of an episode, or returns `None` if it never heals.
     pub(super) fn duration(&self, key: Key) -> Option<Duration> {
         let heals = !key.with_text("heals").chance(self.swarm.unhealed);
         heals.then(|| self.length(key))
@@ -146,6 +155,7 @@ impl<'a> Generator<'a> {
         log_uniform(key.with_text("length"), shortest, longest)
     }
 
+    /// Samples the start of an episode: a trigger or a time.
     pub(super) fn start(&self, key: Key) -> Start {
         let triggers = &self.swarm.triggers;
         if !triggers.is_empty() && key.chance(self.swarm.triggered) {
@@ -188,6 +198,7 @@ impl<'a> Generator<'a> {
         if right.is_empty() {
             return Target::All;
         }
+        // Each value has a probability of 5%.
         match key.below(20) {
             0..=1 => Target::All,
             2..=7 => Target::Node(left[0]),
@@ -214,23 +225,29 @@ impl<'a> Generator<'a> {
         (left, right)
     }
 
+    /// Samples the parameters of a fault. Most are log-uniform, so that mild and severe faults
+    /// are both common.
     pub(super) fn fault(&self, key: Key, kind: FaultKind) -> Fault {
         let probability = |lower: f64, upper: f64| lower * (upper / lower).powf(key.unit());
-        let times = |upper: u32| log_uniform(key.with(1), self.delay_max, self.delay_max * upper);
+        // Samples a delay between one and `upper` times the maximum fault-free delay.
+        let scaled_delay =
+            |upper: u32| log_uniform(key.with(1), self.delay_max, self.delay_max * upper);
         match kind {
             FaultKind::Drop => Fault::Drop {
                 probability: probability(0.005, 0.7),
             },
             FaultKind::Delay => Fault::Delay(match key.with(2).below(3) {
                 0 => {
-                    let max = times(100);
+                    let max = scaled_delay(100);
                     let min = uniform(key.with(3), Duration::ZERO, max);
                     Delay::Uniform { min, max }
                 }
-                1 => Delay::Exponential { mean: times(50) },
+                1 => Delay::Exponential {
+                    mean: scaled_delay(50),
+                },
                 _ => Delay::Bimodal {
                     fast: Duration::ZERO,
-                    slow: times(500),
+                    slow: scaled_delay(500),
                     slow_probability: probability(0.005, 0.3),
                 },
             }),
@@ -239,7 +256,7 @@ impl<'a> Generator<'a> {
             },
             FaultKind::Reorder => Fault::Reorder {
                 probability: probability(0.01, 0.8),
-                window: times(50),
+                window: scaled_delay(50),
             },
             FaultKind::Hold => Fault::Hold,
             FaultKind::Cut => Fault::Cut {

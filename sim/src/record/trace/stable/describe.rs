@@ -43,19 +43,42 @@ const UNSTABLE: &[(&str, &str)] = &[
     ("Fault", "after"),
 ];
 
-/// The event families in the order of their sections, each with its title and the fields
-/// that name its object. Other families follow, titled by their own names.
-const FAMILIES: &[(&str, &str, &[&str])] = &[
-    ("Lock", "lock", &["lock"]),
-    ("Election", "election", &["election"]),
-    ("Barrier", "barrier", &["barrier"]),
-    ("Counter", "counter", &["counter"]),
-    ("Consensus", "consensus", &["instance"]),
-    ("Session", "sessions", &[]),
-    ("Registry", "registry", &["registry", "key"]),
-    ("Supervision", "supervisor", &["supervisor"]),
-    ("Process", "process", &["process"]),
-    ("Failure", "failures", &[]),
+/// A family of events that has its own sections.
+struct Family {
+    /// The name of the serialized variant.
+    name: &'static str,
+    title: &'static str,
+    /// The fields that name the object of an event.
+    object_fields: &'static [&'static str],
+}
+
+impl Family {
+    const fn new(
+        name: &'static str,
+        title: &'static str,
+        object_fields: &'static [&'static str],
+    ) -> Self {
+        Self {
+            name,
+            title,
+            object_fields,
+        }
+    }
+}
+
+/// The event families in the order of their sections. Other families follow, titled by their own
+/// names.
+const FAMILIES: &[Family] = &[
+    Family::new("Lock", "lock", &["lock"]),
+    Family::new("Election", "election", &["election"]),
+    Family::new("Barrier", "barrier", &["barrier"]),
+    Family::new("Counter", "counter", &["counter"]),
+    Family::new("Consensus", "consensus", &["instance"]),
+    Family::new("Session", "sessions", &[]),
+    Family::new("Registry", "registry", &["registry", "key"]),
+    Family::new("Supervision", "supervisor", &["supervisor"]),
+    Family::new("Process", "process", &["process"]),
+    Family::new("Failure", "failures", &[]),
 ];
 
 /// The heading of the events about one object.
@@ -101,7 +124,7 @@ impl Thread {
         }
     }
 
-    fn of(family: &str, fields: &Fields) -> Self {
+    fn from_fields(family: &str, fields: &Fields) -> Self {
         let number = |name: &str| fields.get(name).and_then(Value::as_u64);
         let token = number("token").or_else(|| number("term"));
         let field = match (family, number("session"), token, number("revision")) {
@@ -159,10 +182,17 @@ impl<'a> Describer<'a> {
 
     pub(super) fn describe(&self, position: usize, record: &Record) -> (Section, Line) {
         let (family, variant, mut fields) = flatten(&record.event);
-        let thread = Thread::of(&family, &fields);
-        let rank = FAMILIES.iter().position(|(name, ..)| *name == family);
-        let mut title = vec![rank.map_or_else(|| words(&family), |rank| FAMILIES[rank].1.into())];
-        for name in rank.map_or(&[][..], |rank| FAMILIES[rank].2) {
+        let thread = Thread::from_fields(&family, &fields);
+        let rank = FAMILIES.iter().position(|known| known.name == family);
+        let (heading, object_fields) = match rank {
+            Some(rank) => (
+                FAMILIES[rank].title.to_owned(),
+                FAMILIES[rank].object_fields,
+            ),
+            None => (words(&family), &[][..]),
+        };
+        let mut title = vec![heading];
+        for name in object_fields {
             let value = fields.remove(*name);
             title.extend(value.map(|value| self.value(name, &value, record.node)));
         }

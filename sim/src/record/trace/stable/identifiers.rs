@@ -26,7 +26,12 @@ const PREFIXES: &[(&str, Kind)] = &[
 ];
 
 /// An identifier: its kind and its original numbers.
-type Id = (Kind, [u64; 3]);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Id {
+    kind: Kind,
+    /// The node, incarnation and ordinal of a process or failure. Other kinds use only the first.
+    numbers: [u64; 3],
+}
 
 /// The numbers assigned so far, counted from 1 for each kind.
 pub(super) struct Numbering {
@@ -48,7 +53,7 @@ impl Numbering {
     /// of them gives the same result after renumbering.
     pub(super) fn rank<'a>(&mut self, texts: impl Iterator<Item = &'a str>) {
         let ids = texts.flat_map(pieces).filter_map(|(_, id)| id);
-        let ordered = ids.filter(|(kind, _)| matches!(kind, Kind::Token | Kind::Revision));
+        let ordered = ids.filter(|id| matches!(id.kind, Kind::Token | Kind::Revision));
         for id in ordered.collect::<SortedSet<_>>() {
             self.assign(id);
         }
@@ -66,8 +71,8 @@ impl Numbering {
     /// number yet. Sorting by this does not depend on the original numbers.
     pub(super) fn masked(&self, text: &str) -> String {
         let piece = |(original, id): (&str, Option<Id>)| match id {
-            Some((Kind::Node, _)) if self.keeps_node_names => original.to_owned(),
-            Some(id) => name(id.0, self.numbers.get(&id).copied()),
+            Some(id) if id.kind == Kind::Node && self.keeps_node_names => original.to_owned(),
+            Some(id) => name(id.kind, self.numbers.get(&id).copied()),
             None => original.to_owned(),
         };
         pieces(text).map(piece).collect()
@@ -75,7 +80,7 @@ impl Numbering {
 
     fn assign(&mut self, id: Id) {
         self.numbers.entry(id).or_insert_with(|| {
-            let count = self.counts.entry(id.0).or_default();
+            let count = self.counts.entry(id.kind).or_default();
             *count += 1;
             *count
         });
@@ -85,7 +90,8 @@ impl Numbering {
 /// Returns the original numbers of the nodes that `text` mentions, in order.
 pub(super) fn nodes_in(text: &str) -> impl Iterator<Item = u64> {
     let ids = pieces(text).filter_map(|(_, id)| id);
-    ids.filter_map(|(kind, [node, ..])| (kind == Kind::Node).then_some(node))
+    ids.filter(|id| id.kind == Kind::Node)
+        .map(|id| id.numbers[0])
 }
 
 fn name(kind: Kind, number: Option<usize>) -> String {
@@ -106,7 +112,7 @@ fn name(kind: Kind, number: Option<usize>) -> String {
 fn pieces(mut text: &str) -> impl Iterator<Item = (&str, Option<Id>)> {
     std::iter::from_fn(move || {
         let first = text.chars().next()?;
-        let (id, length) = match identifier(text) {
+        let (id, length) = match parse_identifier(text) {
             Some((id, rest)) => (Some(id), text.len() - rest.len()),
             None => {
                 let word = text.find(|c: char| !c.is_alphanumeric());
@@ -120,27 +126,45 @@ fn pieces(mut text: &str) -> impl Iterator<Item = (&str, Option<Id>)> {
 }
 
 /// Parses the identifier at the start of `text`, and returns it with the remaining text.
-fn identifier(text: &str) -> Option<(Id, &str)> {
+fn parse_identifier(text: &str) -> Option<(Id, &str)> {
     let triple = |prefixes: [&str; 3]| {
-        let (node, rest) = number(text, prefixes[0])?;
-        let (incarnation, rest) = number(rest, prefixes[1])?;
-        let (ordinal, rest) = number(rest, prefixes[2])?;
+        let (node, rest) = parse_number(text, prefixes[0])?;
+        let (incarnation, rest) = parse_number(rest, prefixes[1])?;
+        let (ordinal, rest) = parse_number(rest, prefixes[2])?;
         Some(([node, incarnation, ordinal], rest))
     };
     if let Some((numbers, rest)) = triple(["<n", ".", "."]) {
-        return Some(((Kind::Process, numbers), rest.strip_prefix('>')?));
+        return Some((
+            Id {
+                kind: Kind::Process,
+                numbers,
+            },
+            rest.strip_prefix('>')?,
+        ));
     }
     if let Some((numbers, rest)) = triple(["n", ".", "!"]) {
-        return Some(((Kind::Failure, numbers), rest));
+        return Some((
+            Id {
+                kind: Kind::Failure,
+                numbers,
+            },
+            rest,
+        ));
     }
     PREFIXES.iter().find_map(|(prefix, kind)| {
-        let (number, rest) = number(text, prefix)?;
-        Some(((*kind, [number, 0, 0]), rest))
+        let (number, rest) = parse_number(text, prefix)?;
+        Some((
+            Id {
+                kind: *kind,
+                numbers: [number, 0, 0],
+            },
+            rest,
+        ))
     })
 }
 
 /// Parses `prefix` and a number that ends at a word boundary.
-fn number<'a>(text: &'a str, prefix: &str) -> Option<(u64, &'a str)> {
+fn parse_number<'a>(text: &'a str, prefix: &str) -> Option<(u64, &'a str)> {
     let text = text.strip_prefix(prefix)?;
     let end = text.find(|c: char| !c.is_alphanumeric());
     let (digits, rest) = text.split_at(end.unwrap_or(text.len()));

@@ -8,8 +8,14 @@ use crate::run::injector::LinkFault;
 use crate::run::runtime::{QueuedEvent, State};
 use crate::trace::MessageId;
 
-/// Identifies a queue by its episode, its sender and, unless it is an uplink, its receiver.
-type QueueId = (u32, NodeId, Option<NodeId>);
+/// Identifies the queue in front of a slow link or uplink.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueId {
+    episode: u32,
+    sender: NodeId,
+    /// `None` for an uplink, which all receivers share.
+    receiver: Option<NodeId>,
+}
 
 /// The state of all bandwidth limits. Times are in nanoseconds.
 #[derive(Debug, Default)]
@@ -43,17 +49,18 @@ pub(super) fn throttle(
             .saturating_add(transfer_time(len, rate));
         departure = departure.max(Some(*busy_until));
         if *busy_until > now {
-            state.mark_effective(now, queue.0);
+            state.mark_effective(now, queue.episode);
         }
     }
     let arrival = departure?.saturating_add(due.saturating_sub(now));
     // The latency varies, but a small message must not overtake the one ahead of it.
-    let last = state.bandwidth.last_arrival.entry((id.from, id.to));
-    Some(
-        *last
-            .and_modify(|last| *last = arrival.max(*last))
-            .or_insert(arrival),
-    )
+    let last = state
+        .bandwidth
+        .last_arrival
+        .entry((id.from, id.to))
+        .or_insert(arrival);
+    *last = arrival.max(*last);
+    Some(*last)
 }
 
 /// Delivers the queued messages of links that no longer have a limit, in send order.
@@ -75,7 +82,12 @@ fn limits(state: &mut State, id: MessageId) -> Vec<(QueueId, u64)> {
             return None;
         };
         let receiver = matches!(fault, ExtendedFault::LinkBandwidth { .. }).then_some(id.to);
-        Some(((active.episode, id.from, receiver), fault.rate()?))
+        let queue = QueueId {
+            episode: active.episode,
+            sender: id.from,
+            receiver,
+        };
+        Some((queue, fault.rate()?))
     };
     if id.from == id.to {
         return Vec::new();

@@ -32,8 +32,15 @@ pub(crate) struct Actors {
     /// Those processes, each with whether it has left its helpers behind.
     spawners: SortedMap<ProcessId, bool>,
     /// The messages and replies that have yet to be decoded, and their size.
-    encoded: Vec<(NodeId, &'static str, EncodedValue)>,
+    encoded: Vec<EncodedMessage>,
     encoded_bytes: usize,
+}
+
+/// An encoded message or reply of an actor.
+struct EncodedMessage {
+    node: NodeId,
+    actor: &'static str,
+    value: EncodedValue,
 }
 
 struct Helper {
@@ -73,7 +80,11 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
         ActorEvidence::Encoded { actor, value } => {
             if state.findings.policy.is_some() && actors.encoded_bytes < ENCODED_BYTES_MAX {
                 actors.encoded_bytes += value.size();
-                actors.encoded.push((node, actor, value.clone()));
+                actors.encoded.push(EncodedMessage {
+                    node,
+                    actor,
+                    value: value.clone(),
+                });
             }
         }
         ActorEvidence::Unsendable { actor, error } => {
@@ -115,7 +126,7 @@ pub(crate) fn on_evidence(state: &mut State, now: u64, node: NodeId, evidence: &
 /// Reports the messages and replies that another node could not have received.
 pub(crate) fn check_encodings(shared: &Shared) {
     let encoded = std::mem::take(&mut shared.lock().actors.encoded);
-    for (node, actor, value) in encoded {
+    for EncodedMessage { node, actor, value } in encoded {
         if let Some(error) = value.into_error() {
             let detail = format!(
                 "{error}; messages do not support `#[serde(tag)]`, `untagged`, `flatten`, \

@@ -98,12 +98,31 @@ impl Batches {
     }
 }
 
+/// Orders tasks by spawner and then by spawn time, for range queries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ChildKey {
+    parent: u64,
+    spawned_at: u64,
+    task: u64,
+}
+
+impl ChildKey {
+    /// Returns the smallest key of a task that `parent` spawned at `spawned_at`.
+    const fn first(parent: u64, spawned_at: u64) -> Self {
+        Self {
+            parent,
+            spawned_at,
+            task: 0,
+        }
+    }
+}
+
 /// The tracked tasks of a run, by number.
 #[derive(Default)]
 pub(crate) struct Tasks {
     pub(super) all: SortedMap<u64, Task>,
-    /// The number of the spawner of each running task, and the time and number of that task.
-    children: SortedSet<(u64, u64, u64)>,
+    /// The running tasks that have a spawner.
+    children: SortedSet<ChildKey>,
     pub(super) sites: SortedMap<(NodeId, Site), SiteHistory>,
     pub(super) last_number: u64,
     pub(super) is_workload_over: bool,
@@ -160,8 +179,11 @@ impl Tasks {
     }
 
     fn update_children(&mut self, parent: u64, since: u64, update: impl Fn(&mut Task)) {
-        for (.., child) in self.children.range((parent, since, 0)..(parent + 1, 0, 0)) {
-            if let Some(child) = self.all.get_mut(child) {
+        for key in self
+            .children
+            .range(ChildKey::first(parent, since)..ChildKey::first(parent + 1, 0))
+        {
+            if let Some(child) = self.all.get_mut(&key.task) {
                 update(child);
             }
         }
@@ -280,9 +302,13 @@ pub(super) fn spawned(
     history.spawned += 1;
     history.running += 1;
     history.batches.add(now);
-    tasks
-        .children
-        .extend(parent.map(|parent| (parent, now, number)));
+    if let Some(parent) = parent {
+        tasks.children.insert(ChildKey {
+            parent,
+            spawned_at: now,
+            task: number,
+        });
+    }
     if let Some(parent) = parent.and_then(|parent| tasks.all.get(&parent)) {
         history.spawner_batches.add(parent.spawned_at);
     }
@@ -337,7 +363,11 @@ pub(super) fn ended(state: &mut State, now: u64, number: u64, end: &TaskChange) 
         history.succeeded += u64::from(has_succeeded);
     }
     if let Some(parent) = task.parent {
-        tasks.children.remove(&(parent, task.spawned_at, number));
+        tasks.children.remove(&ChildKey {
+            parent,
+            spawned_at: task.spawned_at,
+            task: number,
+        });
     }
     let spawner = if has_succeeded {
         Spawner::Returned

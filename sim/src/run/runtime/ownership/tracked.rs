@@ -273,7 +273,7 @@ pub fn timed_out(TimeoutStart(location, since): TimeoutStart, future: &str, wake
         if state.annotator.is_none() {
             return;
         }
-        let mut wait = io_waits(state, WakerId::of(waker)).join(" or ");
+        let mut wait = io_waits(state, WakerId::new(waker)).join(" or ");
         if wait.is_empty() {
             let name = function_name(future);
             wait = if name.ends_with("::JoinHandle") {

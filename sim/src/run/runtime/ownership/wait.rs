@@ -121,7 +121,7 @@ pub(super) fn poll_and_inspect(
     // SAFETY: the probe is `Sync`. The waker is only borrowed for this call, and its clones do not
     // refer to the probe.
     poll(&unsafe { Waker::new((&raw const probe).cast(), &PROBE) });
-    let id = WakerId::of(&probe.forward);
+    let id = WakerId::new(&probe.forward);
     let now = shared.now();
     // The lock also exempts the reading of debug information from the check for real I/O.
     let state = shared.lock();
@@ -129,14 +129,14 @@ pub(super) fn poll_and_inspect(
     let mut operations = Vec::new();
     if state
         .sockets
-        .is_listening(&|other| WakerId::of(other) == id)
+        .is_listening(&|other| WakerId::new(other) == id)
     {
         operations.push(Operation::Accept);
     } else if !descriptions.is_empty() {
         operations.push(Operation::Socket);
     }
     let is_own_timer =
-        |(other, due): (&Waker, u64)| WakerId::of(other) == id && due < now + TIMER_MAX;
+        |(other, due): (&Waker, u64)| WakerId::new(other) == id && due < now + TIMER_MAX;
     if state.event_queue.timers().any(is_own_timer) {
         operations.push(Operation::Timer);
         descriptions.push("a timer".to_owned());

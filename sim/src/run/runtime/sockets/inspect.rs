@@ -56,8 +56,8 @@ impl Sockets {
             host.listeners
                 .values()
                 .any(|listener| listener.waiting.any(is_task))
-                || host.udp.iter().any(|((port, _), socket)| {
-                    !Self::PORTS.contains(port) && socket.readers.any(is_task)
+                || host.udp.iter().any(|(binding, socket)| {
+                    !Self::PORTS.contains(&binding.port) && socket.readers.any(is_task)
                 })
         })
     }
@@ -101,12 +101,12 @@ pub(crate) fn socket_waits(state: &State, is_task: &dyn Fn(&Waker) -> bool) -> V
             .listeners
             .iter()
             .filter(|(_, listener)| listener.waiting.any(is_task));
-        waits.extend(tcp.map(|((port, _), _)| format!("a connection on port {port}")));
+        waits.extend(tcp.map(|(binding, _)| format!("a connection on port {}", binding.port)));
         let udp = host
             .udp
             .iter()
             .filter(|(_, socket)| socket.readers.any(is_task));
-        waits.extend(udp.map(|((port, _), _)| format!("a datagram on port {port}")));
+        waits.extend(udp.map(|(binding, _)| format!("a datagram on port {}", binding.port)));
     }
     waits
 }

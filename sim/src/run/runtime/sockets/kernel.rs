@@ -14,7 +14,7 @@ use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::address::{address_of, host_at};
-use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
+use super::binding::{Binding, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Connection, Segment, SegmentKind};
 use super::inspect::{annotate_endpoint, on_use};
 use super::packet::{Destination, EndpointId, SocketPacket, TcpPacket};
@@ -49,9 +49,9 @@ pub(super) struct HostSockets {
     survived_crash: bool,
     /// The bindings of TCP sockets that were bound explicitly, by socket number, and whether
     /// they have `SO_REUSEADDR`.
-    pub(super) reserved: SortedMap<u64, (Bound, bool)>,
-    pub(super) listeners: SortedMap<Bound, Listener>,
-    pub(super) udp: SortedMap<Bound, BoundUdp>,
+    pub(super) reserved: SortedMap<u64, (Binding, bool)>,
+    pub(super) listeners: SortedMap<Binding, Listener>,
+    pub(super) udp: SortedMap<Binding, BoundUdp>,
     /// The local ports of outgoing connections.
     ports: SortedSet<u16>,
     last_port: u16,
@@ -93,7 +93,7 @@ pub(super) struct Endpoint {
     /// Whether the program was killed while it held the socket.
     is_orphan: bool,
     /// The listener that owns the endpoint until it is accepted.
-    listener: Option<(Bound, u64)>,
+    listener: Option<(Binding, u64)>,
     pub(super) readers: Waiters,
     pub(super) writers: Waiters,
     /// The endpoint's pending entry in the event queue.
@@ -141,7 +141,7 @@ impl Sockets {
     }
 
     /// Returns the binding of the listener that accepts connections to `to`.
-    fn listener_at(&self, model: SimulationModel, host: NodeId, to: SocketAddr) -> Option<Bound> {
+    fn listener_at(&self, model: SimulationModel, host: NodeId, to: SocketAddr) -> Option<Binding> {
         bound_at(model, &self.hosts[host.0 as usize - 1].listeners, to)
     }
 }
@@ -169,21 +169,21 @@ impl HostSockets {
     }
 
     fn is_reserved(&self, port: u16) -> bool {
-        self.reserved.values().any(|(bound, _)| bound.0 == port)
+        self.reserved.values().any(|(bound, _)| bound.port == port)
     }
 
     /// Chooses the port for binding a TCP socket, which has `SO_REUSEADDR` if `reuses` is set.
-    fn tcp_port(&mut self, model: SimulationModel, new: Bound, reuses: bool) -> io::Result<u16> {
-        if new.0 == 0 {
+    fn tcp_port(&mut self, model: SimulationModel, new: Binding, reuses: bool) -> io::Result<u16> {
+        if new.port == 0 {
             return self.free_port(Self::is_tcp_port_taken);
         }
-        let conflicts = |(bound, other_reuses): &(Bound, bool)| {
+        let conflicts = |(bound, other_reuses): &(Binding, bool)| {
             overlap(model, *bound, new) && !(reuses && *other_reuses)
         };
         if is_in_use(model, &self.listeners, new) || self.reserved.values().any(conflicts) {
             return Err(Errno::EADDRINUSE.into());
         }
-        Ok(new.0)
+        Ok(new.port)
     }
 }
 
@@ -241,18 +241,20 @@ impl<'a> Kernel<'a> {
         let model = self.state.model;
         let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
-        let port = sockets.tcp_port(model, (address.port(), ip), reuses)?;
+        let port = sockets.tcp_port(model, Binding::new(ip, address.port()), reuses)?;
         if model >= SimulationModel::V2 {
             // This includes closed connections in `TIME_WAIT`.
             let holds_port = |end: &Endpoint| {
-                let local = (end.local.port(), end.local.ip().to_canonical());
-                end.host == host && overlap(model, local, (address.port(), ip))
+                let local = Binding::new(end.local.ip().to_canonical(), end.local.port());
+                end.host == host && overlap(model, local, Binding::new(ip, address.port()))
             };
             if !reuses && !self.select(holds_port).is_empty() {
                 return Err(Errno::EADDRINUSE.into());
             }
             let sockets = self.state.sockets.host(host);
-            sockets.reserved.insert(number, ((port, ip), reuses));
+            sockets
+                .reserved
+                .insert(number, (Binding::new(ip, port), reuses));
         }
         Ok((SocketAddr::new(address.ip(), port), number))
     }
@@ -267,7 +269,7 @@ impl<'a> Kernel<'a> {
         let model = self.state.model;
         let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
-        let port = sockets.tcp_port(model, (address.port(), ip), true)?;
+        let port = sockets.tcp_port(model, Binding::new(ip, address.port()), true)?;
         let listener = Listener {
             number,
             backlog: backlog.max(1) as usize,
@@ -276,7 +278,7 @@ impl<'a> Kernel<'a> {
             arrivals: 0,
             waiting: Waiters::default(),
         };
-        sockets.listeners.insert((port, ip), listener);
+        sockets.listeners.insert(Binding::new(ip, port), listener);
         Ok((SocketAddr::new(address.ip(), port), number))
     }
 
@@ -284,7 +286,7 @@ impl<'a> Kernel<'a> {
     pub(super) fn accept(
         &mut self,
         host: NodeId,
-        bound: Bound,
+        bound: Binding,
         number: u64,
         waker: &Waker,
     ) -> Option<io::Result<(EndpointId, SocketAddr)>> {
@@ -314,7 +316,7 @@ impl<'a> Kernel<'a> {
     pub(super) fn watch_listener(
         &mut self,
         host: NodeId,
-        bound: Bound,
+        bound: Binding,
         number: u64,
         waker: &Waker,
     ) -> Readiness {
@@ -330,7 +332,7 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    pub(super) fn stop_listening(&mut self, host: NodeId, bound: Bound, number: u64) {
+    pub(super) fn stop_listening(&mut self, host: NodeId, bound: Binding, number: u64) {
         let listeners = &mut self.state.sockets.host(host).listeners;
         let is_same = |listener: &Listener| listener.number == number;
         if !listeners.get(&bound).is_some_and(is_same) {
@@ -408,10 +410,17 @@ impl<'a> Kernel<'a> {
 
     /// Chooses the behavior of an endpoint from the hosts and ports of its connection.
     fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> TcpVariation {
-        if self.state.model == SimulationModel::V1 || local.0 == remote.0 {
+        let (local_host, local_port) = local;
+        let (remote_host, remote_port) = remote;
+        if self.state.model == SimulationModel::V1 || local_host == remote_host {
             return TcpVariation::NONE;
         }
-        let coordinates = [local.0.0, local.1.into(), remote.0.0, remote.1.into()];
+        let coordinates = [
+            local_host.0,
+            local_port.into(),
+            remote_host.0,
+            remote_port.into(),
+        ];
         let coordinates = coordinates.into_iter().map(u64::from);
         TcpVariation::choose(coordinates.fold(Key::new(self.state.seed, "tcp"), Key::with))
     }
@@ -559,7 +568,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Updates the listener after a handshake has completed or failed.
-    fn on_handshake_end(&mut self, id: EndpointId, bound: Bound, number: u64, opens: bool) {
+    fn on_handshake_end(&mut self, id: EndpointId, bound: Binding, number: u64, opens: bool) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };

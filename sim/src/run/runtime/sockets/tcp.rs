@@ -7,7 +7,7 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
-use super::binding::Bound;
+use super::binding::Binding;
 use super::inspect::{on_read, on_use, on_write};
 use super::kernel::{Endpoint, crashed, with_kernel};
 use super::packet::EndpointId;
@@ -124,8 +124,8 @@ impl TcpListener {
         self.local
     }
 
-    fn bound(&self) -> Bound {
-        (self.local.port(), self.local.ip().to_canonical())
+    fn bound(&self) -> Binding {
+        Binding::new(self.local.ip().to_canonical(), self.local.port())
     }
 }
 

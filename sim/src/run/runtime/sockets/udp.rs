@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use steadfast::runtime::{Identity, NodeId};
 
 use super::address::{address_of, host_at};
-use super::binding::{Bound, bound_at, has_port, is_in_use, reported};
+use super::binding::{Binding, bound_at, has_port, is_in_use, reported};
 use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
 use super::packet::{Datagram, SocketPacket};
 use super::readiness::{Readiness, Waiters};
@@ -41,7 +41,7 @@ impl BoundUdp {
 /// A UDP socket on a simulated host.
 pub struct UdpSocket {
     runtime: SimRuntime,
-    bound: Bound,
+    bound: Binding,
     number: u64,
 }
 
@@ -66,7 +66,7 @@ impl UdpSocket {
             let sockets = kernel.state.sockets.host(host);
             let port = match address.port() {
                 0 => sockets.free_port(|sockets, port| has_port(&sockets.udp, port))?,
-                port if is_in_use(model, &sockets.udp, (port, ip)) => {
+                port if is_in_use(model, &sockets.udp, Binding::new(ip, port)) => {
                     return Err(Errno::EADDRINUSE.into());
                 }
                 port => port,
@@ -81,10 +81,10 @@ impl UdpSocket {
                 arrivals: 0,
                 readers: Waiters::default(),
             };
-            sockets.udp.insert((port, ip), socket);
+            sockets.udp.insert(Binding::new(ip, port), socket);
             Ok(Self {
                 runtime: runtime.clone(),
-                bound: (port, ip),
+                bound: Binding::new(ip, port),
                 number,
             })
         })
@@ -265,7 +265,7 @@ impl Drop for UdpSocket {
 
 impl fmt::Debug for UdpSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (port, address) = self.bound;
+        let Binding { port, ip: address } = self.bound;
         f.debug_struct("UdpSocket")
             .field("node", &self.runtime.node())
             .field("bound", &SocketAddr::new(address, port))
@@ -274,7 +274,7 @@ impl fmt::Debug for UdpSocket {
 }
 
 impl HostSockets {
-    fn bound_udp(&mut self, bound: Bound, number: u64) -> io::Result<&mut BoundUdp> {
+    fn bound_udp(&mut self, bound: Binding, number: u64) -> io::Result<&mut BoundUdp> {
         let socket = self.udp.get_mut(&bound);
         let socket = socket.filter(|socket| socket.number == number);
         socket.ok_or_else(crashed)
@@ -291,7 +291,7 @@ impl Kernel<'_> {
     fn udp_host(&self, socket: &UdpSocket, to: SocketAddr) -> io::Result<NodeId> {
         let model = self.state.model;
         if model >= SimulationModel::V2
-            && socket.bound.1.is_ipv4()
+            && socket.bound.ip.is_ipv4()
             && to.ip().to_canonical().is_ipv6()
         {
             return Err(Errno::EAFNOSUPPORT.into());

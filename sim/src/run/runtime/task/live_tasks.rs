@@ -25,7 +25,7 @@ const THREAD_WAITS: &str = "another thread or process, a pipe or a signal";
 pub(crate) struct WakerId(usize);
 
 impl WakerId {
-    pub(crate) fn of(waker: &Waker) -> Self {
+    pub(crate) fn new(waker: &Waker) -> Self {
         Self(waker.data().addr())
     }
 }
@@ -110,7 +110,7 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
 
 /// Describes the sockets and the disk that a task is waiting for.
 pub(crate) fn io_waits(state: &State, waker: WakerId) -> Vec<String> {
-    let is_task = |other: &Waker| WakerId::of(other) == waker;
+    let is_task = |other: &Waker| WakerId::new(other) == waker;
     let mut waits = socket_waits(state, &is_task);
     waits.dedup();
     let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
@@ -123,7 +123,7 @@ pub(crate) fn io_waits(state: &State, waker: WakerId) -> Vec<String> {
 }
 
 fn waiting(state: &State, name: &str, waker: WakerId, unidentified: &str) -> String {
-    let is_task = |other: &Waker| WakerId::of(other) == waker;
+    let is_task = |other: &Waker| WakerId::new(other) == waker;
     let mut waits = io_waits(state, waker);
     let timers = state.event_queue.timers();
     let due = timers.filter_map(|(other, due)| is_task(other).then_some(due));

@@ -254,7 +254,7 @@ where
         instance.shared.restore_time(outer_time);
         instance.polled.store(outer, Ordering::Relaxed);
         let Poll::Ready(end) = polled else {
-            let waker = WakerId::of(context.waker());
+            let waker = WakerId::new(context.waker());
             if std::mem::replace(&mut this.known_waker, waker) != waker && instance.is_alive() {
                 let mut state = instance.shared.lock();
                 if let Some(live) = state.node_mut(instance.node).tasks.get_mut(&this.ordinal) {

@@ -42,7 +42,7 @@ fn digests(results: &[SeedResult]) -> Vec<(u64, Digest)> {
 /// The digest of each seed when it is the only one.
 fn alone(behavior: Behavior, separation: Separation) -> Vec<(u64, Digest)> {
     relay(|_| {
-        let watchdog = watchdog().with(separation);
+        let watchdog = watchdog().with_separation(separation);
         let run = |seed| {
             let source = Source::Seed(seed);
             let planned =

@@ -82,14 +82,14 @@ impl EntryLog {
     /// Returns the position after the last change to a file's name, or to the entries of
     /// the directory at `path`.
     pub(super) fn end_of(&self, path: &Path, entry: &Entry) -> u64 {
-        let concerned = |change: &Change| match entry {
+        let is_relevant = |change: &Change| match entry {
             Entry::Folder(_) => {
                 let mut paths = change.from.iter().chain(&change.to);
                 paths.any(|(_, changed)| changed.parent() == Some(path))
             }
             Entry::File(..) => change.to.is_some() && entry.is(&change.entry),
         };
-        let last = self.pending.iter().rfind(|(_, change)| concerned(change));
+        let last = self.pending.iter().rfind(|(_, change)| is_relevant(change));
         last.map_or(0, |(position, _)| position + 1)
     }
 
@@ -112,6 +112,8 @@ impl EntryLog {
         self.sync_selected(SortedSet::new(), links.collect(), self.end);
     }
 
+    /// Makes the changes before `end` that touch `folders` or `links` durable. The backward scan
+    /// adds the dependencies of each selected change, which always precede it.
     fn sync_selected(
         &mut self,
         mut folders: SortedSet<DirectoryId>,
@@ -120,7 +122,8 @@ impl EntryLog {
     ) {
         let mut covered = SortedSet::new();
         for (position, change) in self.pending.range(..end).rev() {
-            let is_needed = |link: &Link| folders.contains(&link.0) || links.contains(link);
+            let is_needed =
+                |link @ (folder, _): &Link| folders.contains(folder) || links.contains(link);
             if change.links().any(is_needed) {
                 links.extend(change.links().chain(&change.route).cloned());
                 folders.extend(change.emptied);
@@ -138,6 +141,7 @@ impl EntryLog {
     /// surviving changes created.
     pub(super) fn crash(&mut self, persists: impl Fn(u64) -> bool) -> (Names, SortedSet<PathBuf>) {
         let mut created = SortedSet::new();
+        // The directories and names that lost a change. Later changes that depend on them are lost too.
         let mut folders = SortedSet::new();
         let mut links = SortedSet::new();
         for (index, change) in (0..).zip(std::mem::take(&mut self.pending).into_values()) {
@@ -145,7 +149,7 @@ impl EntryLog {
             let is_blocked = change.links().chain(&change.route).any(is_lost)
                 || change.emptied.is_some_and(|id| folders.contains(&id));
             if is_blocked || !persists(index) {
-                folders.extend(change.links().map(|link| link.0));
+                folders.extend(change.links().map(|(folder, _)| *folder));
                 links.extend(change.links().cloned());
             } else {
                 created.extend(change.to.iter().map(|(_, path)| path.clone()));
@@ -169,7 +173,8 @@ impl EntryLog {
         while let Some((id, folder)) = folders.pop() {
             let inside = (id, OsString::new())..(id + 1, OsString::new());
             for (link, entry) in unvisited.extract_if(inside, |_, _| true) {
-                let path = folder.join(&link.1);
+                let (_, name) = &link;
+                let path = folder.join(name);
                 folders.extend(entry.folder().map(|id| (id, path.clone())));
                 names.insert(path, entry.clone());
                 self.durable.insert(link, entry);

@@ -106,18 +106,30 @@ fn message_to_a_node_that_is_down_is_refused_but_lost_if_the_link_is_cut() {
 }
 
 /// Attempts every operation available to a destructor and records the results.
-struct ProbeOnDrop(SimRuntime, Arc<Mutex<Vec<DropResults>>>);
+struct ProbeOnDrop {
+    runtime: SimRuntime,
+    results: Arc<Mutex<Vec<DropResults>>>,
+}
 
-/// Whether it could send and bind, and how a task that it started ended.
-type DropResults = (bool, bool, Option<TaskEnd>);
+#[derive(Debug, Clone, PartialEq)]
+struct DropResults {
+    could_send: bool,
+    could_bind: bool,
+    /// The end of the task that the destructor spawned.
+    task_end: Option<TaskEnd>,
+}
 
 impl Drop for ProbeOnDrop {
     fn drop(&mut self) {
-        let runtime = &self.0;
-        let sent = runtime.send(NodeId(1), Port(1), vec![1]).is_ok();
-        let bound = runtime.bind(Port(9), 1).is_ok();
+        let runtime = &self.runtime;
+        let could_send = runtime.send(NodeId(1), Port(1), vec![1]).is_ok();
+        let could_bind = runtime.bind(Port(9), 1).is_ok();
         let task = runtime.spawn("late".into(), async {});
-        self.1.lock().unwrap().push((sent, bound, task.end()));
+        self.results.lock().unwrap().push(DropResults {
+            could_send,
+            could_bind,
+            task_end: task.end(),
+        });
     }
 }
 
@@ -126,7 +138,10 @@ fn operations_of_a_dead_incarnation_have_no_effect() {
     let results = Arc::new(Mutex::new(Vec::new()));
     let kept = results.clone();
     let script = script().process(move |context| {
-        let last = ProbeOnDrop(context.runtime().clone(), kept.clone());
+        let last = ProbeOnDrop {
+            runtime: context.runtime().clone(),
+            results: kept.clone(),
+        };
         async move {
             context.runtime().sleep(ms(600_000)).await;
             drop(last);
@@ -139,7 +154,11 @@ fn operations_of_a_dead_incarnation_have_no_effect() {
     ]);
     plan.topology.nodes = 2;
     let run = script.run_passing(&plan);
-    let dead = (false, false, Some(TaskEnd::Aborted));
+    let dead = DropResults {
+        could_send: false,
+        could_bind: false,
+        task_end: Some(TaskEnd::Aborted),
+    };
     let results = results.lock().unwrap();
     assert_eq!(results[..2], [dead.clone(), dead]);
     for record in &run.trace {

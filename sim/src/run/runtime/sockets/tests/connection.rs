@@ -18,12 +18,21 @@ type Impairment<'a> = Box<dyn FnMut(u64, &Segment) -> Vec<u64> + 'a>;
 struct Wire<'a> {
     now: u64,
     ends: [Option<Connection>; 2],
-    /// Segments in flight: due time, send order, destination end and segment.
-    in_flight: Vec<(u64, u64, usize, Segment)>,
+    in_flight: Vec<InFlight>,
     sent: u64,
     impair: Impairment<'a>,
     /// The behavior of the accepting end.
     variation: TcpVariation,
+}
+
+/// A segment on the wire.
+struct InFlight {
+    due: u64,
+    /// The position of the segment in send order.
+    sequence: u64,
+    /// The index of the receiving end.
+    to: usize,
+    segment: Segment,
 }
 
 impl<'a> Wire<'a> {
@@ -62,8 +71,12 @@ impl<'a> Wire<'a> {
             {
                 self.sent += 1;
                 for delay in (self.impair)(self.sent, &segment) {
-                    let copy = (self.now + delay, self.sent, 1 - side, segment.clone());
-                    self.in_flight.push(copy);
+                    self.in_flight.push(InFlight {
+                        due: self.now + delay,
+                        sequence: self.sent,
+                        to: 1 - side,
+                        segment: segment.clone(),
+                    });
                 }
             }
         }
@@ -71,7 +84,7 @@ impl<'a> Wire<'a> {
 
     /// Processes the next event if it is due before `until`.
     fn step(&mut self, until: u64) -> bool {
-        let arrival = self.in_flight.iter().map(|(due, ..)| *due).min();
+        let arrival = self.in_flight.iter().map(|packet| packet.due).min();
         let ends = self.ends.iter().flatten();
         let deadline = ends.filter_map(Connection::deadline).min();
         let next = arrival.into_iter().chain(deadline).min();
@@ -80,9 +93,12 @@ impl<'a> Wire<'a> {
             return false;
         };
         self.now = self.now.max(next);
-        self.in_flight.sort_by_key(|(due, sent, ..)| (*due, *sent));
+        self.in_flight
+            .sort_by_key(|packet| (packet.due, packet.sequence));
         if arrival == Some(next) {
-            let (_, _, side, segment) = self.in_flight.remove(0);
+            let InFlight {
+                to: side, segment, ..
+            } = self.in_flight.remove(0);
             if self.ends[side].is_none() && segment.kind == SegmentKind::Syn {
                 self.ends[side] = Some(Connection::accepting(self.now, &segment, self.variation));
             } else {
@@ -91,7 +107,9 @@ impl<'a> Wire<'a> {
             }
         }
         let now = self.now;
-        self.ends.iter_mut().flatten().for_each(|end| end.tick(now));
+        for end in self.ends.iter_mut().flatten() {
+            end.tick(now);
+        }
         self.flush();
         true
     }
