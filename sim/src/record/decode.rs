@@ -174,9 +174,12 @@ impl<'a> DecodedText<'a> {
 
     fn add_utf16(&mut self, raw: &[u8], big: bool) {
         let (pairs, odd) = raw.as_chunks::<2>();
-        let unit = |pair: &[u8; 2]| match big {
-            true => u16::from_be_bytes(*pair),
-            false => u16::from_le_bytes(*pair),
+        let unit = |pair: &[u8; 2]| {
+            if big {
+                u16::from_be_bytes(*pair)
+            } else {
+                u16::from_le_bytes(*pair)
+            }
         };
         // Hold back a high surrogate until its low surrogate arrives.
         let half = |pair: &&[u8; 2]| (0xd800..0xdc00).contains(&unit(pair));

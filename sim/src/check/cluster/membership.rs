@@ -152,10 +152,10 @@ impl Membership {
                 view.member_up(observer, node, incarnation, findings);
             }
             MembershipEvent::MemberSuspected { member } => {
-                view.suspect(observer, (member.node, member.incarnation), true, findings);
+                view.suspect(observer, member.node, member.incarnation, true, findings);
             }
             MembershipEvent::MemberRefuted { member } => {
-                view.suspect(observer, (member.node, member.incarnation), false, findings);
+                view.suspect(observer, member.node, member.incarnation, false, findings);
             }
             MembershipEvent::MemberDown { member } | MembershipEvent::MemberLeft { member } => {
                 let removed = view.up.remove(&member.node);
@@ -219,7 +219,8 @@ impl View {
     fn suspect(
         &mut self,
         observer: NodeId,
-        (node, incarnation): (NodeId, Incarnation),
+        node: NodeId,
+        incarnation: Incarnation,
         suspected: bool,
         findings: &mut Findings,
     ) {

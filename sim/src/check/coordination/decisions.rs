@@ -107,7 +107,8 @@ impl Decisions {
         &mut self,
         node: NodeId,
         name: &Label,
-        (value, index): (&Label, Revision),
+        value: &Label,
+        index: Revision,
         findings: &mut Findings,
     ) {
         let instance = self.instances.entry(name.clone()).or_default();
@@ -184,7 +185,7 @@ impl Checker for Decisions {
                 value,
                 index,
                 ..
-            } => self.committed(node, instance, (value, *index), findings),
+            } => self.committed(node, instance, value, *index, findings),
             ConsensusEvent::Aborted {
                 instance, value, ..
             }

@@ -128,7 +128,8 @@ impl DoubleBarriers {
             && let Some((oldest, evicted)) = generations.pop_first()
         {
             check_attendance(
-                (barrier, oldest),
+                barrier,
+                oldest,
                 &evicted,
                 &self.unconfirmed,
                 self.is_lenient,
@@ -155,7 +156,8 @@ impl DoubleBarriers {
 
     fn passed(
         &mut self,
-        (barrier, generation): (&Label, Revision),
+        barrier: &Label,
+        generation: Revision,
         session: LeaseId,
         now: u64,
         findings: &mut Findings,
@@ -185,7 +187,8 @@ impl DoubleBarriers {
 
     fn left(
         &mut self,
-        (barrier, generation): (&Label, Revision),
+        barrier: &Label,
+        generation: Revision,
         session: LeaseId,
         findings: &mut Findings,
     ) {
@@ -255,13 +258,13 @@ impl DoubleBarriers {
                 generation,
             } => {
                 self.finished_waiting(barrier, *session, findings);
-                self.passed((barrier, *generation), *session, now, findings);
+                self.passed(barrier, *generation, *session, now, findings);
             }
             E::Left {
                 barrier,
                 session,
                 generation,
-            } => self.left((barrier, *generation), *session, findings),
+            } => self.left(barrier, *generation, *session, findings),
             E::Withdrawn {
                 barrier,
                 session,
@@ -356,7 +359,8 @@ fn check_reset_delay(
 
 /// Checks that a passed generation can have reached the expected count.
 fn check_attendance(
-    (barrier, name): (&Label, Revision),
+    barrier: &Label,
+    name: Revision,
     generation: &Generation,
     unconfirmed: &SortedMap<LeaseId, u64>,
     is_lenient: bool,
@@ -412,7 +416,8 @@ impl Checker for DoubleBarriers {
         for (barrier, generations) in &self.barriers {
             for (name, generation) in generations {
                 check_attendance(
-                    (barrier, *name),
+                    barrier,
+                    *name,
                     generation,
                     &self.unconfirmed,
                     self.is_lenient,

@@ -66,7 +66,8 @@ impl Leaderships {
 
     fn elected(
         &mut self,
-        (name, time): (&Label, u64),
+        name: &Label,
+        time: u64,
         leadership: Leadership,
         resumed: bool,
         findings: &mut Findings,
@@ -135,7 +136,8 @@ impl Leaderships {
 
     fn observe_election(
         &mut self,
-        (node, time): (NodeId, u64),
+        node: NodeId,
+        time: u64,
         event: &ElectionEvent,
         findings: &mut Findings,
     ) {
@@ -158,7 +160,7 @@ impl Leaderships {
                     term: *term,
                 };
                 let resumed = matches!(event, E::Resumed { .. });
-                self.elected((election, time), leadership, resumed, findings);
+                self.elected(election, time, leadership, resumed, findings);
             }
             E::Resigned {
                 election, session, ..
@@ -198,7 +200,7 @@ impl Checker for Leaderships {
         }
         match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Election(event))) => {
-                self.observe_election((node, record.time), event, findings);
+                self.observe_election(node, record.time, event, findings);
             }
             Some(Input::NodeReset(node)) => {
                 for election in self.elections.values_mut() {

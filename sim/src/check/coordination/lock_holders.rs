@@ -116,7 +116,8 @@ impl LockHolders {
     fn granted(
         &mut self,
         name: &Label,
-        (token, time): (FencingToken, u64),
+        token: FencingToken,
+        time: u64,
         hold: Hold,
         findings: &mut Findings,
     ) {
@@ -169,7 +170,8 @@ impl LockHolders {
 
     fn observe_lock(
         &mut self,
-        (node, time): (NodeId, u64),
+        node: NodeId,
+        time: u64,
         event: &LockEvent,
         findings: &mut Findings,
     ) {
@@ -189,7 +191,7 @@ impl LockHolders {
                     session,
                     kind,
                 };
-                self.granted(lock, (*token, time), hold, findings);
+                self.granted(lock, *token, time, hold, findings);
             }
             E::Downgraded {
                 lock, kind, token, ..
@@ -248,7 +250,7 @@ impl Checker for LockHolders {
         }
         match Input::from_record(record) {
             Some(Input::Event(node, CoordinationEvent::Lock(event))) => {
-                self.observe_lock((node, record.time), event, findings);
+                self.observe_lock(node, record.time, event, findings);
             }
             Some(Input::Event(_, CoordinationEvent::Session(event))) => {
                 self.observe_session(event, findings);

@@ -177,7 +177,8 @@ impl RequestLifecycle {
     /// Applies an event. Returns the elapsed duration and the one that the event reports.
     fn apply(
         &mut self,
-        (name, session): (&Label, LeaseId),
+        name: &Label,
+        session: LeaseId,
         event: &EntryEvent,
         now: u64,
         findings: &mut Findings,
@@ -257,7 +258,8 @@ impl RequestLifecycle {
     /// Applies an event and checks that it is valid in the current state.
     fn check_event(
         &mut self,
-        (name, session): (&Label, LeaseId),
+        name: &Label,
+        session: LeaseId,
         event: &EntryEvent,
         now: u64,
         findings: &mut Findings,
@@ -273,7 +275,7 @@ impl RequestLifecycle {
             let detail = format!("{session} requests or acquires {name}, but is not open");
             findings.violated(SESSION_LIFECYCLE, detail);
         }
-        let times = self.apply((name, session), event, now, findings);
+        let times = self.apply(name, session, event, now, findings);
         let is_real = self.is_real;
         let wrong = times.filter(|(elapsed, reported)| differ(*elapsed, *reported, is_real));
         if let Some((elapsed, reported)) = wrong {
@@ -352,11 +354,11 @@ impl Checker for RequestLifecycle {
         match Input::from_record(record) {
             Some(Input::Event(_, CoordinationEvent::Lock(event))) => {
                 let (name, session, event) = of_lock(event);
-                self.check_event((name, session), &event, now, findings);
+                self.check_event(name, session, &event, now, findings);
             }
             Some(Input::Event(_, CoordinationEvent::Election(event))) => {
                 if let Some((name, session, event)) = of_election(event) {
-                    self.check_event((name, session), &event, now, findings);
+                    self.check_event(name, session, &event, now, findings);
                 }
             }
             Some(Input::Event(node, CoordinationEvent::Session(event))) => {

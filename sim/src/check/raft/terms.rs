@@ -19,7 +19,11 @@ invariants! {
 }
 
 /// A term and a candidate in it. Later candidacies compare greater.
-type Candidacy = (u64, NodeId);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidacy {
+    term: u64,
+    candidate: NodeId,
+}
 
 /// The state of one store across all nodes.
 #[derive(Debug, Default)]
@@ -72,9 +76,13 @@ impl Votes {
             let detail = format!("{node} becomes leader twice in term {term}");
             findings.violated(LEADS_ONCE_PER_TERM, detail);
         }
+        let candidacy = Candidacy {
+            term,
+            candidate: node,
+        };
         let no_votes = BTreeSet::new();
-        let voted = self.voted.get(&(term, node)).unwrap_or(&no_votes);
-        let mut sets = self.needed.get(&(term, node)).into_iter().flatten();
+        let voted = self.voted.get(&candidacy).unwrap_or(&no_votes);
+        let mut sets = self.needed.get(&candidacy).into_iter().flatten();
         if sets.any(|set| set.intersection(voted).count() * 2 <= set.len()) {
             let voted: Vec<String> = voted.iter().map(ToString::to_string).collect();
             let detail = format!(
@@ -86,8 +94,14 @@ impl Votes {
     }
 
     fn voted(&mut self, node: NodeId, vote: Candidacy, findings: &mut Findings) {
-        let (term, candidate) = vote;
-        if let Some((before, other)) = self.last.get(&node).filter(|last| **last > vote) {
+        let Candidacy { term, candidate } = vote;
+        if let Some(last) = self.last.get(&node)
+            && *last > vote
+        {
+            let Candidacy {
+                term: before,
+                candidate: other,
+            } = last;
             let detail = format!(
                 "{node} votes for {candidate} in term {term}, after {other} in term {before}"
             );
@@ -108,7 +122,9 @@ impl Votes {
         if self.corrupted.contains(&node) {
             self.last.remove(&node);
         }
-        if let Some((before, _)) = self.last.get(&node).filter(|(before, _)| *before > term) {
+        if let Some(Candidacy { term: before, .. }) = self.last.get(&node)
+            && *before > term
+        {
             let detail = format!("{node} restarts in term {term}, after a vote in term {before}");
             findings.violated(DURABLE_VOTES, detail);
         }
@@ -177,7 +193,13 @@ impl Checker for RaftTerms {
             }
             StoreEvent::Voted {
                 term, candidate, ..
-            } => votes.voted(node, (*term, *candidate), findings),
+            } => {
+                let vote = Candidacy {
+                    term: *term,
+                    candidate: *candidate,
+                };
+                votes.voted(node, vote, findings);
+            }
             StoreEvent::Led { term, .. } => votes.led(node, *term, findings),
             StoreEvent::Stored { entries, .. } => votes.stored(node, entries),
             StoreEvent::Truncated { since, .. } => {

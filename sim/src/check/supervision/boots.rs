@@ -460,7 +460,8 @@ impl Boot {
         service.health = Some(HealthStatus::Healthy);
         // The first start is not a health change.
         service.reported = service.reported.or(service.health);
-        (service.failures, service.successes) = (0, 0);
+        service.failures = 0;
+        service.successes = 0;
     }
 
     /// Handles a health check. The effect of the previous check must already be reported.

@@ -214,9 +214,10 @@ impl Mentions {
             Subject::Named(_, name) => (self.has_name(name), weight::SPECIFIC),
             Subject::Child(_, name) => (has_word(name), weight::SPECIFIC),
             Subject::Token(name, token) => {
-                let tokens = match self.tokens.is_empty() {
-                    true => &self.numbers,
-                    false => &self.tokens,
+                let tokens = if self.tokens.is_empty() {
+                    &self.numbers
+                } else {
+                    &self.tokens
                 };
                 (
                     tokens.contains(token) && self.has_name(name),

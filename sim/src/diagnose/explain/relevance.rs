@@ -146,14 +146,18 @@ pub(super) fn rank(
     let since = direct_matches.iter().copied().min().unwrap_or(0);
     add_disruptions(records, since, &nodes.collect(), mentions, &mut score);
     let best = best(&score, usize::MAX);
-    let most = best.iter().map(|position| score[*position]);
-    let most = most.clone().find(|score| *score < NAMED / 2).unwrap_or(0);
-    let enough = match direct_matches
+    let most = best
         .iter()
-        .any(|position| direct[*position] >= SCORE_MIN * NOISE)
-    {
-        true => SCORE_MIN.max(most / NOISE),
-        false => most / NOISE,
+        .map(|position| score[*position])
+        .find(|score| *score < NAMED / 2)
+        .unwrap_or(0);
+    let has_strong_match = direct_matches
+        .iter()
+        .any(|position| direct[*position] >= SCORE_MIN * NOISE);
+    let enough = if has_strong_match {
+        SCORE_MIN.max(most / NOISE)
+    } else {
+        most / NOISE
     };
     best.into_iter()
         .filter(|position| score[*position] >= enough)

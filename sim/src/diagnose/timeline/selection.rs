@@ -408,7 +408,9 @@ fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
                     }
                 }
                 FaultEvent::Healed { episode, .. } => {
-                    positions.extend(shown.contains(&episode).then_some(position));
+                    if shown.contains(&episode) {
+                        positions.push(position);
+                    }
                 }
             }
         } else if let TraceEvent::Node(event) = &record.event {
@@ -417,7 +419,9 @@ fn faults(entries: &[Entry<'_>]) -> Vec<usize> {
                 NodeEvent::Started { incarnation } => incarnation.0 > 1,
                 NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => false,
             };
-            positions.extend(is_fault.then_some(position));
+            if is_fault {
+                positions.push(position);
+            }
         }
     }
     positions.compact_sort();

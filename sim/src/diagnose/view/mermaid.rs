@@ -63,9 +63,10 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
     let lines = sequence.lines(&positions);
     let shown: BTreeSet<NodeId> = lines.iter().flat_map(|(nodes, _)| nodes.clone()).collect();
     writeln!(out, "sequenceDiagram")?;
-    let all: Vec<NodeId> = match shown.is_empty() {
-        true => chart.nodes,
-        false => shown.into_iter().collect(),
+    let all: Vec<NodeId> = if shown.is_empty() {
+        chart.nodes
+    } else {
+        shown.into_iter().collect()
     };
     all.iter()
         .try_for_each(|node| writeln!(out, "    participant {node}"))?;
@@ -132,7 +133,8 @@ fn leading_messages(records: &[Record], chart: &Chart, focus: Point) -> Vec<usiz
             break;
         };
         positions.push(*ended);
-        (node, before) = (Some(message.id.from), message.sent);
+        node = Some(message.id.from);
+        before = message.sent;
     }
     positions
 }

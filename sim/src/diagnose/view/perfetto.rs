@@ -237,11 +237,12 @@ impl Tracks {
             for slice in &slices {
                 let level = ends.iter().position(|end| *end <= slice.from);
                 let level = level.unwrap_or(ends.len());
-                let at = (group, track + level as u32);
+                let thread = track + level as u32;
+                let at = (group, thread);
                 if level == ends.len() {
                     ends.push(0);
                     write_name(writer, "thread_name", at, &name)?;
-                    write_order(writer, "thread_sort_index", at, at.1)?;
+                    write_order(writer, "thread_sort_index", at, thread)?;
                 }
                 ends[level] = slice.to.max(slice.from + 1);
                 write_slice(writer, slice, at)?;

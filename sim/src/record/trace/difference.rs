@@ -57,7 +57,8 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
     let mut found = line(right);
     if expected == found {
         // The records differ only in a field that is not rendered, such as the index.
-        (expected, found) = (format!("{left:?}"), format!("{right:?}"));
+        expected = format!("{left:?}");
+        found = format!("{right:?}");
     }
     Some(Difference {
         index,

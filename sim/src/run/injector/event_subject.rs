@@ -47,7 +47,10 @@ fn name_of_entries(node: NodeId, entries: &[LogEntry]) -> &'static str {
 fn name_in_core(event: &Event) -> Option<&str> {
     match event {
         Event::Process(ProcessEvent::Spawned { path, .. }) => Some(path),
-        Event::Supervision(event) => subject(event).1.map(|child| &**child),
+        Event::Supervision(event) => {
+            let (_, child) = subject(event);
+            child.map(|child| &**child)
+        }
         Event::Boot(event) => match event {
             BootEvent::ServiceStarted { service, .. }
             | BootEvent::ServiceStopped { service }

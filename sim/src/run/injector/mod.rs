@@ -146,9 +146,10 @@ impl Injector {
     /// cheaply.
     fn update_awaited_kinds(&mut self) {
         let awaited = self.episodes.iter().filter_map(EpisodeState::awaited);
-        self.awaited = match self.frozen {
-            true => KindSet::default(),
-            false => awaited.fold(KindSet::default(), |all, one| all.union(one.kinds)),
+        self.awaited = if self.frozen {
+            KindSet::default()
+        } else {
+            awaited.fold(KindSet::default(), |all, one| all.union(one.kinds))
         };
     }
 

@@ -173,9 +173,10 @@ impl Monitor {
             }
         };
         let describe = || {
-            let caller = match node == workload {
-                true => "the workload".to_owned(),
-                false => node.to_string(),
+            let caller = if node == workload {
+                "the workload".to_owned()
+            } else {
+                node.to_string()
             };
             let site = call_site(&Backtrace::force_capture().to_string());
             format!(

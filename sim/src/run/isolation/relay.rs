@@ -366,7 +366,8 @@ impl Inner {
         let wanted = query(calls[last].input_digest);
         if let Some(index) = self.ahead.iter().position(|(query, _)| *query == wanted) {
             self.reached.insert(last);
-            return Ok(Some(self.ahead.remove(index).1));
+            let (_, result) = self.ahead.remove(index);
+            return Ok(Some(result));
         }
         while let Some(received) = self.receive()? {
             let position = (0..calls.len()).find(|position| {

@@ -113,7 +113,7 @@ fn extend_plan(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Durat
         };
         let episodes = generated.episodes.into_iter();
         plan.episodes
-            .extend(episodes.map(|episode| shift_episode(episode, (begin, length), part, &node)));
+            .extend(episodes.map(|episode| shift_episode(episode, begin, length, part, &node)));
         plan.operations
             .extend(generated.operations.into_iter().map(|mut operation| {
                 operation.at += begin;
@@ -131,7 +131,8 @@ fn extend_plan(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Durat
 /// Moves an episode into its part of a longer plan.
 fn shift_episode(
     mut episode: Episode,
-    (begin, length): (Duration, Duration),
+    begin: Duration,
+    length: Duration,
     part: u32,
     node: &impl Fn(NodeId) -> NodeId,
 ) -> Episode {

@@ -242,7 +242,11 @@ async fn forward_stream(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
     .await;
 }
 
-type Chunk = (Instant, Vec<u8>);
+/// Bytes in flight, and the time at which they are forwarded.
+struct Chunk {
+    due: Instant,
+    bytes: Vec<u8>,
+}
 
 async fn read(mut from: OwnedReadHalf, chunks: mpsc::Sender<Chunk>, path: &Path) {
     let mut buffer = vec![0; CHUNK_LEN];
@@ -250,16 +254,17 @@ async fn read(mut from: OwnedReadHalf, chunks: mpsc::Sender<Chunk>, path: &Path)
         && len > 0
     {
         let due = Instant::now() + path.delay();
-        if chunks.send((due, buffer[..len].to_vec())).await.is_err() {
+        let bytes = buffer[..len].to_vec();
+        if chunks.send(Chunk { due, bytes }).await.is_err() {
             return;
         }
     }
 }
 
 async fn write(mut to: OwnedWriteHalf, mut chunks: mpsc::Receiver<Chunk>, path: &Path) {
-    while let Some((due, chunk)) = chunks.recv().await {
+    while let Some(Chunk { due, bytes }) = chunks.recv().await {
         sleep_until(due).await;
-        if !path.until_open().await || to.write_all(&chunk).await.is_err() {
+        if !path.until_open().await || to.write_all(&bytes).await.is_err() {
             return;
         }
     }

@@ -275,7 +275,8 @@ impl Search {
                     control: None,
                 });
             }
-            (item, variant) = (item + 1, 0);
+            item += 1;
+            variant = 0;
         }
         None
     }

@@ -239,7 +239,8 @@ fn brittle() -> Arc<dyn Scenario> {
             let seed = plan.seed;
             let scheduler_seed = plan.scheduler_seed;
             *plan = busy_plan();
-            (plan.seed, plan.scheduler_seed) = (seed, scheduler_seed);
+            plan.seed = seed;
+            plan.scheduler_seed = scheduler_seed;
         })
         .drive(|world| async move {
             for operation in &world.plan().operations {

@@ -97,7 +97,9 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
         return tokio::fs::write(path, contents).await;
     };
     let mut flags = OpenFlags::default();
-    (flags.write, flags.create, flags.truncate) = (true, true, true);
+    flags.write = true;
+    flags.create = true;
+    flags.truncate = true;
     let file = runtime.files().open(path.as_ref(), flags).await;
     let file = file.map_err(explain_missing_parent)?;
     file.write_at(0, contents.as_ref()).await.map(drop)

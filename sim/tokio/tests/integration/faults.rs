@@ -192,11 +192,13 @@ fn clock_jump_fails_program_that_times_with_the_wall_clock() {
     let timing = |uses_wall_clock: bool| {
         let host = move || async move {
             for _ in 0..40 {
-                let start = (std::time::SystemTime::now(), std::time::Instant::now());
+                let wall_start = std::time::SystemTime::now();
+                let monotonic_start = std::time::Instant::now();
                 sleep(SECOND / 4).await;
-                let elapsed = match uses_wall_clock {
-                    true => start.0.elapsed().unwrap_or(Duration::MAX),
-                    false => start.1.elapsed(),
+                let elapsed = if uses_wall_clock {
+                    wall_start.elapsed().unwrap_or(Duration::MAX)
+                } else {
+                    monotonic_start.elapsed()
                 };
                 assert!((250..=251).contains(&elapsed.as_millis()), "wrong duration");
             }

@@ -117,7 +117,9 @@ impl Console {
         let is_json = |line: &[u8]| may_be_json && line.trim_ascii_start().starts_with(b"{");
         let mut line = self.lines[stream as usize].borrow_mut();
         for byte in bytes {
-            line.extend((*byte != b'\n').then_some(byte));
+            if *byte != b'\n' {
+                line.push(*byte);
+            }
             let is_full =
                 line.len() >= LINE_MAX && (line.len() >= JSON_LINE_MAX || !is_json(&line));
             if *byte == b'\n' || is_full {

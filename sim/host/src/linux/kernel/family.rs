@@ -156,16 +156,10 @@ pub(super) async fn clone(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let id = thread.id;
     // Linux ignores invalid addresses here.
     if has(libc::CLONE_PARENT_SETTID) {
-        call.memory
-            .write(parent_word, &id.to_ne_bytes())
-            .unwrap_or_default();
+        let _ = call.memory.write(parent_word, &id.to_ne_bytes());
     }
     if has(libc::CLONE_CHILD_SETTID) {
-        thread
-            .tracee
-            .memory()
-            .write(child_word, &id.to_ne_bytes())
-            .unwrap_or_default();
+        let _ = thread.tracee.memory().write(child_word, &id.to_ne_bytes());
     }
     if has(libc::CLONE_CHILD_CLEARTID) {
         thread.exit_word.set(child_word);

@@ -154,9 +154,10 @@ impl Pipe {
         let mut events = Events::new(0, 0);
         let mut closed = 0;
         if let Some(input) = self.input.as_ref().map(|input| input.borrow()) {
-            let end = match self.is_socket() {
-                true => libc::EPOLLIN | libc::EPOLLRDHUP,
-                false => libc::EPOLLHUP,
+            let end = if self.is_socket() {
+                libc::EPOLLIN | libc::EPOLLRDHUP
+            } else {
+                libc::EPOLLHUP
             };
             events = events.with(libc::EPOLLIN, input.readable().is_some());
             events = events.with(end, input.is_closed && self.has_had_peer(&input));

@@ -207,9 +207,12 @@ impl Tcp {
     ) -> Poll<Outcome<Vec<u8>>> {
         let mut bytes = Vec::new();
         let take = |part: &[u8]| bytes.extend_from_slice(part);
-        let read = self.with_stream(|stream| match peeks {
-            true => stream.poll_peek(context, max, take),
-            false => stream.poll_read(context, max, take),
+        let read = self.with_stream(|stream| {
+            if peeks {
+                stream.poll_peek(context, max, take)
+            } else {
+                stream.poll_read(context, max, take)
+            }
         });
         let len = match read.ok_or(Errno::ENOTCONN)? {
             Poll::Ready(len) => len?,

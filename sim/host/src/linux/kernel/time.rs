@@ -104,9 +104,9 @@ pub(super) async fn count_down(
     let result = wait(Some(deadline)).await;
     let [seconds, nanoseconds] = timespec(deadline.saturating_sub(after(call.kernel, 0)));
     // The memory need not be writable.
-    call.memory
-        .write_optional(address, &[seconds, nanoseconds / unit])
-        .unwrap_or_default();
+    let _ = call
+        .memory
+        .write_optional(address, &[seconds, nanoseconds / unit]);
     result
 }
 

@@ -217,7 +217,7 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     let farthest = search.farthest();
     let between = (farthest, NEVER);
     let witness = explain(model, "".into(), operations, between, Bounds::default());
-    let end = witness.window.1;
+    let (_, end) = witness.window;
     let history = |end, keep: &[usize]| -> bool {
         has_order(
             model,

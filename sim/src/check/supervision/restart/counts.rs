@@ -105,7 +105,7 @@ impl RestartCounts {
             }
             E::RestartScheduled {
                 child, in_window, ..
-            } => window.restart(clocks, id, time, (child, *in_window), findings),
+            } => window.restart(clocks, id, time, child, *in_window, findings),
             E::IntensityExceeded { in_window, .. } => {
                 window.exceed(clocks, id, time, *in_window, findings);
                 let until = clocks.latest(id.node, time, time, Self::STOPS_WITHIN);
@@ -165,7 +165,8 @@ impl Window {
         clocks: &ClockTolerance,
         supervisor: ProcessId,
         time: u64,
-        (child, reported): (&Label, u32),
+        child: &Label,
+        reported: u32,
         findings: &mut Findings,
     ) {
         if self.exceeded.is_some() {

@@ -173,7 +173,7 @@ impl Supervisors {
         }
         if let Some(supervisor) = self.supervisors.get_mut(&id) {
             let stopping = self.stopping.contains(&id.node);
-            supervisor.apply(record, id, event, (&self.clocks, stopping), findings);
+            supervisor.apply(record, id, event, &self.clocks, stopping, findings);
         }
     }
 
@@ -187,7 +187,7 @@ impl Supervisors {
                 if let Some(parent) = parent
                     && let Some(supervisor) = self.supervisors.get_mut(parent)
                 {
-                    supervisor.spawned(record, (*parent, *process), path, &self.clocks, findings);
+                    supervisor.spawned(record, *parent, *process, path, &self.clocks, findings);
                 }
                 if let Some(rules) = self.rules.get(&(process.node, path.clone())) {
                     let supervisor = Supervisor::new(path.clone(), rules.clone());
@@ -405,7 +405,8 @@ impl Supervisor {
     fn spawned(
         &mut self,
         record: &Record,
-        (id, process): (ProcessId, ProcessId),
+        id: ProcessId,
+        process: ProcessId,
         path: &str,
         clocks: &ClockTolerance,
         findings: &mut Findings,
@@ -427,7 +428,8 @@ impl Supervisor {
         record: &Record,
         id: ProcessId,
         event: &SupervisionEvent,
-        (clocks, node_stops): (&ClockTolerance, bool),
+        clocks: &ClockTolerance,
+        node_stops: bool,
         findings: &mut Findings,
     ) {
         let requested_starts = SortedSet::new();

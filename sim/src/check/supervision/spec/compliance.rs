@@ -153,7 +153,7 @@ impl Compliance {
         use SupervisionEvent as E;
         match event {
             E::ChildStarted { child, process, .. } => {
-                self.started(context, view, (child, *process), findings);
+                self.started(context, view, child, *process, findings);
             }
             E::ChildStartFailed { child, .. } => {
                 self.restart_finished(child);
@@ -164,7 +164,7 @@ impl Compliance {
                 self.ready.remove(process);
             }
             E::RestartScheduled { child, delay, .. } => {
-                self.restart_scheduled(context, view, (child, *delay), findings);
+                self.restart_scheduled(context, view, child, *delay, findings);
             }
             E::ChildLimitExceeded { child, .. } => {
                 let limit = rule(context.rules, child).and_then(|rule| rule.limit);
@@ -181,7 +181,7 @@ impl Compliance {
                 process,
                 shutdown,
                 ..
-            } => self.stopping(context, view, (child, *process, *shutdown), findings),
+            } => self.stopping(context, view, child, *process, *shutdown, findings),
             E::SupervisorReconfigured { .. } | E::SupervisorStopping { .. } => {
                 self.scheduled = None;
                 for history in self.children.values_mut() {
@@ -193,7 +193,8 @@ impl Compliance {
             }
             E::RestartCancelled { child, .. } => {
                 if let Some(history) = self.children.get_mut(child) {
-                    (history.due, history.waits) = (None, false);
+                    history.due = None;
+                    history.waits = false;
                 }
             }
             E::ChildIgnored { child, .. } => self.restart_finished(child),
@@ -215,7 +216,8 @@ impl Compliance {
         &mut self,
         context: &Context<'_>,
         view: &View,
-        (id, process): (&Label, ProcessId),
+        id: &Label,
+        process: ProcessId,
         findings: &mut Findings,
     ) {
         let rule = rule(context.rules, id);
@@ -253,7 +255,8 @@ impl Compliance {
         &mut self,
         context: &Context<'_>,
         view: &View,
-        (id, delay): (&Label, Duration),
+        id: &Label,
+        delay: Duration,
         findings: &mut Findings,
     ) {
         let own = rule(context.rules, id);
@@ -297,7 +300,9 @@ impl Compliance {
         &self,
         context: &Context<'_>,
         view: &View,
-        (id, process, shutdown): (&Label, ProcessId, ShutdownPolicy),
+        id: &Label,
+        process: ProcessId,
+        shutdown: ShutdownPolicy,
         findings: &mut Findings,
     ) {
         let Some(child) = view

@@ -46,7 +46,8 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
         let Some(node) = record.node else {
             continue;
         };
-        (holders.at, holders.node) = (Point::from_record(record), node);
+        holders.at = Point::from_record(record);
+        holders.node = node;
         match &record.event {
             TraceEvent::Node(NodeEvent::Crashed { .. }) => {
                 holders.node_ended("its node crashed", Style::Bad);

@@ -24,9 +24,10 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
                 open.begin(rows, *process, row, bar);
             }
             TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, reason })) => {
-                let style = match reason.is_abnormal() {
-                    true => Style::Bad,
-                    false => Style::Normal,
+                let style = if reason.is_abnormal() {
+                    Style::Bad
+                } else {
+                    Style::Normal
                 };
                 open.end(rows, process, at, &reason.to_string(), style);
             }

@@ -191,12 +191,14 @@ pub(super) fn failed() -> SampleRun {
         (invoked, run.note(2, line(&completion)))
     });
     run.push(None, TraceEvent::Run(RunEvent::Finished));
+    let (read_invoked, read_completed) = read;
+    let (write_invoked, write_completed) = write;
     let detail = format!(
         "key {HOSTILE:?}: no order of the operations explains what was seen up to record {}\n\
          {:>6} to {:<6}  process read: read -> old\n\
          what it contradicts:\n\
          {:>6} to {:<6}  process write: write -> done\n",
-        read.1, read.0, read.1, write.0, write.1
+        read_completed, read_invoked, read_completed, write_invoked, write_completed
     );
     run.outcome = Outcome::Violated(Violation {
         checker: "registers".to_owned(),

@@ -71,9 +71,12 @@ fn error_after(line: usize, change: impl Fn(&str) -> String) -> TraceFileError {
     let text: String = written()
         .lines()
         .enumerate()
-        .map(|(index, text)| match index + 1 == line {
-            true => change(text),
-            false => format!("{text}\n"),
+        .map(|(index, text)| {
+            if index + 1 == line {
+                change(text)
+            } else {
+                format!("{text}\n")
+            }
         })
         .collect();
     read(text.as_bytes()).unwrap_err()

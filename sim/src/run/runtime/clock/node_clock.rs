@@ -128,9 +128,13 @@ impl NodeClock {
         if (self.rate, self.slow) == (rate, slow) {
             return false;
         }
-        (self.clock, self.progress) = (self.clock_at(now), self.progress_at(now));
+        let clock = self.clock_at(now);
+        let progress = self.progress_at(now);
+        self.clock = clock;
+        self.progress = progress;
         self.anchor = now;
-        (self.rate, self.slow) = (rate, slow);
+        self.rate = rate;
+        self.slow = slow;
         self.is_undisturbed = false;
         true
     }

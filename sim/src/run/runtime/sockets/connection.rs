@@ -405,7 +405,9 @@ impl Connection {
         };
         if is_first {
             self.status = Status::Open;
-            (self.resend, self.attempts, self.retransmit_at) = (false, 0, None);
+            self.resend = false;
+            self.attempts = 0;
+            self.retransmit_at = None;
             self.progress_at = now;
             self.update_round_trip(now, segment.echo);
         }
@@ -544,7 +546,8 @@ impl Connection {
 
     /// Builds an empty segment that acknowledges the data received.
     fn segment(&mut self, now: u64, kind: SegmentKind) -> Segment {
-        (self.acknowledge_at, self.arrived) = (None, 0);
+        self.acknowledge_at = None;
+        self.arrived = 0;
         self.advertised = self.own_window_end();
         Segment {
             kind,
@@ -566,7 +569,8 @@ impl Connection {
             let bytes = segment.acknowledged.min(self.written) - self.acknowledged;
             self.unacknowledged.drain(..bytes as usize);
             self.acknowledged = segment.acknowledged;
-            (self.attempts, self.duplicates) = (0, 0);
+            self.attempts = 0;
+            self.duplicates = 0;
             self.progress_at = now;
             self.update_round_trip(now, segment.echo);
             // A partial acknowledgement means that the next segment was lost too.
@@ -575,7 +579,8 @@ impl Connection {
             self.retransmit_at = waits.then(|| now + self.timeout());
         } else if self.acknowledged == self.sent {
             // A response to a probe.
-            (self.attempts, self.progress_at) = (0, now);
+            self.attempts = 0;
+            self.progress_at = now;
             if opens {
                 self.retransmit_at = None;
             }
@@ -686,6 +691,7 @@ impl Connection {
         self.unacknowledged = VecDeque::new();
         self.out_of_order.clear();
         self.keepalive = None;
-        (self.retransmit_at, self.acknowledge_at) = (None, None);
+        self.retransmit_at = None;
+        self.acknowledge_at = None;
     }
 }

@@ -518,7 +518,7 @@ impl<'a> Kernel<'a> {
                 from: remote,
                 to: local,
             } => {
-                self.receive_syn(from, to, packet.from, (remote, local), segment);
+                self.receive_syn(from, to, packet.from, remote, local, segment);
                 return;
             }
         };
@@ -594,7 +594,8 @@ impl<'a> Kernel<'a> {
         from: NodeId,
         host: NodeId,
         peer: EndpointId,
-        (remote, local): (SocketAddr, SocketAddr),
+        remote: SocketAddr,
+        local: SocketAddr,
         segment: &Segment,
     ) {
         let model = self.state.model;
@@ -681,7 +682,8 @@ impl<'a> Kernel<'a> {
     pub(crate) fn exit(&mut self, host: NodeId, is_killed: bool) {
         self.unbind(host);
         let sockets = self.state.sockets.host(host);
-        (sockets.outlives_program, sockets.survived_crash) = (true, false);
+        sockets.outlives_program = true;
+        sockets.survived_crash = false;
         if self.state.concluded.is_some() {
             return;
         }

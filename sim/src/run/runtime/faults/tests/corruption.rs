@@ -156,7 +156,7 @@ fn flip_inverts_one_bit_and_favors_the_latest_sync() {
         assert!(
             positions
                 .iter()
-                .any(|position| !position.0 && position.1 < 3),
+                .any(|(is_newer, append)| !is_newer && *append < 3),
             "{positions:?}"
         );
     }

@@ -371,9 +371,10 @@ fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
         let runtime = node.runtime();
         runtime.sleep(ms(10)).await;
         timeout(runtime, ms(100), runtime.list("")).await??;
-        match always_fails && runtime.node() == NodeId(1) {
-            true => Err("broken".into()),
-            false => Ok(()),
+        if always_fails && runtime.node() == NodeId(1) {
+            Err("broken".into())
+        } else {
+            Ok(())
         }
     });
     let script = script.drive(|world| async move {

@@ -79,7 +79,8 @@ fn domain_trigger_matches_all_its_events() {
     // A replace and a sync for each file.
     let event = Trigger::event("disk.");
     let run = writes(on(event, 5, Fault::Pause, Target::Node(Target::EVENT_NODE)));
-    assert_eq!(timeline(&run).1, [300, 400]);
+    let (_, times) = timeline(&run);
+    assert_eq!(times, [300, 400]);
 }
 
 #[test]
@@ -112,7 +113,8 @@ fn end_event_ends_the_episode() {
 fn sequence_counts_its_first_event_and_waits_for_the_others() {
     let start = |events: &[&str], count| {
         let episode = on(Trigger::sequence(events), count, Fault::Pause, Target::All);
-        timeline(&writes(episode)).1.first().copied()
+        let (_, times) = timeline(&writes(episode));
+        times.first().copied()
     };
     assert_eq!(start(&["disk.sync", "disk.replace"], 1), Some(200));
     assert_eq!(start(&["disk.sync", "disk.replace"], 2), Some(300));

@@ -70,7 +70,7 @@ fn assert_queued(episodes: &[Episode], messages: &'static [(u32, u32, usize, u64
     for (index, &(from, to, _, queued)) in messages.iter().enumerate() {
         let earlier = messages[..index]
             .iter()
-            .filter(|other| (other.0, other.1) == (from, to));
+            .filter(|&&(sender, receiver, ..)| (sender, receiver) == (from, to));
         let (_, effects) = observed.link(from, to).nth(earlier.count()).unwrap();
         let [Effect::Delivered { copy: 0, after }] = effects else {
             panic!("message {index}: {effects:?}");

@@ -92,7 +92,13 @@ fn responses(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
 }
 
 fn responses_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
-    let seen: Arc<Mutex<(Vec<Duration>, Option<ErrorKind>)>> = Arc::default();
+    #[derive(Default)]
+    struct Responses {
+        times: Vec<Duration>,
+        error: Option<ErrorKind>,
+    }
+
+    let seen: Arc<Mutex<Responses>> = Arc::default();
     let responses = seen.clone();
     let scenario = script().process(echo).drive(move |world| {
         let responses = responses.clone();
@@ -107,18 +113,18 @@ fn responses_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Optio
                 match round_trip.await {
                     Ok(bytes) => assert_eq!(bytes, b"hello"),
                     Err(error) => {
-                        responses.lock().unwrap().1 = Some(error.kind());
+                        responses.lock().unwrap().error = Some(error.kind());
                         break;
                     }
                 }
-                responses.lock().unwrap().0.push(world.time());
+                responses.lock().unwrap().times.push(world.time());
                 world.sleep(SECOND / 10).await;
             }
             Ok(())
         }
     });
     let run = scenario.run_with(plan, model, None);
-    let (times, error) = std::mem::take(&mut *seen.lock().unwrap());
+    let Responses { times, error } = std::mem::take(&mut *seen.lock().unwrap());
     (times, error, run)
 }
 
@@ -144,7 +150,8 @@ fn connection_lifecycle_is_recorded_in_the_trace() {
          received, task main",
     ];
     assert_eq!(notes, expected);
-    assert_eq!(run.report.digest, responses(&plan(1)).2.report.digest);
+    let (_, _, repeated) = responses(&plan(1));
+    assert_eq!(run.report.digest, repeated.report.digest);
 }
 
 #[test]
