@@ -240,8 +240,8 @@ impl Process {
             *real = path::absolute(&*real)?;
         }
         for (path, preparation) in std::mem::take(&mut self.preparations) {
-            let prepared = prepared_directory(preparation.complete(name)?, &path);
-            let prepared = prepared.map_err(|error| format!("its preparation failed: {error}"))?;
+            let prepared = prepared_directory(preparation.complete(name)?, &path)
+                .map_err(|error| format!("its preparation failed: {error}"))?;
             self.copies.insert(0, (prepared, path));
         }
         if let Some(server) = self.server.take() {

@@ -121,8 +121,8 @@ impl Server {
                 let initdb = Process::command(postgres.with_file_name("initdb"))
                     .args(["-D", DATA, "-U", "postgres", "-A", "trust", "-E", "UTF8"])
                     .args(["--no-locale", "--no-sync", "--wal-segsize", "1"]);
-                let data = prepared_directory(initdb, DATA.as_ref());
-                let data = data.map_err(|error| format!("`initdb` failed: {error}"))?;
+                let data = prepared_directory(initdb, DATA.as_ref())
+                    .map_err(|error| format!("`initdb` failed: {error}"))?;
                 process.copies.insert(0, (data, DATA.into()));
             }
             (Self::Redis, Source::Command(redis)) => {

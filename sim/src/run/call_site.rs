@@ -127,11 +127,15 @@ pub(crate) fn call_site(backtrace: &str) -> String {
     let caller = frames.iter().position(|frame| !frame.is_in(STANDARD));
     let (called, callers) = frames.split_at(caller.unwrap_or(0));
     let callers = callers.iter().filter(|frame| !frame.is_in(STANDARD));
-    let lines = called.last().into_iter().chain(callers).take(FRAMES_MAX);
-    let lines = lines.map(|Frame { function, place }| match *place {
-        "" => format!("  {function}"),
-        place => format!("  {function} at {}", portable_path(place)),
-    });
+    let lines = called
+        .last()
+        .into_iter()
+        .chain(callers)
+        .take(FRAMES_MAX)
+        .map(|Frame { function, place }| match *place {
+            "" => format!("  {function}"),
+            place => format!("  {function} at {}", portable_path(place)),
+        });
     lines.collect::<Vec<_>>().join("\n")
 }
 

@@ -56,8 +56,9 @@ impl TestId {
 
     /// Returns the directory of the source file.
     pub(super) fn source_directory(&self) -> String {
-        let directory = Path::new(self.source).parent();
-        let directory = directory.map(|directory| directory.display().to_string());
+        let directory = Path::new(self.source)
+            .parent()
+            .map(|directory| directory.display().to_string());
         directory
             .filter(|directory| !directory.is_empty())
             .unwrap_or_else(|| ".".to_owned())

@@ -91,8 +91,10 @@ impl Harness for OneMember {
     async fn depose(&self) {
         // The member stops with the store.
         let child = self.supervisor.which_child("store").await;
-        let process = child.expect("the supervisor runs").process;
-        let process = process.expect("the store runs");
+        let process = child
+            .expect("the supervisor runs")
+            .process
+            .expect("the store runs");
         self.server.kill(process);
         drop(self.server.exited(process).await);
     }

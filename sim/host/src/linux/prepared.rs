@@ -81,8 +81,8 @@ fn cache() -> io::Result<PathBuf> {
 fn version(entry: &Path, inputs: &[u8]) -> PathBuf {
     let mut hash = Xxh3::new();
     for path in inputs.split(|byte| *byte == 0) {
-        let contents = contents(Path::new(OsStr::from_bytes(path)));
-        let contents = contents.map_or(0, |bytes| xxh3_64(&bytes));
+        let contents =
+            contents(Path::new(OsStr::from_bytes(path))).map_or(0, |bytes| xxh3_64(&bytes));
         hash.update(path);
         hash.update(&contents.to_le_bytes());
     }

@@ -56,10 +56,10 @@ fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
     let batch = digests(workload().seeds(seeds.clone()).jobs(2));
     assert_eq!(batch, digests(workload().seeds(seeds.clone()).jobs(1)));
     let alone = relay(|_| {
-        let alone = seeds
+        seeds
             .clone()
-            .flat_map(|seed| digests(workload().seeds(seed..seed + 1)));
-        alone.collect::<Vec<_>>()
+            .flat_map(|seed| digests(workload().seeds(seed..seed + 1)))
+            .collect::<Vec<_>>()
     });
     assert_eq!(batch, alone.unwrap());
     assert_eq!(

@@ -82,8 +82,9 @@ fn task_that_started_must_not_fail_as_not_delivered() {
         from: SENDER,
         id: 7,
     };
-    let trace = Trace::top().audited(Evidence::Cluster(started));
-    let trace = trace.audited(Evidence::Cluster(denied));
+    let trace = Trace::top()
+        .audited(Evidence::Cluster(started))
+        .audited(Evidence::Cluster(denied));
     assert_eq!(violated(trace), ["at_most_once"]);
 }
 

@@ -145,8 +145,11 @@ impl DoubleBarriers {
         barrier: &str,
         session: LeaseId,
     ) -> impl Iterator<Item = (&mut Participant, Option<u64>)> {
-        let generations = self.barriers.get_mut(barrier);
-        let generations = generations.into_iter().flat_map(SortedMap::values_mut);
+        let generations = self
+            .barriers
+            .get_mut(barrier)
+            .into_iter()
+            .flat_map(SortedMap::values_mut);
         generations.filter_map(move |generation| {
             let reset = generation.reset;
             let participant = generation.members.get_mut(&session)?;
@@ -198,8 +201,10 @@ impl DoubleBarriers {
         if is_lenient {
             return;
         }
-        let counted = known.members.values();
-        let counted = counted.filter(|participant| **participant != Participant::Cancelled);
+        let counted = known
+            .members
+            .values()
+            .filter(|participant| **participant != Participant::Cancelled);
         // If the count exceeds the expected number, some participant has withdrawn without
         // confirmation yet, possibly one that appears to be waiting.
         let certain = counted.count() as u64 <= known.expected;
@@ -325,8 +330,11 @@ impl DoubleBarriers {
 
     /// Handles a node crash, after which no events are emitted for its sessions.
     fn node_down(&mut self, node: NodeId, now: u64) {
-        let lost = self.sessions.extract_if(.., |_, owner| *owner == node);
-        let lost: Vec<_> = lost.map(|(session, _)| session).collect();
+        let lost: Vec<_> = self
+            .sessions
+            .extract_if(.., |_, owner| *owner == node)
+            .map(|(session, _)| session)
+            .collect();
         for session in lost {
             self.unconfirmed.insert(session, now);
             let generations = self.barriers.values_mut();
@@ -370,12 +378,12 @@ fn check_attendance(
         return;
     };
     let oldest = passed.saturating_sub(SESSION_TTL_MAX.as_nanos() as u64);
-    let counted = generation.members.iter();
-    let counted =
-        counted.filter(|(_, participant)| is_lenient || **participant != Participant::Cancelled);
-    let counted = counted.count() as u64;
-    let possible = unconfirmed.iter();
-    let possible = possible.filter(|(session, last_seen)| {
+    let counted = generation
+        .members
+        .iter()
+        .filter(|(_, participant)| is_lenient || **participant != Participant::Cancelled)
+        .count() as u64;
+    let possible = unconfirmed.iter().filter(|(session, last_seen)| {
         (is_lenient || **last_seen >= oldest) && !generation.members.contains_key(session)
     });
     let possible = possible.count() as u64;

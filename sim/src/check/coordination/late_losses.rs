@@ -81,8 +81,11 @@ impl<K: Ord + Clone> LateLosses<K> {
         let is_late = |expected: &Expected| {
             now > clocks.latest(expected.node, expected.since, now, Duration::ZERO)
         };
-        let late = self.expected.iter().find(|(_, expected)| is_late(expected));
-        let late = late.map(|(key, _)| key.clone())?;
+        let late = self
+            .expected
+            .iter()
+            .find(|(_, expected)| is_late(expected))
+            .map(|(key, _)| key.clone())?;
         self.expected.remove(&late).map(|expected| expected.detail)
     }
 }

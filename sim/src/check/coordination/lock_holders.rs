@@ -56,8 +56,7 @@ impl Lock {
     /// Describes the current holders if a new holder of `kind` conflicts with them.
     fn conflict(&self, kind: LockKind) -> Option<String> {
         let described = || {
-            let holders = self.holders.iter();
-            let holders = holders.map(|(token, hold)| {
+            let holders = self.holders.iter().map(|(token, hold)| {
                 format!(
                     "{} of {} on {} with {token}",
                     hold.kind, hold.session, hold.node

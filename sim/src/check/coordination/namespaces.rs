@@ -118,8 +118,10 @@ impl<C: Checker> PerNamespace<C> {
         let namespace = self.next.take();
         let new = self.new;
         let is_identified = is_identified(namespace.as_ref());
-        let instance = self.instances.entry(namespace);
-        let instance = instance.or_insert_with(|| Instance::new(new()));
+        let instance = self
+            .instances
+            .entry(namespace)
+            .or_insert_with(|| Instance::new(new()));
         instance.track(event, is_identified);
         // The checkers ignore the workload's host, so their view would be incomplete.
         instance.is_disabled |= record.node.is_none();

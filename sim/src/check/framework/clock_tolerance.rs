@@ -158,8 +158,10 @@ impl ClockTolerance {
 
     /// Returns whether a clock fault or a pause affected the node between two world times.
     pub(crate) fn is_disturbed(&self, node: NodeId, from: u64, to: u64) -> bool {
-        let mut faults = self.faults.iter();
-        faults.any(|fault| fault.affects(node, from, to)) || self.paused_nanos(node, from, to) > 0
+        self.faults
+            .iter()
+            .any(|fault| fault.affects(node, from, to))
+            || self.paused_nanos(node, from, to) > 0
     }
 
     /// Returns the slowdown factor and the lowest and highest clock rates.

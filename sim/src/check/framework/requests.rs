@@ -73,8 +73,9 @@ impl RecentRequests {
             }
         }
         let positions = positions.into_iter().rev();
-        let lines = positions.filter_map(|position| self.describe_one(position, subjects));
-        lines.collect()
+        positions
+            .filter_map(|position| self.describe_one(position, subjects))
+            .collect()
     }
 
     fn describe_one(&self, position: usize, subjects: &mut Vec<Subject>) -> Option<String> {

@@ -79,8 +79,9 @@ pub(super) fn check_keys<M: Model>(
         objects.entry(object).or_default().push(operation);
     }
     let count = |outcome: fn(&Outcome<M::Answer>) -> bool| {
-        let operations = history.operations().iter();
-        operations
+        history
+            .operations()
+            .iter()
             .filter(|operation| outcome(&operation.outcome))
             .count()
     };

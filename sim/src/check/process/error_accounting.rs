@@ -102,8 +102,10 @@ impl ErrorAccounting {
             }
             FailureEvent::Settled { failure, how } => self.settled(*failure, *how, findings),
             FailureEvent::Dropped { failure, what } => {
-                let holder = self.close(*failure, findings).and_then(|open| open.holder);
-                let holder = holder.map_or_else(String::new, |holder| format!(" by {holder}"));
+                let holder = self
+                    .close(*failure, findings)
+                    .and_then(|open| open.holder)
+                    .map_or_else(String::new, |holder| format!(" by {holder}"));
                 let detail = format!("{failure} was swallowed{holder}: {what}");
                 findings.violated(SETTLED, detail);
             }

@@ -143,8 +143,10 @@ impl Exits {
             state.observe_exit(supervisor, child, *process, reason, findings);
         }
         if let SupervisionEvent::SupervisorStopped { .. } = event {
-            let mut exits = state.pending.iter();
-            let missed = exits.find(|(_, pending)| pending.supervisor == supervisor.local);
+            let missed = state
+                .pending
+                .iter()
+                .find(|(_, pending)| pending.supervisor == supervisor.local);
             if let Some((local, pending)) = missed {
                 let path = &pending.path;
                 let detail =

@@ -427,8 +427,7 @@ impl Signals {
         let Some((cause, since, _)) = process.signals.remove(index) else {
             return;
         };
-        let mut pending = process.signals.iter();
-        let overtaken = pending.find(|(earlier, _, other)| {
+        let overtaken = process.signals.iter().find(|(earlier, _, other)| {
             if urgent_first && is_request(signal) != is_request(other) {
                 is_request(other)
             } else {
@@ -541,8 +540,10 @@ impl Signals {
                 continue;
             }
             self.check_exit_deadline(record, *id, process, findings);
-            let mut signals = process.signals.iter();
-            let late = signals.find(|(_, since, _)| self.is_overdue(record, *id, *since));
+            let late = process
+                .signals
+                .iter()
+                .find(|(_, since, _)| self.is_overdue(record, *id, *since));
             if let Some((_, _, signal)) = late {
                 let detail = format!("{id} did not receive {signal:?}");
                 findings.violated(DELIVERED_PROMPTLY, detail);

@@ -87,9 +87,12 @@ impl Log {
     fn wrote(&mut self, node: NodeId, entries: &[LogEntry], findings: &mut Findings) {
         let disk = self.disks.entry(node).or_default();
         for entry in entries {
-            let before = entry.at.index.checked_sub(1);
-            let before = before.and_then(|index| disk.entry(index));
-            let before = before.map(|entry| author(entry.at));
+            let before = entry
+                .at
+                .index
+                .checked_sub(1)
+                .and_then(|index| disk.entry(index))
+                .map(|entry| author(entry.at));
             let first = (entry.content, before);
             let (content, follows) = *self.written.entry(entry.at).or_insert(first);
             let differs = before.zip(follows).is_some_and(|(one, other)| one != other);
@@ -251,11 +254,16 @@ impl Log {
         }
         let has_quorum = |voters: &Voters| self.is_held(&entry, voters);
         // A leader uses the latest configuration in its log, whether committed or not.
-        let later = self.disks[&node].since(entry.at.index + 1);
-        let mut later = later.filter_map(|entry| entry.voters.as_ref());
+        let mut later = self.disks[&node]
+            .since(entry.at.index + 1)
+            .filter_map(|entry| entry.voters.as_ref());
         if !has_quorum(&self.voters) && !later.any(has_quorum) {
-            let holders = self.disks.iter().filter(|(_, disk)| disk.holds(&entry));
-            let holders: Vec<String> = holders.map(|(node, _)| node.to_string()).collect();
+            let holders: Vec<String> = self
+                .disks
+                .iter()
+                .filter(|(_, disk)| disk.holds(&entry))
+                .map(|(node, _)| node.to_string())
+                .collect();
             let detail = format!(
                 "{node} treats {} as committed, but it is on disk only at {}",
                 at(entry.at),

@@ -149,8 +149,9 @@ impl Votes {
 
     fn applied(&mut self, node: NodeId, since: u64, last: u64) {
         let changes = self.changes.entry(node).or_default().range(since..);
-        let applied = changes.take_while(|(index, _)| **index <= last);
-        let applied = applied.map(|(index, voters)| (*index, voters.clone()));
+        let applied = changes
+            .take_while(|(index, _)| **index <= last)
+            .map(|(index, voters)| (*index, voters.clone()));
         self.committed.extend(applied);
     }
 }

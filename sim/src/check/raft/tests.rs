@@ -114,18 +114,20 @@ fn group() -> Trace {
     let trace = Trace::new()
         .on(1, 1)
         .log_opened(0, None, &[])
+        .stored(&entries)
+        .on(2, 1)
+        .log_opened(0, None, &[])
         .stored(&entries);
-    let trace = trace.on(2, 1).log_opened(0, None, &[]).stored(&entries);
     trace.on(3, 1).log_opened(0, None, &[])
 }
 
 #[test]
 fn entries_stored_by_majority_may_be_committed() {
-    let trace = group().on(1, 1).applied(0, at(1, 2));
-    let trace = trace
+    let trace = group()
+        .on(1, 1)
+        .applied(0, at(1, 2))
         .on(3, 1)
-        .stored(&[change(1, 0, &[&[1, 2, 3]]), entry(1, 1)]);
-    let trace = trace
+        .stored(&[change(1, 0, &[&[1, 2, 3]]), entry(1, 1)])
         .applied(0, at(1, 1))
         .stored(&[entry(1, 2)])
         .applied(2, at(1, 2));
@@ -144,8 +146,12 @@ fn commit_without_majority_is_reported() {
 #[test]
 fn joint_configuration_requires_both_majorities() {
     let joint = change(1, 3, &[&[1, 2, 3], &[3, 4, 5]]);
-    let trace = group().on(1, 1).stored(std::slice::from_ref(&joint));
-    let trace = trace.on(2, 1).stored(std::slice::from_ref(&joint)).on(1, 1);
+    let trace = group()
+        .on(1, 1)
+        .stored(std::slice::from_ref(&joint))
+        .on(2, 1)
+        .stored(std::slice::from_ref(&joint))
+        .on(1, 1);
     trace
         .clone()
         .applied(0, at(1, 3))
@@ -209,9 +215,14 @@ fn leader_without_a_committed_entry_is_reported() {
 #[test]
 fn node_outside_the_quorum_may_obey_an_earlier_leader() {
     let entries = [change(1, 0, &[&[1, 2, 3]]), entry(1, 1), entry(1, 2)];
-    let trace = group().on(3, 1).stored(&entries);
-    let trace = trace.on(2, 1).stored(&[entry(3, 3)]);
-    let trace = trace.on(1, 1).stored(&[entry(3, 3)]).applied(0, at(3, 3));
+    let trace = group()
+        .on(3, 1)
+        .stored(&entries)
+        .on(2, 1)
+        .stored(&[entry(3, 3)])
+        .on(1, 1)
+        .stored(&[entry(3, 3)])
+        .applied(0, at(3, 3));
     let replace = |node| {
         trace
             .clone()
@@ -236,8 +247,11 @@ fn different_entries_at_one_position_are_reported() {
         .stored(&[other]);
     trace.violates(RaftLogs::new(), "logs_match");
     // The same entry, after another one.
-    let trace = group().on(1, 1).stored(&[entry(2, 3), entry(3, 4)]);
-    let trace = trace.on(2, 1).stored(&[entry(1, 3), entry(3, 4)]);
+    let trace = group()
+        .on(1, 1)
+        .stored(&[entry(2, 3), entry(3, 4)])
+        .on(2, 1)
+        .stored(&[entry(1, 3), entry(3, 4)]);
     trace.violates(RaftLogs::new(), "logs_match");
 }
 
@@ -278,9 +292,12 @@ fn snapshot_replaces_the_entries_that_it_covers() {
         .on(1, 1)
         .applied(0, at(1, 2))
         .on(3, 1)
-        .installed(at(1, 2));
-    let trace = trace.stored(&[entry(1, 3)]).on(1, 1).stored(&[entry(1, 3)]);
-    let trace = trace.on(3, 1).applied(3, at(1, 3));
+        .installed(at(1, 2))
+        .stored(&[entry(1, 3)])
+        .on(1, 1)
+        .stored(&[entry(1, 3)])
+        .on(3, 1)
+        .applied(3, at(1, 3));
     trace.clone().passes(RaftLogs::new());
     let restarted = trace.on(3, 2).log_opened(1, Some(at(1, 2)), &[entry(1, 3)]);
     restarted.applied(3, at(1, 3)).passes(RaftLogs::new());
@@ -319,9 +336,14 @@ fn leader_requires_votes_of_majority() {
     other.violates(RaftTerms::new(), "elected_by_a_quorum");
     // A joint configuration requires both majorities.
     let joint = change(1, 3, &[&[1, 2, 3], &[3, 4, 5]]);
-    let trace = group().on(1, 1).stored(&[joint]).voted(3, 1);
-    let trace = trace.on(2, 1).voted(3, 1);
-    let trace = trace.on(4, 1).voted(3, 1);
+    let trace = group()
+        .on(1, 1)
+        .stored(&[joint])
+        .voted(3, 1)
+        .on(2, 1)
+        .voted(3, 1)
+        .on(4, 1)
+        .voted(3, 1);
     let early = trace.clone().on(1, 1).led(3);
     early.violates(RaftTerms::new(), "elected_by_a_quorum");
     let both = trace.on(5, 1).voted(3, 1).on(1, 1).led(3);
@@ -332,8 +354,12 @@ fn leader_requires_votes_of_majority() {
 fn voters_are_taken_from_log_at_start_of_candidacy() {
     // Truncated changes do not count, nor do changes written after the candidacy starts.
     let [old, new] = [&[1, 2, 3][..], &[1][..]];
-    let cut = group().on(1, 1).stored(&[change(1, 3, &[new])]);
-    let cut = cut.truncated(3).voted(3, 1).stored(&[change(3, 3, &[new])]);
+    let cut = group()
+        .on(1, 1)
+        .stored(&[change(1, 3, &[new])])
+        .truncated(3)
+        .voted(3, 1)
+        .stored(&[change(3, 3, &[new])]);
     cut.led(3).violates(RaftTerms::new(), "elected_by_a_quorum");
     // A change that is covered by a snapshot counts.
     let changed = [change(1, 3, &[old, new]), change(1, 4, &[new])];

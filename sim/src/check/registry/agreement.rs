@@ -123,8 +123,8 @@ impl Agreement {
 
     /// Returns the names that a node outside the core competes for.
     fn disputed(&self) -> SortedSet<RegistryKey> {
-        let views = self.views.iter();
-        views
+        self.views
+            .iter()
             .filter(|(_, registry, _)| **registry == self.registry)
             .flat_map(|(_, _, view)| view.iter())
             .filter(|(_, held)| self.is_outside(held.process.node))

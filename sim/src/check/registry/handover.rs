@@ -41,8 +41,9 @@ impl Handover {
     /// Removes the children of an exited supervisor.
     fn remove_supervisor(&mut self, supervisor: ProcessId) {
         let from = (supervisor, Label::from(""));
-        let children = self.latest.range(from..);
-        let children: Vec<_> = children
+        let children: Vec<_> = self
+            .latest
+            .range(from..)
             .map(|(key, _)| key.clone())
             .take_while(|(parent, _)| *parent == supervisor)
             .collect();

@@ -44,8 +44,9 @@ impl Reports {
 
     fn event(&mut self, node: NodeId, event: &RegistryEvent, findings: &mut Findings) {
         let count_of = |view: &View, wanted: NodeId| {
-            let rows = view.iter();
-            rows.filter(|(_, held)| held.process.node == wanted).count()
+            view.iter()
+                .filter(|(_, held)| held.process.node == wanted)
+                .count()
         };
         if let RegistryEvent::BackendSwitched {
             registry,

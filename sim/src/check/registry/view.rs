@@ -136,8 +136,8 @@ impl View {
         if !self.holds(process) {
             return Vec::new();
         }
-        let names = self.names.iter();
-        names
+        self.names
+            .iter()
             .filter(|(_, held)| held.iter().any(|held| held.process == process))
             .map(|(key, _)| key.clone())
             .collect()
@@ -145,8 +145,9 @@ impl View {
 
     /// Returns all registrations, in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&RegistryKey, &Registration)> {
-        let names = self.names.iter();
-        names.flat_map(|(key, held)| held.iter().map(move |held| (key, held)))
+        self.names
+            .iter()
+            .flat_map(|(key, held)| held.iter().map(move |held| (key, held)))
     }
 
     /// Returns the registrations in a scope, in name order.

@@ -46,8 +46,9 @@ impl Views {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Label, &View)> {
-        let views = self.0.iter();
-        views.map(|((node, registry), view)| (*node, registry, view))
+        self.0
+            .iter()
+            .map(|((node, registry), view)| (*node, registry, view))
     }
 }
 

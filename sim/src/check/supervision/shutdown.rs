@@ -211,10 +211,11 @@ impl Shutdown {
         let path = &live.path;
         let count = live.children;
         let mut alive = self.alive.iter();
-        let child = alive.find(|(_, live)| live.parent == Some(supervisor));
-        let child = child.map_or_else(String::new, |(child, live)| {
-            format!(", such as {child} {}", live.path)
-        });
+        let child = alive
+            .find(|(_, live)| live.parent == Some(supervisor))
+            .map_or_else(String::new, |(child, live)| {
+                format!(", such as {child} {}", live.path)
+            });
         let detail = format!("{supervisor} {path} stopped with {count} children alive{child}");
         findings.violated(NO_CHILDREN_AFTER_STOP, detail);
     }

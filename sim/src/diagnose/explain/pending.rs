@@ -63,9 +63,9 @@ impl<'a> Unfinished<'a> {
         let remark = match self {
             Self::Lock(..) | Self::Election(..) => return Some(self.obstacle(pending)),
             Self::Barrier(name, _) => {
-                let others = pending.keys();
-                let arrived =
-                    others.filter(|(_, other)| matches!(other, Self::Barrier(at, _) if at == name));
+                let arrived = pending
+                    .keys()
+                    .filter(|(_, other)| matches!(other, Self::Barrier(at, _) if at == name));
                 let arrived = arrived.count();
                 return Some(format!(
                     "still waiting for the barrier to open, {arrived} waiting"

@@ -282,8 +282,11 @@ fn add_recent(records: &[Record], stop: usize, score: &mut [u32]) {
         | TraceEvent::Disk(_)
         | TraceEvent::Fault(_) => false,
     };
-    let last = records[..stop].iter().enumerate().rev();
-    let last = last.filter(|(_, record)| is_informative(record));
+    let last = records[..stop]
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, record)| is_informative(record));
     for ((position, record), left) in last.zip((1..=RECENT_MAX).rev()) {
         let note = matches!(record.event, TraceEvent::Run(_));
         score[position] += left * if note { 16 } else { 4 } * informativeness(&record.event) / 100;

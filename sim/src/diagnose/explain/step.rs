@@ -38,8 +38,9 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
             TraceEvent::Run(RunEvent::Note { .. })
         )
     };
-    let earlier = ranked.iter().map(|ranked| ranked.position);
-    let mut earlier: Vec<_> = earlier
+    let mut earlier: Vec<_> = ranked
+        .iter()
+        .map(|ranked| ranked.position)
         .filter(|position| *position < start && !is_note(position))
         .collect();
     // Faults, crashes and data loss come before library events.

@@ -72,8 +72,11 @@ impl Describer {
             Kind::Fail => "failure".to_owned(),
             Kind::Info => "no response".to_owned(),
         };
-        let call = self.invocations.get(&key).map(marked_call);
-        let call = call.map_or_else(String::new, |call| format!(" ({call})"));
+        let call = self
+            .invocations
+            .get(&key)
+            .map(marked_call)
+            .map_or_else(String::new, |call| format!(" ({call})"));
         Some(format!("{client} receives: {result}{call}"))
     }
 }

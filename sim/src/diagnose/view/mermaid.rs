@@ -96,8 +96,11 @@ pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()
 
 /// Returns the messages, keyed by the position of their end record.
 fn arrows(chart: &Chart) -> SortedMap<usize, Message> {
-    let messages = chart.messages.iter();
-    messages.map(|message| (message.ended, *message)).collect()
+    chart
+        .messages
+        .iter()
+        .map(|message| (message.ended, *message))
+        .collect()
 }
 
 /// Returns the positions of the records that explain the failure, and of the last messages

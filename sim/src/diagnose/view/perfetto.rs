@@ -235,8 +235,10 @@ impl Tracks {
             slices.compact_sort_by_key(|slice| slice.from);
             let mut ends: Vec<u64> = Vec::new();
             for slice in &slices {
-                let level = ends.iter().position(|end| *end <= slice.from);
-                let level = level.unwrap_or(ends.len());
+                let level = ends
+                    .iter()
+                    .position(|end| *end <= slice.from)
+                    .unwrap_or(ends.len());
                 let thread = track + level as u32;
                 let at = (group, thread);
                 if level == ends.len() {

@@ -311,8 +311,9 @@ mod tests {
             "x.",
         ] {
             let set = KindSet::named(prefix);
-            let expected = EventKind::all().filter(|kind| kind.name().starts_with(prefix));
-            let expected: Vec<_> = expected.collect();
+            let expected: Vec<_> = EventKind::all()
+                .filter(|kind| kind.name().starts_with(prefix))
+                .collect();
             let found: Vec<_> = EventKind::all()
                 .filter(|kind| set.contains(*kind))
                 .collect();

@@ -21,8 +21,9 @@ impl Kind {
             ("fail", Self::Fail),
             ("info", Self::Info),
         ];
-        let mut kinds = kinds.into_iter();
-        let found = kinds.find(|(name, _)| word.trim().eq_ignore_ascii_case(name));
+        let found = kinds
+            .into_iter()
+            .find(|(name, _)| word.trim().eq_ignore_ascii_case(name));
         found.map(|(_, kind)| kind)
     }
 }

@@ -110,8 +110,10 @@ pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, SyntaxError> {
 /// Splits off the optional bracketed prefix with the nanoseconds since the start of the
 /// test.
 fn relative_time(event: &str) -> (Option<u64>, &str) {
-    let time = event.trim_start().strip_prefix('[');
-    let time = time.and_then(|rest| rest.split_once(']'));
+    let time = event
+        .trim_start()
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'));
     match time {
         Some((time, rest)) if is_number(time.trim()) => (time.trim().parse().ok(), rest),
         _ => (None, event),

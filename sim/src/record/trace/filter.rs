@@ -270,8 +270,10 @@ impl Names {
             return;
         }
         let words = self.renderer.marked_text(record);
-        let names = words.split(Marks::NAME_START).skip(1);
-        let names = names.filter_map(|text| text.split(Marks::NAME_END).next());
+        let names = words
+            .split(Marks::NAME_START)
+            .skip(1)
+            .filter_map(|text| text.split(Marks::NAME_END).next());
         names.for_each(with);
     }
 
@@ -300,8 +302,9 @@ impl Names {
 fn similarity(subject: &str, name: &str) -> usize {
     let common = |part: &str| {
         let pairs = subject.chars().zip(part.chars());
-        let matching = pairs.take_while(|(left, right)| left.eq_ignore_ascii_case(right));
-        matching.count()
+        pairs
+            .take_while(|(left, right)| left.eq_ignore_ascii_case(right))
+            .count()
     };
     name.split(['/', ':']).map(common).max().unwrap_or(0)
 }

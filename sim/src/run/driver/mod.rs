@@ -94,9 +94,11 @@ fn simulate(
     // effect.
     let _end = TeardownGuard(slot);
     runtime.add_simulator::<WorldSimulator>();
-    let nodes = plan.topology.ids();
-    let nodes = nodes.map(|node| runtime.create_node().name(node.to_string()).build().id());
-    let mut nodes: Vec<_> = nodes.collect();
+    let mut nodes: Vec<_> = plan
+        .topology
+        .ids()
+        .map(|node| runtime.create_node().name(node.to_string()).build().id())
+        .collect();
     nodes.push(runtime.create_node().name("workload").build().id());
     runtime.block_on(async {
         let time = TimeHandle::current();
@@ -110,8 +112,8 @@ fn simulate(
         madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
         slot.replace(Some(shared.clone()));
         hang::publish(&shared);
-        let director = Director::new(scenario, shared.clone(), Handle::current());
-        let director = director.expect("the workload's host was created in madsim");
+        let director = Director::new(scenario, shared.clone(), Handle::current())
+            .expect("the workload's host was created in madsim");
         director.run().await;
         let now = shared.now();
         check_encodings(&shared);

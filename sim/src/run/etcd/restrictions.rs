@@ -175,8 +175,10 @@ fn ranges(rpc: &Rpc) -> Vec<KeyRange> {
         Rpc::Range(read) => vec![read.range().clone()],
         Rpc::Watch(range, _) => vec![range.clone()],
         Rpc::Transact(transaction) => {
-            let compared = transaction.compares().iter();
-            let compared = compared.map(|compare| compare.range().clone());
+            let compared = transaction
+                .compares()
+                .iter()
+                .map(|compare| compare.range().clone());
             let changed = steps(transaction).map(|step| match step {
                 Operation::Put { key, .. } => KeyRange::key(key),
                 Operation::Delete(range) => range.clone(),

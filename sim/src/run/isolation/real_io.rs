@@ -127,10 +127,11 @@ impl Monitor {
         let mut bytes = vec![0; WARNINGS_MAX];
         let len = file.read_at(&mut bytes, 0).unwrap_or(0);
         let text = String::from_utf8_lossy(&bytes[..len]);
-        let records = text
+        let mut records: Vec<_> = text
             .split('\0')
-            .filter_map(|record| record.split_once('\n'));
-        let mut records: Vec<_> = records.map(|(a, b)| (a.to_owned(), b.to_owned())).collect();
+            .filter_map(|record| record.split_once('\n'))
+            .map(|(a, b)| (a.to_owned(), b.to_owned()))
+            .collect();
         // Parallel runs may warn at the same time.
         records.compact_sort_by(|one, other| one.0.cmp(&other.0));
         records.dedup_by(|one, other| one.0 == other.0);

@@ -18,8 +18,12 @@ pub(crate) fn shared_file() -> Option<File> {
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
     let path = temp_dir().join(format!("steadfast-shared-{}-{number}", process::id()));
     let mut options = File::options();
-    let file = options.read(true).append(true).create_new(true).open(&path);
-    let file = file.ok()?;
+    let file = options
+        .read(true)
+        .append(true)
+        .create_new(true)
+        .open(&path)
+        .ok()?;
     fs::remove_file(&path).ok()?;
     Some(file)
 }

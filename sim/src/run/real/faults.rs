@@ -44,10 +44,9 @@ pub(super) fn remove_unsupported(plan: &mut Plan, loses_packets: bool) -> Vec<St
         .into_iter()
         .partition(is_supported);
     plan.episodes = kept;
-    let names = left_out
+    left_out
         .iter()
-        .map(|episode: &Episode| episode.fault.word());
-    names
+        .map(|episode: &Episode| episode.fault.word())
         .collect::<SortedSet<_>>()
         .into_iter()
         .map(str::to_owned)
@@ -86,8 +85,10 @@ impl Controller<'_> {
         let Some(address) = self.proxy.address(node) else {
             return;
         };
-        let operations = self.plan.operations.iter();
-        let operations = operations
+        let operations = self
+            .plan
+            .operations
+            .iter()
             .filter(|operation| operation.node == node && nanoseconds(operation.at) >= now);
         let begin = NodeConfig {
             parent: std::process::id().cast_signed(),

@@ -67,9 +67,10 @@ impl Merge {
 
     /// Returns the next event in time order, if it can be determined.
     pub(super) fn next(&mut self) -> Option<Event> {
-        let heads = self.sources.iter();
-        let heads =
-            heads.filter_map(|(source, queue)| Some((queue.waiting.front()?.time, *source)));
+        let heads = self
+            .sources
+            .iter()
+            .filter_map(|(source, queue)| Some((queue.waiting.front()?.time, *source)));
         let (time, first) = heads.min()?;
         let is_known = |source: &Source| !source.waiting.is_empty() || source.watermark >= time;
         if !self.sources.values().all(is_known) {

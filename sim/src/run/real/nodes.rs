@@ -145,8 +145,10 @@ impl Nodes {
 
     /// Sends a command to all running nodes that satisfy `holds`.
     pub(super) fn command(&mut self, command: &NodeCommand, holds: impl Fn(&NodeState) -> bool) {
-        let up = self.states.values_mut();
-        let up = up.filter(|state| state.is_up() && holds(state));
+        let up = self
+            .states
+            .values_mut()
+            .filter(|state| state.is_up() && holds(state));
         for process in up.filter_map(|state| state.process.as_mut()) {
             process.command(command);
         }
@@ -175,8 +177,8 @@ impl Nodes {
 
 /// Returns whether a process id still belongs to a child of this process.
 fn is_own_child(id: u32) -> bool {
-    let stat = fs::read_to_string(Path::new("/proc").join(id.to_string()).join("stat"));
-    let stat = stat.unwrap_or_default();
+    let stat = fs::read_to_string(Path::new("/proc").join(id.to_string()).join("stat"))
+        .unwrap_or_default();
     // The state and the parent id follow the name, which may contain any character.
     let parent = stat
         .rsplit_once(") ")

@@ -105,8 +105,8 @@ impl Proxy {
 
     /// Returns the proxy address through which `node` reaches each peer.
     pub(super) fn peers(&self, node: NodeId) -> Vec<(NodeId, SocketAddr)> {
-        let paths = self.paths.iter();
-        paths
+        self.paths
+            .iter()
             .filter(|((from, _), _)| *from == node)
             .map(|((_, to), path)| (*to, path.proxy_address))
             .collect()

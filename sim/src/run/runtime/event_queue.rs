@@ -312,8 +312,10 @@ impl EventQueue {
     pub(crate) fn end(&mut self) -> Vec<Waker> {
         self.alarm = Waker::noop().clone();
         let slots: Vec<u32> = self.timers.iter().map(|(slot, _)| slot).collect();
-        let wakers = slots.into_iter().filter_map(|slot| self.cancel(slot));
-        let wakers = wakers.collect();
+        let wakers = slots
+            .into_iter()
+            .filter_map(|slot| self.cancel(slot))
+            .collect();
         self.heap.clear();
         wakers
     }
@@ -357,8 +359,9 @@ impl EventQueue {
     }
 
     fn slots_of(&self, node: NodeId) -> impl Iterator<Item = u32> {
-        let timers = self.timers.iter();
-        timers.filter_map(move |(slot, timer)| (timer.node == Some(node)).then_some(slot))
+        self.timers
+            .iter()
+            .filter_map(move |(slot, timer)| (timer.node == Some(node)).then_some(slot))
     }
 
     fn cancel(&mut self, slot: u32) -> Option<Waker> {

@@ -221,8 +221,10 @@ impl State {
     /// Returns the name of the task that is currently running on a host.
     pub(crate) fn polled_task(&self, host: NodeId) -> Label {
         let state = self.node(host);
-        let polled = state.instance.as_ref();
-        let polled = polled.map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
+        let polled = state
+            .instance
+            .as_ref()
+            .map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
         let task = state.tasks.get(&polled).map(|task| task.name.clone());
         let other = if state.booting { "boot" } else { "workload" };
         task.unwrap_or_else(|| other.into())

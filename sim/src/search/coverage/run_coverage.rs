@@ -146,14 +146,17 @@ impl Reader {
             phases_of(&episode_state.target, &self.nodes)
         };
         let word = episode_state.fault.word_on(&episode_state.target);
-        let struck = phases.into_iter();
-        let struck = struck.map(|phase| (episode, word.to_owned(), phase));
+        let struck = phases
+            .into_iter()
+            .map(|phase| (episode, word.to_owned(), phase));
         self.coverage.struck.extend(struck);
     }
 
     fn update_fault_classes(&mut self) {
-        let nodes = self.nodes.keys();
-        let fault_classes = nodes.map(|node| (*node, faults_on(*node, &self.active)));
+        let fault_classes = self
+            .nodes
+            .keys()
+            .map(|node| (*node, faults_on(*node, &self.active)));
         self.fault_classes = fault_classes.collect();
     }
 }

@@ -63,8 +63,10 @@ fn total_coverage_lists_uncovered_cells_and_unseen_events() {
     let mut add = |run: &Run| coverage.add("script", &run.report, &RunCoverage::of(&run.trace));
     add(&run([crash("disk.sync", 2)]));
     let cell = |coverage: &Coverage, phase| {
-        let mut cells = coverage.cells().into_iter();
-        cells.find(|cell| cell.fault == "crash" && cell.phase == phase)
+        coverage
+            .cells()
+            .into_iter()
+            .find(|cell| cell.fault == "crash" && cell.phase == phase)
     };
     let empty = cell(&coverage, ProtocolPhase::Replacing).unwrap();
     assert_eq!(

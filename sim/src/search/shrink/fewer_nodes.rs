@@ -140,8 +140,10 @@ mod tests {
     }
 
     fn targets(plan: &Plan) -> Vec<Target> {
-        let targets = plan.episodes.iter().map(|episode| episode.target.clone());
-        targets.collect()
+        plan.episodes
+            .iter()
+            .map(|episode| episode.target.clone())
+            .collect()
     }
 
     #[test]

@@ -187,8 +187,9 @@ pub(super) fn numbers(number: u64) -> Vec<u64> {
 
 /// Returns nonzero numbers of the same sign and smaller magnitude.
 fn signed(number: i64) -> impl Iterator<Item = i64> {
-    let smaller = numbers(number.unsigned_abs()).into_iter();
-    let smaller = smaller.filter(|smaller| *smaller > 0);
+    let smaller = numbers(number.unsigned_abs())
+        .into_iter()
+        .filter(|smaller| *smaller > 0);
     smaller.map(move |smaller| smaller.cast_signed() * number.signum())
 }
 

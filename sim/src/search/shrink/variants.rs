@@ -57,8 +57,8 @@ pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
     }
     let mut lengths = [last_change(plan), end(&run.report), plan.limits.safety / 2];
     lengths.compact_sort();
-    let plans = lengths.into_iter();
-    plans
+    lengths
+        .into_iter()
         .filter_map(|length| with_safety(plan, length))
         .collect()
 }
@@ -110,11 +110,12 @@ pub(super) fn with_simpler_fault(plan: &Plan, index: usize) -> Vec<Plan> {
 /// Returns plans with a simpler target in one episode.
 pub(super) fn with_simpler_target(plan: &Plan, index: usize) -> Vec<Plan> {
     with_episode(plan, index, |episode| {
-        let targets = simpler::targets(&episode.target, plan.topology.nodes).into_iter();
-        let targets = targets.map(|target| Episode {
-            target,
-            ..episode.clone()
-        });
+        let targets = simpler::targets(&episode.target, plan.topology.nodes)
+            .into_iter()
+            .map(|target| Episode {
+                target,
+                ..episode.clone()
+            });
         targets.collect()
     })
 }
@@ -124,11 +125,12 @@ pub(super) fn with_shorter_episode(plan: &Plan, index: usize) -> Vec<Plan> {
     with_episode(plan, index, |episode| {
         // An episode without a duration lasts until it is healed.
         let length = episode.duration.unwrap_or(plan.limits.safety);
-        let lengths = simpler::durations(length).into_iter();
-        let lengths = lengths.map(|length| Episode {
-            duration: Some(length),
-            ..episode.clone()
-        });
+        let lengths = simpler::durations(length)
+            .into_iter()
+            .map(|length| Episode {
+                duration: Some(length),
+                ..episode.clone()
+            });
         lengths.collect()
     })
 }
@@ -164,8 +166,7 @@ pub(super) fn with_simpler_operation(plan: &Plan, index: usize, value_is_id: boo
         return Vec::new();
     };
     let named = if value_is_id { 0 } else { operation.value };
-    let values = simpler::numbers(named).into_iter();
-    let values = values.map(|value| Operation {
+    let values = simpler::numbers(named).into_iter().map(|value| Operation {
         value,
         ..operation.clone()
     });

@@ -258,10 +258,10 @@ fn inferred_value(argument: &Value, response: &Value) -> Option<Value> {
 /// Awaits all futures and returns their outputs in order. Unlike `join_all`, it polls every
 /// future at each wake-up however many there are, which recorded traces depend on.
 async fn poll_all<T>(futures: Vec<impl Future<Output = T> + Send>) -> Vec<T> {
-    let pinned = futures
+    let mut futures: Vec<_> = futures
         .into_iter()
-        .map(|future| Box::pin(maybe_done(future)));
-    let mut futures: Vec<_> = pinned.collect();
+        .map(|future| Box::pin(maybe_done(future)))
+        .collect();
     poll_fn(|context| {
         let polls = futures
             .iter_mut()

@@ -37,8 +37,9 @@ async fn loses_its_value(world: World, warm_up: Duration) -> Result<(), TestErro
 
 /// Returns the capsule that a failure report names.
 fn capsule_of(report: &str) -> String {
-    let mut lines = report.lines();
-    let path = lines.find_map(|line| line.trim().strip_prefix("capsule: "));
+    let path = report
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("capsule: "));
     fs::read_to_string(path.unwrap_or_else(|| panic!("{report}"))).unwrap()
 }
 

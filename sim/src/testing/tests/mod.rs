@@ -34,8 +34,10 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Returns the message that a test panics with.
 pub(super) fn failure(run: impl FnOnce()) -> String {
     let payload = catch_unwind(AssertUnwindSafe(run)).unwrap_err();
-    let text = payload.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
+    let text = payload
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or_else(|| payload.downcast_ref::<&str>().copied());
     text.unwrap().trim().to_owned()
 }
 

@@ -110,8 +110,10 @@ fn incidents_of_one_node_remain_after_its_crash() {
                 ("failure.incident", "no space"),
                 ("child.exited", "gave up"),
             ] {
-                let incident = incidents.iter().find(|incident| incident.event == event);
-                let incident = incident.unwrap_or_else(|| panic!("{incidents:?}"));
+                let incident = incidents
+                    .iter()
+                    .find(|incident| incident.event == event)
+                    .unwrap_or_else(|| panic!("{incidents:?}"));
                 assert_eq!(incident.node, NodeId(2));
                 assert_eq!(incident.severity, Severity::Warning);
                 assert!(incident.what.contains(what), "{incident:?}");

@@ -93,8 +93,12 @@ impl Console {
     pub(super) fn flush(&self, kernel: &Kernel) {
         for stream in [Stream::Output, Stream::Errors, Stream::Assertions] {
             let line = self.lines[stream as usize].take();
-            let reader = kernel.program.process.reader.as_ref();
-            let reader = reader.filter(|reader| !reader.is_truncated(&line));
+            let reader = kernel
+                .program
+                .process
+                .reader
+                .as_ref()
+                .filter(|reader| !reader.is_truncated(&line));
             self.record(kernel, reader, stream, &line);
         }
     }

@@ -167,8 +167,7 @@ pub(super) fn add_watch(call: Call<'_>, descriptor: i32, path: u64, mask: u32) -
     let watcher = instance(call, descriptor)?;
     let follows = mask & libc::IN_DONT_FOLLOW == 0;
     let path = At::cwd(path).resolve(call, Follow::when(follows))?;
-    let file = Metadata::peek(call.kernel, &path, follows);
-    let file = file.ok_or(Errno::ENOENT)?;
+    let file = Metadata::peek(call.kernel, &path, follows).ok_or(Errno::ENOENT)?;
     if mask & libc::IN_ONLYDIR != 0 && file.mode & libc::S_IFMT != libc::S_IFDIR {
         return fail(Errno::ENOTDIR);
     }

@@ -109,8 +109,8 @@ pub(super) async fn sync(call: Call<'_>, start: u64, len: u64, flags: i32) -> Ou
     }
     let end = len
         .checked_next_multiple_of(PAGE)
-        .and_then(|len| start.checked_add(len));
-    let end = end.ok_or(Errno::ENOMEM)?;
+        .and_then(|len| start.checked_add(len))
+        .ok_or(Errno::ENOMEM)?;
     let mut covered = 0;
     for mapping in mappings(call.thread.tracee.process())? {
         let range = start.max(mapping.range.start)..end.min(mapping.range.end);
@@ -233,8 +233,7 @@ fn attachments(kernel: &Kernel, inode: u64) -> usize {
         .values()
         .take(1)
         .flat_map(|thread| mappings(thread.tracee.process()));
-    let attached = all
-        .flatten()
-        .filter(|mapping| mapping.is_shared() && mapping.inode == inode);
-    attached.count()
+    all.flatten()
+        .filter(|mapping| mapping.is_shared() && mapping.inode == inode)
+        .count()
 }

@@ -348,8 +348,9 @@ impl Counter {
     }
 
     pub(super) fn write(&self, bytes: &[u8]) -> Poll<Outcome<usize>> {
-        let added = bytes.first_chunk().map(|bytes| u64::from_ne_bytes(*bytes));
-        let added = added
+        let added = bytes
+            .first_chunk()
+            .map(|bytes| u64::from_ne_bytes(*bytes))
             .filter(|added| *added < u64::MAX)
             .ok_or(Errno::EINVAL)?;
         if self.value.get() >= u64::MAX - added {

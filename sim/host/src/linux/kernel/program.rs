@@ -174,8 +174,11 @@ fn library_directories() -> Vec<PathBuf> {
     let mappings = mappings(Pid::this()).unwrap_or_default();
     let is_library = |path: &&PathBuf| path.to_string_lossy().contains(".so");
     let paths = mappings.iter().map(|mapping| &mapping.path);
-    let directories = paths.filter(is_library).filter_map(|path| path.parent());
-    let mut directories: Vec<PathBuf> = directories.map(Path::to_owned).collect();
+    let mut directories: Vec<PathBuf> = paths
+        .filter(is_library)
+        .filter_map(|path| path.parent())
+        .map(Path::to_owned)
+        .collect();
     directories.sort();
     directories.dedup();
     directories
@@ -256,8 +259,10 @@ fn copy(kernel: &Kernel, real: &Path, path: &Path) -> io::Result<()> {
     if status.is_dir() {
         files.install(path, None)?;
         let entries = real.read_dir().map_err(explain)?;
-        let names = entries.map(|entry| Ok(entry?.file_name()));
-        let mut names = names.collect::<io::Result<Vec<_>>>().map_err(explain)?;
+        let mut names = entries
+            .map(|entry| Ok(entry?.file_name()))
+            .collect::<io::Result<Vec<_>>>()
+            .map_err(explain)?;
         names.sort();
         for name in names {
             copy(kernel, &real.join(&name), &path.join(&name))?;

@@ -85,10 +85,10 @@ pub(super) fn leave_core_file(call: Call<'_>) {
     let name = format!("core.{}.{}", kernel.program.name, seed(&kernel.runtime));
     let path = PathBuf::from(directory).join(name.replace('/', "_"));
     let threads = kernel.threads.borrow();
-    let threads = threads
+    let mut threads: Vec<_> = threads
         .values()
-        .map(|other| (other.id, other.registers.get()));
-    let mut threads: Vec<_> = threads.collect();
+        .map(|other| (other.id, other.registers.get()))
+        .collect();
     threads.sort_by_key(|(id, _)| *id != thread.id);
     let written = unmonitored(|| write_core_file(&path, thread.tracee.process(), &threads));
     let executable = std::fs::read_link(format!("/proc/{}/exe", thread.tracee.process()));

@@ -449,8 +449,10 @@ pub(super) async fn sigtimedwait(call: Call<'_>, set: u64, address: u64, timeout
 /// Takes a pending signal of the process or of any of its threads.
 fn take_pending(kernel: &Kernel, mask: u64) -> Option<Info> {
     let threads = kernel.threads.borrow();
-    let queues = threads.values().map(|thread| &thread.signals.pending);
-    let mut queues = queues.chain([&kernel.signals.pending]);
+    let mut queues = threads
+        .values()
+        .map(|thread| &thread.signals.pending)
+        .chain([&kernel.signals.pending]);
     queues.find_map(|pending| pending.take(mask))
 }
 

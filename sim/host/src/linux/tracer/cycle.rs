@@ -40,8 +40,9 @@ impl Cycle {
         let mut instructions = BTreeMap::new();
         let mut hashes = Vec::new();
         for _ in 0..steps {
-            let code = instructions.entry(registers.rip);
-            let code = code.or_insert_with(|| memory.read(registers.rip, 16).unwrap_or_default());
+            let code = instructions
+                .entry(registers.rip)
+                .or_insert_with(|| memory.read(registers.rip, 16).unwrap_or_default());
             let Some(addresses) = operands(code, &registers) else {
                 break;
             };
@@ -74,8 +75,9 @@ impl Cycle {
 
     /// Returns whether the memory is unchanged, in which case the thread would keep waiting.
     pub(in crate::platform) fn persists(&self, memory: Memory) -> bool {
-        let mut lines = self.0.iter();
-        lines.all(|(line, contents)| read_line(memory, *line) == *contents)
+        self.0
+            .iter()
+            .all(|(line, contents)| read_line(memory, *line) == *contents)
     }
 
     fn watch(&mut self, memory: Memory, address: u64) {

@@ -137,8 +137,13 @@ fn passing_or_acquiring_held_barrier_is_reported() {
 #[test]
 fn participants_that_enter_and_leave_together_pass() {
     // A pass may be emitted before the last arrival.
-    let trace = Trace::new().arrives(1).arrives(2).enters(1).arrives(3);
-    let trace = trace.enters(2).enters(3);
+    let trace = Trace::new()
+        .arrives(1)
+        .arrives(2)
+        .enters(1)
+        .arrives(3)
+        .enters(2)
+        .enters(3);
     let left = (1..=3).fold(trace, Trace::starts_leaving);
     assert_eq!(
         check_double_barriers(left.leaves(2).leaves(1).leaves(3)),
@@ -153,8 +158,12 @@ fn entering_or_leaving_early_is_reported() {
         check_double_barriers(early),
         ["nobody_passes_before_all_are_there"]
     );
-    let alone = Trace::new().all_arrive().enters(1).enters(2);
-    let alone = alone.starts_leaving(1).leaves(1);
+    let alone = Trace::new()
+        .all_arrive()
+        .enters(1)
+        .enters(2)
+        .starts_leaving(1)
+        .leaves(1);
     assert_eq!(
         check_double_barriers(alone),
         ["nobody_leaves_before_all_do"]
@@ -164,8 +173,12 @@ fn entering_or_leaving_early_is_reported() {
 #[test]
 fn unconfirmed_withdrawal_does_not_block_leaving() {
     // Three of the four counted participants pass, so the fourth has withdrawn.
-    let passed = Trace::new().all_arrive().arrives(4).enters(2).enters(3);
-    let passed = passed.enters(4);
+    let passed = Trace::new()
+        .all_arrive()
+        .arrives(4)
+        .enters(2)
+        .enters(3)
+        .enters(4);
     let left = (2..=4).fold(passed.clone(), Trace::starts_leaving);
     assert_eq!(check_double_barriers(left.leaves(2)), NONE);
     let alone = passed.starts_leaving(2).leaves(2);
@@ -177,8 +190,11 @@ fn unconfirmed_withdrawal_does_not_block_leaving() {
 
 #[test]
 fn leaving_before_a_waiter_is_a_violation_once_the_waiter_passes() {
-    let left = Trace::new().all_arrive().enters(1);
-    let left = left.starts_leaving(1).leaves(1);
+    let left = Trace::new()
+        .all_arrive()
+        .enters(1)
+        .starts_leaving(1)
+        .leaves(1);
     assert_eq!(check_double_barriers(left.clone()), NONE);
     assert_eq!(
         check_double_barriers(left.enters(2)),

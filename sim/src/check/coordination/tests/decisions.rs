@@ -52,8 +52,14 @@ fn violated(trace: Trace) -> Vec<String> {
 
 #[test]
 fn single_decided_value_passes() {
-    let both = Trace::new().proposes("a").on(2, 1).proposes("b");
-    let both = both.learns("a", 5).on(1, 1).learns("a", 5).crashed();
+    let both = Trace::new()
+        .proposes("a")
+        .on(2, 1)
+        .proposes("b")
+        .learns("a", 5)
+        .on(1, 1)
+        .learns("a", 5)
+        .crashed();
     assert_eq!(violated(both.on(1, 2).proposes("c").learns("a", 5)), NONE);
     // The proposal timed out, but its value was chosen.
     let late = Trace::new().proposes("a").times_out("a", true);

@@ -91,8 +91,9 @@ fn counted(value: i64, reported: i64) -> Vec<String> {
     let invoke =
         r#"history hits {"process":"a","type":"invoke","op":"add","key":"hits","value":2}"#;
     let ok = format!(r#"history hits {{"process":"a","type":"ok","value":{reported}}}"#);
-    let trace = Trace::new().node_note(invoke);
-    let trace = trace.coordination(CoordinationEvent::Counter(added));
+    let trace = Trace::new()
+        .node_note(invoke)
+        .coordination(CoordinationEvent::Counter(added));
     trace
         .node_note(&ok)
         .violated(&mut CounterFacts::new("hits"))

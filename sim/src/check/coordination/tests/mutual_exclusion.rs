@@ -154,8 +154,13 @@ fn on_real_processes_loss_may_be_late_but_not_missing() {
     // A paused holder cannot detect its loss.
     let paused = two().paused(1).after(9_000).resumed(1).lost(mutex, 1, 5);
     assert_eq!(locks(paused), NONE);
-    let led = Trace::new().note(REAL_TIME).elected(1, 5);
-    let led = led.on(2, 1).elected(2, 6).after(9_000).note("");
+    let led = Trace::new()
+        .note(REAL_TIME)
+        .elected(1, 5)
+        .on(2, 1)
+        .elected(2, 6)
+        .after(9_000)
+        .note("");
     assert_eq!(leaders(led), ["one_leads"]);
 }
 
@@ -198,8 +203,12 @@ fn overlapping_or_stale_leaders_are_reported() {
     assert_eq!(leaders(two), ["one_leads"]);
     let back = Trace::new().elected(1, 5).resigned(1, 5).elected(2, 5);
     assert_eq!(leaders(back), ["terms_grow"]);
-    let old = Trace::new().elected(1, 5).resigned(1, 5).elected(2, 6);
-    let old = old.resigned(2, 6).resumed_leadership(1, 5);
+    let old = Trace::new()
+        .elected(1, 5)
+        .resigned(1, 5)
+        .elected(2, 6)
+        .resigned(2, 6)
+        .resumed_leadership(1, 5);
     assert_eq!(leaders(old), ["only_the_last_leader_goes_on"]);
     assert_eq!(leaders(Trace::new().resigned(1, 5)), ["only_a_leader_ends"]);
 }
@@ -246,8 +255,8 @@ impl Trace {
 }
 
 fn by_standard(trace: &Trace) -> Vec<String> {
-    let checkers = standard().into_iter();
-    checkers
+    standard()
+        .into_iter()
         .flat_map(|mut checker| trace.clone().violated(&mut *checker))
         .collect()
 }

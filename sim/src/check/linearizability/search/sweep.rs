@@ -301,8 +301,9 @@ impl<'a, M: Model> Sweep<'a, M> {
             return Ok(());
         };
         let all = |used: &u32| {
-            let mut others = others.iter();
-            others.all(|other| other.used.binary_search(used).is_ok())
+            others
+                .iter()
+                .all(|other| other.used.binary_search(used).is_ok())
         };
         let common: Vec<u32> = first.used.iter().copied().filter(all).collect();
         for number in &common {

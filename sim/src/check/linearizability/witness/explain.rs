@@ -171,8 +171,12 @@ fn add_possible_states<'a, M: Model>(
     search.watch(watched);
     let is_exhaustive = search.run() == SearchResult::Illegal;
     let observed = search.observed();
-    let shown = observed.states.iter().take(SHOWN_MAX);
-    let shown: Vec<String> = shown.map(ToString::to_string).collect();
+    let shown: Vec<String> = observed
+        .states
+        .iter()
+        .take(SHOWN_MAX)
+        .map(ToString::to_string)
+        .collect();
     if let Outcome::Ok(answer) = &operations[culprit].outcome {
         // If two long strings differ in the middle, show that part.
         let answer = answer.to_string();

@@ -61,8 +61,10 @@ impl Fact {
 
 impl fmt::Display for Fact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let end = self.completed.map(|end| end.to_string());
-        let end = end.unwrap_or_else(|| "?".to_owned());
+        let end = self
+            .completed
+            .map(|end| end.to_string())
+            .unwrap_or_else(|| "?".to_owned());
         let process = truncate(&self.process);
         write!(
             f,
@@ -146,11 +148,11 @@ impl Witness {
             write!(text, "key {:?}: ", truncate(&self.key))?;
         }
         let folded = self.facts_count - self.facts.len();
-        let facts = self
+        let facts: Vec<&Fact> = self
             .facts
             .iter()
-            .filter(|fact| fact.invoked != self.culprit.invoked);
-        let facts: Vec<&Fact> = facts.collect();
+            .filter(|fact| fact.invoked != self.culprit.invoked)
+            .collect();
         let alone = facts.is_empty() && folded == 0;
         writeln!(
             text,

@@ -89,7 +89,8 @@ fn reported_settlement_and_incident_must_occur_together() {
     assert_eq!(violated(silent), ["what_is_reported_is_an_incident"]);
     let returned = open().settled_as(1, Settlement::Returned);
     assert!(violated(returned).is_empty());
-    let both = open().incident(1, Severity::Error);
-    let both = both.settled_as(1, Settlement::Returned);
+    let both = open()
+        .incident(1, Severity::Error)
+        .settled_as(1, Settlement::Returned);
     assert_eq!(violated(both), ["what_is_reported_is_an_incident"]);
 }

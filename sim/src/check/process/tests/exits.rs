@@ -77,8 +77,13 @@ fn killed_or_crashed_supervisor_is_exempt() {
 
 #[test]
 fn paused_or_slow_node_may_observe_exits_late() {
-    let paused = tree().exited(2, NORMAL).paused(1).after(5_000).resumed(1);
-    let paused = paused.after(100).child_exited(1, "a", 2, NORMAL, false);
+    let paused = tree()
+        .exited(2, NORMAL)
+        .paused(1)
+        .after(5_000)
+        .resumed(1)
+        .after(100)
+        .child_exited(1, "a", 2, NORMAL, false);
     assert!(violated(paused).is_empty());
     let slow = Fault::Slow { factor: 4.0 };
     let slow = tree().fired(0, slow, Target::All).exited(2, NORMAL);

@@ -123,8 +123,11 @@ fn pause_or_slowdown_extends_grace_period() {
         ["no_task_outlives_its_owner"]
     );
     let slow = Fault::Slow { factor: 10.0 };
-    let slow = Trace::new().fired(0, slow, Target::All).started();
-    let slow = slow.spawned(1, 0, "worker").task_spawned(2, 1, "pump");
+    let slow = Trace::new()
+        .fired(0, slow, Target::All)
+        .started()
+        .spawned(1, 0, "worker")
+        .task_spawned(2, 1, "pump");
     assert!(violated(slow.exited(1, NORMAL).after(400).task_ended(2)).is_empty());
 }
 
@@ -132,8 +135,7 @@ fn pause_or_slowdown_extends_grace_period() {
 fn process_and_its_task_must_end_together() {
     let trace = Trace::top().task_ended(1);
     assert_eq!(violated(trace), ["a_process_has_its_task"]);
-    let stays = Trace::top();
-    let stays = stays.process_exited(1, NORMAL).after(60).note("");
+    let stays = Trace::top().process_exited(1, NORMAL).after(60).note("");
     assert_eq!(violated(stays), ["no_task_outlives_its_owner"]);
 }
 

@@ -50,12 +50,16 @@ fn different_views_are_reported() {
     let same = ["the_core_sees_the_same"];
     let missing = cluster().on(1, 1).registered("a", pid(1, 1), 1);
     assert_eq!(violated(missing.phase(Phase::Stop)), same);
-    let stale = seen().on(1, 1);
-    let stale = stale.updated("a", pid(1, 1), Metadata::new().with("tier", 1), 2);
+    let stale = seen()
+        .on(1, 1)
+        .updated("a", pid(1, 1), Metadata::new().with("tier", 1), 2);
     assert_eq!(violated(stale.phase(Phase::Stop)), same);
-    let joins = cluster().on(1, 1).joined("g", pid(1, 1), 1);
-    let joins = joins.joined("g", pid(1, 1), 2).on(2, 1);
-    let joins = joins.joined("g", pid(1, 1), 1);
+    let joins = cluster()
+        .on(1, 1)
+        .joined("g", pid(1, 1), 1)
+        .joined("g", pid(1, 1), 2)
+        .on(2, 1)
+        .joined("g", pid(1, 1), 1);
     assert_eq!(violated(joins.phase(Phase::Stop)), same);
 }
 
@@ -74,12 +78,20 @@ fn name_disputed_by_unhealed_node_is_ignored() {
 #[test]
 fn registration_of_exited_or_crashed_holder_is_reported() {
     let gone = ["the_dead_are_forgotten"];
-    let ended = seen().on(1, 1).left("a", pid(1, 1), 1);
-    let ended = ended.exited(1, ExitReason::Normal).phase(Phase::Stop);
+    let ended = seen()
+        .on(1, 1)
+        .left("a", pid(1, 1), 1)
+        .exited(1, ExitReason::Normal)
+        .phase(Phase::Stop);
     assert_eq!(violated(ended)[0], gone[0]);
-    let crashed = cluster().registered("a", pid(3, 1), 1).on(1, 1);
-    let crashed = crashed.registered("a", pid(3, 1), 1).on(2, 1);
-    let crashed = crashed.registered("a", pid(3, 1), 1).on(3, 1).crashed();
+    let crashed = cluster()
+        .registered("a", pid(3, 1), 1)
+        .on(1, 1)
+        .registered("a", pid(3, 1), 1)
+        .on(2, 1)
+        .registered("a", pid(3, 1), 1)
+        .on(3, 1)
+        .crashed();
     assert_eq!(violated(crashed.phase(Phase::Stop)), gone);
 }
 

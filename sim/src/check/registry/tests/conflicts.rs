@@ -75,8 +75,9 @@ fn unpaired_loss_event_is_reported() {
         violated(false_alarm.phase(Phase::Stop)),
         ["a_loser_is_told"]
     );
-    let undone = split().unregistered(key("a"), pid(2, 1), 1, lost_to(pid(1, 1)));
-    let undone = undone.registered("a", pid(2, 1), 2);
+    let undone = split()
+        .unregistered(key("a"), pid(2, 1), 1, lost_to(pid(1, 1)))
+        .registered("a", pid(2, 1), 2);
     assert!(violated(undone.phase(Phase::Stop)).is_empty());
     let itself = loses(split(), pid(2, 1), pid(2, 1));
     assert_eq!(violated(itself), ["nobody_loses_to_itself"]);

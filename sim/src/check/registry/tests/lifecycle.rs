@@ -93,10 +93,10 @@ fn removal_as_exited_without_exit_is_reported() {
     assert_eq!(dead_holders(unregistered().exited(3, NORMAL)), invariant);
     let both = tree()
         .registered("a", pid(1, 2), 1)
-        .registered("b", pid(1, 3), 2);
-    let both = both.unregistered(key("a"), pid(1, 2), 1, Cause::Exited);
-    let both = both.unregistered(key("b"), pid(1, 3), 2, Cause::Exited);
-    let both = both.exited(3, NORMAL);
+        .registered("b", pid(1, 3), 2)
+        .unregistered(key("a"), pid(1, 2), 1, Cause::Exited)
+        .unregistered(key("b"), pid(1, 3), 2, Cause::Exited)
+        .exited(3, NORMAL);
     assert_eq!(dead_holders(both), invariant);
 }
 

@@ -227,8 +227,10 @@ impl Supervisor {
         let Some(restart) = self.pending.get(child) else {
             return 0;
         };
-        let waits = restart.after.as_ref();
-        let waits = waits.is_some_and(|failed| self.pending.contains_key(failed));
+        let waits = restart
+            .after
+            .as_ref()
+            .is_some_and(|failed| self.pending.contains_key(failed));
         let from = if waits || (!self.dynamic && !self.busy.is_empty()) {
             now
         } else if self.dynamic {

@@ -424,7 +424,6 @@ fn max_delay(backoff: &BackoffRules, consecutive: u32) -> f64 {
 
 /// Returns the rules for a child.
 fn rule<'a>(rules: &'a SupervisorRules, child: &str) -> Option<&'a ChildRules> {
-    let mut children = rules.children.iter();
-    let found = children.find(|(id, _)| has_name(child, id));
+    let found = rules.children.iter().find(|(id, _)| has_name(child, id));
     found.map(|(_, rule)| rule)
 }

@@ -85,8 +85,10 @@ impl CompletedCall<'_> {
     }
 
     fn is_supervisor(&self, id: &Label) -> bool {
-        let mut rules = self.rules.children.iter();
-        rules.any(|(known, rule)| known == id && rule.supervisor)
+        self.rules
+            .children
+            .iter()
+            .any(|(known, rule)| known == id && rule.supervisor)
     }
 
     fn matches_info(&self, child: &Child, info: &ChildInfo) -> bool {
@@ -95,9 +97,11 @@ impl CompletedCall<'_> {
     }
 
     fn count(&self, view: &View) -> ChildCount {
-        let children = view.children.iter();
-        let supervisors = children.filter(|child| self.is_supervisor(&child.id));
-        let supervisors = supervisors.count();
+        let supervisors = view
+            .children
+            .iter()
+            .filter(|child| self.is_supervisor(&child.id))
+            .count();
         let active = view.children.iter();
         ChildCount {
             specs: view.children.len(),

@@ -149,8 +149,11 @@ impl Supervisor {
     /// idle.
     fn exited_permanently(&mut self, exited: &Label) {
         let significant = |id: &Label| self.view.child(id).is_some_and(|child| child.significant);
-        let others = self.view.children.iter();
-        let others = others.filter(|child| child.significant && child.id != *exited);
+        let others = self
+            .view
+            .children
+            .iter()
+            .filter(|child| child.significant && child.id != *exited);
         let must_stop = match self.view.auto_shutdown {
             AutoShutdown::Never => false,
             AutoShutdown::AnySignificant => true,

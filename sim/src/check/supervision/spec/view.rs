@@ -98,8 +98,9 @@ impl View {
 
     /// Returns `true` if a child is starting or stopping.
     pub(super) fn is_busy(&self) -> bool {
-        let mut children = self.children.iter();
-        children.any(|child| child.process.is_some() && !child.is_running())
+        self.children
+            .iter()
+            .any(|child| child.process.is_some() && !child.is_running())
     }
 
     /// Returns `true` if no child has a process or is about to get one.
@@ -139,8 +140,9 @@ impl View {
 
     /// Returns the child that runs as `process`.
     pub(super) fn child_by_process(&self, process: ProcessId) -> Option<&Child> {
-        let mut children = self.children.iter();
-        children.find(|child| child.process == Some(process))
+        self.children
+            .iter()
+            .find(|child| child.process == Some(process))
     }
 
     /// Records that a process was spawned for a child.

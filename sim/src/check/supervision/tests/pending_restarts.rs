@@ -224,12 +224,21 @@ fn cancelled_start_resolves_restart_but_timed_out_start_does_not() {
 #[test]
 fn pause_or_slowdown_extends_the_deadline() {
     let lost = || tree(Strategy::OneForOne).fail_child(1, "b", 3);
-    let paused = lost().paused(1).after(20_000).note("").resumed(1);
-    let paused = paused.scheduled(1, "b", 0, 1).start_child(1, "b", 6);
+    let paused = lost()
+        .paused(1)
+        .after(20_000)
+        .note("")
+        .resumed(1)
+        .scheduled(1, "b", 0, 1)
+        .start_child(1, "b", 6);
     assert!(later(paused).is_empty());
     let slow = Fault::Slow { factor: 10.0 };
-    let slow = tree(Strategy::OneForOne).fired(0, slow, Target::All);
-    let slow = slow.fail_child(1, "b", 3).scheduled(1, "b", 2_000, 1);
-    let slow = slow.after(19_900).note("").start_child(1, "b", 6);
+    let slow = tree(Strategy::OneForOne)
+        .fired(0, slow, Target::All)
+        .fail_child(1, "b", 3)
+        .scheduled(1, "b", 2_000, 1)
+        .after(19_900)
+        .note("")
+        .start_child(1, "b", 6);
     assert!(later(slow).is_empty());
 }

@@ -138,8 +138,10 @@ fn unnecessary_restart_is_reported() {
     assert_eq!(violated(normal(Restart::Transient)), [invariant]);
     assert_eq!(violated(normal(Restart::Temporary)), [invariant]);
     assert!(violated(normal(Restart::Permanent)).is_empty());
-    let stopped = child(Restart::Permanent).stop_child(1, "a", 2);
-    let stopped = stopped.scheduled(1, "a", 0, 1).start_child(1, "a", 3);
+    let stopped = child(Restart::Permanent)
+        .stop_child(1, "a", 2)
+        .scheduled(1, "a", 0, 1)
+        .start_child(1, "a", 3);
     assert_eq!(violated(stopped), [invariant]);
     let failing = child(Restart::Transient)
         .exit_child(1, "a", 2, ExitReason::Normal)

@@ -110,8 +110,11 @@ fn child_without_timeout_may_stop_late() {
 
 #[test]
 fn child_that_exited_before_stop_request_is_exempt() {
-    let gone = tree().exited(2, ExitReason::Normal);
-    let gone = gone.child_stopping(1, "a", 2, GRACEFUL).after(500).note("");
+    let gone = tree()
+        .exited(2, ExitReason::Normal)
+        .child_stopping(1, "a", 2, GRACEFUL)
+        .after(500)
+        .note("");
     assert!(violated(gone).is_empty());
 }
 
@@ -132,8 +135,10 @@ fn clock_faults_shift_timeouts_by_their_effect_only() {
         ["a_late_child_is_killed"]
     );
     let fast = Fault::ClockDrift { rate_ppm: 500_000 };
-    let fast = tree().fired(0, fast, Target::All);
-    let fast = fast.child_stopping(1, "a", 2, GRACEFUL).after(67);
+    let fast = tree()
+        .fired(0, fast, Target::All)
+        .child_stopping(1, "a", 2, GRACEFUL)
+        .after(67);
     assert!(violated(fast.child_killed(1, "a", 2)).is_empty());
 }
 

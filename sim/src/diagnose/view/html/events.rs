@@ -120,8 +120,9 @@ impl Events {
         let mut rest = text;
         while let Some(start) = rest.find(|char: char| char.is_ascii_digit()) {
             let digits = &rest[start..];
-            let length = digits.find(|char: char| !char.is_ascii_digit());
-            let length = length.unwrap_or(digits.len());
+            let length = digits
+                .find(|char: char| !char.is_ascii_digit())
+                .unwrap_or(digits.len());
             let (digits, after) = digits.split_at(length);
             template.push_str(&rest[..start]);
             let is_plain = length <= DIGITS_MAX && (length == 1 || !digits.starts_with('0'));

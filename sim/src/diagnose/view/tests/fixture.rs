@@ -129,8 +129,8 @@ fn process(node: u32, local: u64) -> ProcessId {
 }
 
 fn line(fields: &[(&str, &str)]) -> String {
-    let fields = fields.iter().map(|(name, value)| (*name, *value));
-    let fields: SortedMap<&str, &str> = fields.collect();
+    let fields: SortedMap<&str, &str> =
+        fields.iter().map(|(name, value)| (*name, *value)).collect();
     let json = serde_json::to_string(&fields).expect("strings always serialize");
     format!("history registers {json}")
 }

@@ -92,8 +92,10 @@ fn nodes_faults_locks_and_clients_have_tracks_and_the_failure_is_marked() {
         "n3",
     ];
     assert_eq!(names, expected);
-    let across = events["i"].iter().filter(|event| event["s"] == "g");
-    let across: Vec<&Value> = across.collect();
+    let across: Vec<&Value> = events["i"]
+        .iter()
+        .filter(|event| event["s"] == "g")
+        .collect();
     assert_eq!(across.len(), 1);
     assert_eq!(across[0]["name"], "linearizable (registers)");
 }

@@ -91,8 +91,12 @@ fn occurrence(key: Key, event: &Trigger) -> u32 {
 /// Selects a per-seed subset of the allowed kinds, favoring those that take effect
 /// immediately. Clock faults are excluded, because their exact start time does not matter.
 fn kinds_at_events(generator: &Generator<'_>, key: Key) -> Vec<FaultKind> {
-    let allowed = generator.swarm.kinds.iter().copied();
-    let allowed = allowed.filter(|(kind, _)| !FaultKind::CLOCKS.contains(kind));
+    let allowed = generator
+        .swarm
+        .kinds
+        .iter()
+        .copied()
+        .filter(|(kind, _)| !FaultKind::CLOCKS.contains(kind));
     let ranked = allowed.map(|(kind, weight)| {
         let is_immediate = matches!(
             kind,

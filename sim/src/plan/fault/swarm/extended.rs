@@ -21,8 +21,9 @@ pub(super) fn extended(generator: &Generator<'_>) -> Vec<Episode> {
         return Vec::new();
     }
     let indexes = extra_indexes(all, generator.swarm.extended);
-    let episodes = indexes.flat_map(|index| episodes(generator, all.with(index)));
-    episodes.collect()
+    indexes
+        .flat_map(|index| episodes(generator, all.with(index)))
+        .collect()
 }
 
 /// Generates one episode, possibly preceded by a crash, or a rolling restart.

@@ -27,9 +27,9 @@ pub(super) fn sequences(generator: &Generator<'_>) -> Vec<Episode> {
     if generator.swarm.kinds.is_empty() || generator.nodes.is_empty() {
         return Vec::new();
     }
-    let sequences = extra_indexes(all, generator.swarm.sequences)
-        .flat_map(|index| sequence(generator, all.with(index)));
-    sequences.collect()
+    extra_indexes(all, generator.swarm.sequences)
+        .flat_map(|index| sequence(generator, all.with(index)))
+        .collect()
 }
 
 fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {

@@ -63,8 +63,10 @@ fn each_kind_occurs_in_some_seeds_and_not_in_others() {
     let all: SortedSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
     assert_eq!(all.len(), 17, "{all:?}");
     for word in all {
-        let with = swarms.iter().filter(|swarm| words(swarm).contains(word));
-        let with = with.count();
+        let with = swarms
+            .iter()
+            .filter(|swarm| words(swarm).contains(word))
+            .count();
         assert!((20..500).contains(&with), "{word} in {with}");
     }
     let alone = swarms.iter().filter(|swarm| words(swarm).len() == 1);

@@ -160,8 +160,10 @@ fn every_encoding_and_line_end_gives_the_same_history() {
 #[test]
 fn timestamps_may_be_late_or_missing_but_must_not_restart() {
     let timed = |times: [i64; 4]| {
-        let lines = CLEAN.lines().zip(times);
-        let lines = lines.map(|(line, time)| line.replace('}', &format!(", :time {time}}}\n")));
+        let lines = CLEAN
+            .lines()
+            .zip(times)
+            .map(|(line, time)| line.replace('}', &format!(", :time {time}}}\n")));
         lines.collect::<String>()
     };
     // The second client read its clock slightly late.

@@ -163,9 +163,7 @@ fn boot_events() -> Vec<TraceEvent> {
         BootEvent::Completed,
         BootEvent::Failed { service: "api".into(), reason: ExitReason::Killed },
     ];
-    let events = events.into_iter();
-    events
-        .map(|event| TraceEvent::Core(Event::Boot(event)))
+    events.into_iter().map(|event| TraceEvent::Core(Event::Boot(event)))
         .collect()
 }
 
@@ -273,14 +271,20 @@ fn name() -> Label {
 fn coordination_events() -> Vec<TraceEvent> {
     let sessions = session_events().into_iter().map(CoordinationEvent::Session);
     let locks = lock_events().into_iter().map(CoordinationEvent::Lock);
-    let elections = election_events().into_iter();
-    let elections = elections.map(CoordinationEvent::Election);
+    let elections = election_events()
+        .into_iter()
+        .map(CoordinationEvent::Election);
     let barriers = barrier_events().into_iter().map(CoordinationEvent::Barrier);
     let counters = counter_events().into_iter().map(CoordinationEvent::Counter);
-    let consensus = consensus_events().into_iter();
-    let consensus = consensus.map(CoordinationEvent::Consensus);
-    let all = sessions.chain(locks).chain(elections);
-    let all = all.chain(barriers).chain(counters).chain(consensus);
+    let consensus = consensus_events()
+        .into_iter()
+        .map(CoordinationEvent::Consensus);
+    let all = sessions
+        .chain(locks)
+        .chain(elections)
+        .chain(barriers)
+        .chain(counters)
+        .chain(consensus);
     all.map(|event| TraceEvent::Core(Event::Coordination(event)))
         .collect()
 }
@@ -477,10 +481,9 @@ fn store_events() -> Vec<TraceEvent> {
         applied(7),
         applied(5),
     ];
-    let all = all
+    all
         .into_iter()
-        .map(|event| TraceEvent::Core(Event::Store(event)));
-    all.collect()
+        .map(|event| TraceEvent::Core(Event::Store(event))).collect()
 }
 
 #[rustfmt::skip]
@@ -508,9 +511,7 @@ fn failure_events() -> Vec<TraceEvent> {
         incident(Severity::Warning, Some(failure)),
         incident(Severity::Error, None),
     ];
-    let events = events.into_iter();
-    events
-        .map(|event| TraceEvent::Core(Event::Failure(event)))
+    events.into_iter().map(|event| TraceEvent::Core(Event::Failure(event)))
         .collect()
 }
 
@@ -529,9 +530,7 @@ fn membership_events() -> Vec<TraceEvent> {
         E::Departed { member: own },
         E::ForeignCluster { peer: NodeId(2) },
     ];
-    let events = events.into_iter();
-    events
-        .map(|event| TraceEvent::Core(Event::Membership(event)))
+    events.into_iter().map(|event| TraceEvent::Core(Event::Membership(event)))
         .collect()
 }
 

@@ -70,8 +70,9 @@ impl Spans {
 
     /// Returns the spans that enclose an event, outermost first.
     fn scope(&self, event: &Event<'_>) -> Vec<(String, Fields)> {
-        let innermost = self.parent(event.parent(), event.is_contextual());
-        let innermost = innermost.and_then(|id| self.open.get(&id));
+        let innermost = self
+            .parent(event.parent(), event.is_contextual())
+            .and_then(|id| self.open.get(&id));
         let mut scope: Vec<_> =
             std::iter::successors(innermost, |span| self.open.get(&span.parent?))
                 .take(DEPTH_MAX)

@@ -356,8 +356,11 @@ impl SimFiles {
     #[doc(hidden)]
     #[must_use]
     pub fn peek_entries(&self, path: &Path) -> Vec<OsString> {
-        let entries = self.0.with_tree(|tree| tree.list(&absolute(path)));
-        let entries = entries.unwrap_or_default().into_iter();
+        let entries = self
+            .0
+            .with_tree(|tree| tree.list(&absolute(path)))
+            .unwrap_or_default()
+            .into_iter();
         entries.map(|(name, _)| name).collect()
     }
 

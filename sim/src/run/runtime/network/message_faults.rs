@@ -99,9 +99,7 @@ pub(crate) fn decide(
             of.is_some_and(|of| matches!(of.fault, AnyFault::Cut { .. } | AnyFault::Drop { .. }))
         };
         effect.effective.retain(loses);
-        effect.held = None;
-        effect.extra = 0;
-        effect.copy = None;
+        (effect.held, effect.extra, effect.copy) = (None, 0, None);
     }
     effect
 }

@@ -166,7 +166,9 @@ pub(crate) fn describe_outage(state: &State, node: NodeId) -> String {
         (true, restarts) => format!("exited with an error and used up its restarts ({restarts})"),
         (false, _) => format!("had not recovered {RECOVERY_MAX:?} after all faults healed"),
     };
-    let error = program.last_error.as_deref();
-    let error = error.unwrap_or("its start did not complete");
+    let error = program
+        .last_error
+        .as_deref()
+        .unwrap_or("its start did not complete");
     format!("{name} on {node} {outage}: {error}")
 }

@@ -110,8 +110,13 @@ impl Suspects {
             })
         };
         // The task that reaches its deadline may end the others of its connection.
-        let timed = state.tracked.all.values().filter(|task| has_deadline(task));
-        let timed: SortedSet<_> = timed.filter_map(|task| Some(task.origin?.end)).collect();
+        let timed: SortedSet<_> = state
+            .tracked
+            .all
+            .values()
+            .filter(|task| has_deadline(task))
+            .filter_map(|task| Some(task.origin?.end))
+            .collect();
         let mut orphans = Vec::new();
         for (number, site, _) in self.tasks(state) {
             let task = &state.tracked.all[&number];

@@ -239,8 +239,9 @@ impl Tasks {
 
 /// Returns the source of an annotation or a finding of a task, or of other code on `host`.
 pub(crate) fn source(state: &State, host: NodeId, number: Option<u64>) -> Source {
-    let task = number.and_then(|number| state.tracked.all.get(&number));
-    let task = task.filter(|task| task.host == host);
+    let task = number
+        .and_then(|number| state.tracked.all.get(&number))
+        .filter(|task| task.host == host);
     let place = task.and_then(|task| Some(task.site.as_ref()?.place.clone()));
     let program = task.and_then(|task| task.program.clone());
     Source {

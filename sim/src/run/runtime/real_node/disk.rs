@@ -80,8 +80,9 @@ fn fails(real: &RealNode) -> bool {
 /// Waits for the active disk delays and stalls.
 async fn wait(real: &RealNode) {
     let delays = real.disk().delays.clone();
-    let delays = delays.into_iter();
-    let delay = delays.map(|delay| delay_time(Key::new(machine_time(), "disk delay"), delay));
+    let delay = delays
+        .into_iter()
+        .map(|delay| delay_time(Key::new(machine_time(), "disk delay"), delay));
     let delay = Duration::from_nanos(delay.fold(0, u64::saturating_add));
     if !delay.is_zero() {
         real.reporter.send(&Report::DiskFaultHit(DiskFault::Delay));

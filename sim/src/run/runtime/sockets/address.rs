@@ -38,8 +38,7 @@ pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
         let state = &*kernel.state;
         let numbered = name
             .strip_prefix('n')
-            .and_then(|number| number.parse().ok());
-        let numbered = numbered
+            .and_then(|number| number.parse().ok())
             .map(NodeId)
             .filter(|node| state.find(*node).is_some());
         let Some(host) = state.sockets.names.get(name).copied().or(numbered) else {

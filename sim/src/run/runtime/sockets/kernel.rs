@@ -522,8 +522,11 @@ impl<'a> Kernel<'a> {
                 return;
             }
         };
-        let end = self.state.sockets.end(id);
-        let end = end.filter(|end| end.peer.is_none_or(|peer| peer == packet.from));
+        let end = self
+            .state
+            .sockets
+            .end(id)
+            .filter(|end| end.peer.is_none_or(|peer| peer == packet.from));
         let Some(end) = end else {
             if segment.kind != SegmentKind::Reset {
                 self.send_reset(to, from, id, packet.from);
@@ -725,8 +728,11 @@ impl<'a> Kernel<'a> {
     }
 
     fn select(&self, predicate: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
-        let ends = self.state.sockets.ends.iter();
-        let selected = ends
+        let selected = self
+            .state
+            .sockets
+            .ends
+            .iter()
             .filter(|(_, end)| predicate(end))
             .map(|(slot, end)| EndpointId {
                 slot,

@@ -275,8 +275,10 @@ impl fmt::Debug for UdpSocket {
 
 impl HostSockets {
     fn bound_udp(&mut self, bound: Binding, number: u64) -> io::Result<&mut BoundUdp> {
-        let socket = self.udp.get_mut(&bound);
-        let socket = socket.filter(|socket| socket.number == number);
+        let socket = self
+            .udp
+            .get_mut(&bound)
+            .filter(|socket| socket.number == number);
         socket.ok_or_else(crashed)
     }
 }

@@ -68,8 +68,11 @@ pub(crate) fn live_tasks(state: &State) -> Vec<String> {
 /// Returns the line for the workload's own future, unless it is waiting for a client.
 pub(crate) fn describe_workload(state: &State) -> Option<String> {
     let host = state.node(state.workload_host());
-    let mut clients = host.program.main_tasks.keys();
-    let has_clients = clients.any(|ordinal| host.tasks.contains_key(ordinal));
+    let has_clients = host
+        .program
+        .main_tasks
+        .keys()
+        .any(|ordinal| host.tasks.contains_key(ordinal));
     (!has_clients).then(|| waiting(state, "the test body", state.workload_waker, TASK_WAITS))
 }
 

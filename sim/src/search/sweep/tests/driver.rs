@@ -81,7 +81,7 @@ fn process_global_state_is_the_same_alone_and_in_any_batch() {
 fn only_failing_seeds_have_an_explanation() {
     let results = sweep(Behavior::FailSometimes, 2);
     assert_eq!(results.len() as u64, SEEDS);
-    for result in &results {
+    for result in results {
         let report = &result.planned.run.report;
         let fails = result.seed % 3 == 2;
         assert_eq!(matches!(report.outcome, Outcome::Violated(_)), fails);
@@ -95,7 +95,7 @@ fn figures_add_up_and_their_digest_covers_every_run() {
     let results = sweep(Behavior::FailSometimes, 2);
     let figures = |results: &[SeedResult]| {
         let mut figures = Figures::new(["scripted"]);
-        for result in &results {
+        for result in results {
             figures.add(result);
         }
         figures

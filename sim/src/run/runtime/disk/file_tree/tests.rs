@@ -101,8 +101,11 @@ fn rename(tree: &mut FileTree, from: &str, to: &str) {
 }
 
 fn paths(tree: &FileTree) -> String {
-    let paths = tree.names.keys().map(|path| path.to_str().unwrap());
-    paths.collect::<Vec<_>>().join(" ")
+    tree.names
+        .keys()
+        .map(|path| path.to_str().unwrap())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Returns the distinct states that torn crashes leave after `prepare`.

@@ -132,8 +132,10 @@ fn bimodal_delay_is_mostly_fast_and_sometimes_slow() {
         slow: ms(100),
         slow_probability: 0.2,
     });
-    let slow = delays.iter().filter(|after| **after >= 100 * MILLISECOND);
-    let slow = slow.count();
+    let slow = delays
+        .iter()
+        .filter(|after| **after >= 100 * MILLISECOND)
+        .count();
     assert!((4..24).contains(&slow), "{slow} of {}", delays.len());
     let fast = delays.iter().filter(|after| **after <= 3 * MILLISECOND);
     assert_eq!(fast.count() + slow, delays.len());
@@ -321,10 +323,11 @@ fn storm() -> Vec<Episode> {
         (Fault::Cut { in_flight: true }, link(3, 1)),
         (Fault::Hold, link(2, 1)),
     ];
-    let episodes = faults.into_iter().zip(0..);
-    let episodes =
-        episodes.map(|((fault, target), k)| episode(fault, target, 100 + 50 * k, 600 + 50 * k));
-    episodes.collect()
+    faults
+        .into_iter()
+        .zip(0..)
+        .map(|((fault, target), k)| episode(fault, target, 100 + 50 * k, 600 + 50 * k))
+        .collect()
 }
 
 #[test]
@@ -361,8 +364,10 @@ fn faults_on_one_link_are_independent() {
     let (_, both) = run([double.clone(), drop]);
     let (_, doubled) = run([double]);
     let lost = |observed: &Observed| -> Vec<_> {
-        let lost = observed.effects.iter();
-        lost.filter(|(_, effects)| matches!(effects[..], [Effect::Dropped(..)]))
+        observed
+            .effects
+            .iter()
+            .filter(|(_, effects)| matches!(effects[..], [Effect::Dropped(..)]))
             .map(|(id, _)| *id)
             .collect()
     };

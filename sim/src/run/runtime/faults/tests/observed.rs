@@ -69,8 +69,9 @@ impl Observed {
 
     /// Returns the latencies of messages sent on a link within a range of milliseconds.
     pub(super) fn delays(&self, from: u32, to: u32, span: std::ops::Range<u64>) -> Vec<u64> {
-        let sent = self.link(from, to);
-        let sent = sent.filter(|(at, _)| span.contains(&(at / super::MILLISECOND)));
+        let sent = self
+            .link(from, to)
+            .filter(|(at, _)| span.contains(&(at / super::MILLISECOND)));
         let delays = sent
             .flat_map(|(_, effects)| effects)
             .filter_map(|effect| match effect {

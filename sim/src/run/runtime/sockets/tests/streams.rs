@@ -60,8 +60,8 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> std::io::Result<()> {
 
 /// Echoes each connection's data, one connection at a time.
 async fn echo(context: Context<SimRuntime>) {
-    let listener = TcpListener::bind(context.runtime(), at(context.runtime().node().0), 16);
-    let listener = listener.unwrap();
+    let listener =
+        TcpListener::bind(context.runtime(), at(context.runtime().node().0), 16).unwrap();
     loop {
         let (stream, _) = poll_fn(|context| listener.poll_accept(context))
             .await
