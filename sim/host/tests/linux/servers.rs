@@ -165,7 +165,7 @@ fn redis_loses_writes_if_it_syncs_every_second() {
 
 #[test]
 fn postgres_keeps_acknowledged_writes() {
-    for test in crashing(servers::postgres(), postgres_client) {
+    if let Some(test) = crashing(servers::postgres(), postgres_client) {
         test.run_programs();
     }
 }
@@ -181,7 +181,7 @@ fn postgres_loses_writes_without_synchronous_commit() {
 
 #[test]
 fn etcd_keeps_acknowledged_writes() {
-    for test in crashing(servers::etcd(), etcd_client) {
+    if let Some(test) = crashing(servers::etcd(), etcd_client) {
         test.run_programs();
     }
 }

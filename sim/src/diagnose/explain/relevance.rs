@@ -1,4 +1,12 @@
 //! Ranks records by their relevance to a failure.
+//!
+//! The ranking is a heuristic in four steps:
+//!
+//! 1. A record scores for each subject that it shares with the failure. Rare subjects and late
+//!    records count more.
+//! 2. The other subjects of the best records get a lower weight, and all records are scored again.
+//! 3. Crashes, faults and other disruptions get a bonus.
+//! 4. Records that score far below the best are dropped as noise.
 
 use std::collections::BTreeSet;
 
@@ -39,6 +47,16 @@ const SCORE_MIN: u32 = 80;
 
 /// Number of final events that get a recency bonus.
 const RECENT_MAX: u32 = 16;
+
+/// The number of later records about a subject that halves the score of a record about it.
+const SUBJECT_HALF_LIFE: u32 = 4;
+
+/// The number of later disruptions of one category on a node that halves the score of another.
+const DISRUPTION_HALF_LIFE: u32 = 3;
+
+/// The divisor for the score of a disruption on an unrelated node. It applies again if the
+/// disruption ended before the relevant records.
+const DISTANCE_PENALTY: u32 = 3;
 
 /// A record and its relevance score.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,7 +164,8 @@ pub(super) fn rank(
     let since = direct_matches.iter().copied().min().unwrap_or(0);
     add_disruptions(records, since, &nodes.collect(), mentions, &mut score);
     let best = best(&score, usize::MAX);
-    let most = best
+    // Records that the failure names by index are outliers, and do not set the threshold.
+    let top_score = best
         .iter()
         .map(|position| score[*position])
         .find(|score| *score < NAMED / 2)
@@ -154,13 +173,13 @@ pub(super) fn rank(
     let has_strong_match = direct_matches
         .iter()
         .any(|position| direct[*position] >= SCORE_MIN * NOISE);
-    let enough = if has_strong_match {
-        SCORE_MIN.max(most / NOISE)
+    let threshold = if has_strong_match {
+        SCORE_MIN.max(top_score / NOISE)
     } else {
-        most / NOISE
+        top_score / NOISE
     };
     best.into_iter()
-        .filter(|position| score[*position] >= enough)
+        .filter(|position| score[*position] >= threshold)
         .map(|position| Ranked {
             position,
             score: score[position],
@@ -172,7 +191,7 @@ pub(super) fn rank(
 /// Returns the start of the stop phase if the failure was detected at the end of the run,
 /// because later records are irrelevant. Otherwise returns the length of the trace.
 fn stop_phase(records: &[Record], end: usize) -> usize {
-    let over = matches!(
+    let is_finished = matches!(
         records.get(end).map(|record| &record.event),
         Some(TraceEvent::Run(RunEvent::Finished))
     );
@@ -181,7 +200,7 @@ fn stop_phase(records: &[Record], end: usize) -> usize {
         record.event == TraceEvent::Run(stop)
     };
     match records.iter().rposition(stops) {
-        Some(stop) if over => stop,
+        Some(stop) if is_finished => stop,
         Some(_) | None => records.len(),
     }
 }
@@ -196,7 +215,8 @@ fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) 
             continue;
         }
         let percent = informativeness(&records[*position].event);
-        score[*position] += weights[*subject] * percent / 100 * 4 / (4 + later[*subject]);
+        let weight = weights[*subject] * percent / 100;
+        score[*position] += weight * SUBJECT_HALF_LIFE / (SUBJECT_HALF_LIFE + later[*subject]);
         later[*subject] += 1;
     }
     score
@@ -211,7 +231,7 @@ const fn informativeness(event: &TraceEvent) -> u32 {
                 ProcessEvent::Spawned { .. } | ProcessEvent::MessageDiscarded { .. },
             ) => 20,
             Event::Process(ProcessEvent::Exited { .. }) => 40,
-            Event::Supervision(event) => supervision(event),
+            Event::Supervision(event) => supervision_informativeness(event),
             Event::Coordination(CoordinationEvent::Lock(
                 LockEvent::Requested { .. } | LockEvent::Queued { .. } | LockEvent::Removed { .. },
             ))
@@ -238,7 +258,7 @@ const fn informativeness(event: &TraceEvent) -> u32 {
     }
 }
 
-const fn supervision(event: &SupervisionEvent) -> u32 {
+const fn supervision_informativeness(event: &SupervisionEvent) -> u32 {
     use SupervisionEvent as E;
     match event {
         E::ChildAdded { .. } | E::SupervisorStarted { .. } => 15,
@@ -287,9 +307,10 @@ fn add_recent(records: &[Record], stop: usize, score: &mut [u32]) {
         .enumerate()
         .rev()
         .filter(|(_, record)| is_informative(record));
-    for ((position, record), left) in last.zip((1..=RECENT_MAX).rev()) {
-        let note = matches!(record.event, TraceEvent::Run(_));
-        score[position] += left * if note { 16 } else { 4 } * informativeness(&record.event) / 100;
+    for ((position, record), recency) in last.zip((1..=RECENT_MAX).rev()) {
+        let is_note = matches!(record.event, TraceEvent::Run(_));
+        let bonus = if is_note { 16 } else { 4 };
+        score[position] += recency * bonus * informativeness(&record.event) / 100;
     }
 }
 
@@ -337,8 +358,15 @@ fn add_disruptions(
         }
         let later = later.entry((record.node, category)).or_default();
         let near = concerned.is_empty() || record.node.is_none_or(|node| concerned.contains(&node));
-        let far = if near { 1 } else { 3 } * if until >= since { 1 } else { 3 };
-        score[position] += category.score() * 3 / (3 + *later) / far;
+        let mut penalty = 1;
+        if !near {
+            penalty *= DISTANCE_PENALTY;
+        }
+        if until < since {
+            penalty *= DISTANCE_PENALTY;
+        }
+        let decayed = category.score() * DISRUPTION_HALF_LIFE / (DISRUPTION_HALF_LIFE + *later);
+        score[position] += decayed / penalty;
         *later += 1;
     }
 }

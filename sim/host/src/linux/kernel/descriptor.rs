@@ -312,7 +312,7 @@ pub(super) fn close(call: Call<'_>, descriptor: i32) -> Outcome {
     Ok(0)
 }
 
-/// Returns the descriptors for whose number and `FD_CLOEXEC` flag `is_meant` holds.
+/// Returns the descriptors for whose number and `FD_CLOEXEC` flag `predicate` holds.
 fn select(call: Call<'_>, predicate: impl Fn(i32, bool) -> bool) -> Vec<i32> {
     let table = &call.kernel.descriptors.borrow().0;
     let selected = table

@@ -226,7 +226,7 @@ async fn wait(call: Call<'_>, target: i32, options: i32) -> Outcome<Option<Zombi
     let Kernel {
         machine, family, ..
     } = &**call.kernel;
-    let is_meant = |id: i32, parent: i32, group: i32| {
+    let is_selected = |id: i32, parent: i32, group: i32| {
         parent == call.kernel.id
             && match target {
                 0 => group == family.group.get(),
@@ -238,13 +238,13 @@ async fn wait(call: Call<'_>, target: i32, options: i32) -> Outcome<Option<Zombi
     let reap = |_: &mut Context<'_>| {
         let mut zombies = machine.zombies.borrow_mut();
         let mut candidates = zombies.iter();
-        match candidates.position(|zombie| predicate(zombie.id, zombie.parent, zombie.group)) {
+        match candidates.position(|zombie| is_selected(zombie.id, zombie.parent, zombie.group)) {
             Some(index) if options & libc::WNOWAIT != 0 => return Some(Ok(zombies[index])),
             Some(index) => return Some(Ok(zombies.remove(index))),
             None => {}
         }
         let is_child = |other: &Kernel| {
-            predicate(
+            is_selected(
                 other.id,
                 other.family.parent.get(),
                 other.family.group.get(),

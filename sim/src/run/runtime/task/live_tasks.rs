@@ -30,22 +30,33 @@ impl WakerId {
     }
 }
 
+/// The order in which live tasks are listed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Client,
+    HostMain,
+    Other,
+}
+
 /// Returns one line per live task: first the clients, then the main tasks of hosts, then
 /// the rest by node and in spawn order.
 pub(crate) fn live_tasks(state: &State) -> Vec<String> {
     let mut tasks = Vec::new();
     for id in state.hosts() {
         let node = state.node(id);
-        tasks.extend(node.booting.then_some((2, id, None)));
-        tasks.extend(node.tasks.iter().map(|(ordinal, task)| {
-            let is_main = node.program.main_tasks.contains_key(ordinal);
-            let rank = if is_main {
-                u8::from(id != state.workload_host())
+        if node.booting {
+            tasks.push((Rank::Other, id, None));
+        }
+        for (ordinal, task) in node.tasks.iter() {
+            let rank = if !node.program.main_tasks.contains_key(ordinal) {
+                Rank::Other
+            } else if id == state.workload_host() {
+                Rank::Client
             } else {
-                2
+                Rank::HostMain
             };
-            (rank, id, Some((*ordinal, task)))
-        }));
+            tasks.push((rank, id, Some((*ordinal, task))));
+        }
     }
     tasks.compact_sort_by_key(|(rank, ..)| *rank);
     let lines = tasks.into_iter().take(Outcome::TASKS_MAX);
@@ -117,23 +128,27 @@ pub(crate) fn io_waits(state: &State, waker: WakerId) -> Vec<String> {
     let mut waits = socket_waits(state, &is_task);
     waits.dedup();
     let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
-    waits.extend(
-        disk_waiters
-            .any(is_task)
-            .then(|| "its stalled disk".to_owned()),
-    );
+    if disk_waiters.any(is_task) {
+        waits.push("its stalled disk".to_owned());
+    }
     waits
 }
 
+/// Returns the line for a task that is waiting. `unidentified` describes the wait if no socket,
+/// disk or timer holds the task's waker.
 fn waiting(state: &State, name: &str, waker: WakerId, unidentified: &str) -> String {
     let is_task = |other: &Waker| WakerId::new(other) == waker;
     let mut waits = io_waits(state, waker);
     let timers = state.event_queue.timers();
     let due = timers.filter_map(|(other, due)| is_task(other).then_some(due));
-    waits.extend(due.min().map(|due| {
+    if let Some(due) = due.min() {
         let millis = due / 1_000_000;
-        format!("a timer due at +{}.{:03}s", millis / 1_000, millis % 1_000)
-    }));
+        waits.push(format!(
+            "a timer due at +{}.{:03}s",
+            millis / 1_000,
+            millis % 1_000
+        ));
+    }
     waits.truncate(WAITS_MAX);
     if waits.is_empty() {
         waits.push(unidentified.to_owned());

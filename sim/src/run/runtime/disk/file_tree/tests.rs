@@ -188,7 +188,7 @@ fn crash_never_loses_a_durable_file_that_is_being_moved() {
             tree.create_folder(Path::new("/new")).unwrap();
             rename(tree, "/old/file", "/new/file");
             tree.remove_folder(Path::new("/old"), false).unwrap();
-            for path in synced {
+            if let Some(path) = synced {
                 sync(tree, path);
             }
         };
