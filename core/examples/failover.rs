@@ -105,7 +105,8 @@ async fn demonstrate() -> Result<(), Failure> {
     while increment_all(cluster).await.len() < NAMES.len() {}
     println!("all counters run on the remaining nodes");
     system.stop().await;
-    others[0].1.wait()?;
+    let (_, survivor) = &mut others[0];
+    survivor.wait()?;
     Ok(())
 }
 

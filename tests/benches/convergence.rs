@@ -39,11 +39,18 @@ struct Traffic {
     bytes: AtomicU64,
 }
 
+/// The values of [`Traffic`] at one time.
+struct Sample {
+    messages: u64,
+    bytes: u64,
+}
+
 impl Traffic {
-    fn read(&self) -> (u64, u64) {
-        let [messages, bytes] =
-            [&self.messages, &self.bytes].map(|counter| counter.load(Ordering::Relaxed));
-        (messages, bytes)
+    fn read(&self) -> Sample {
+        Sample {
+            messages: self.messages.load(Ordering::Relaxed),
+            bytes: self.bytes.load(Ordering::Relaxed),
+        }
     }
 }
 
@@ -141,9 +148,9 @@ async fn fill(world: &World, replica: &Replica, index: usize, nodes: usize) -> R
     let process = process.map_err(|error| error.to_string())?;
     let own = (0..NAMES).filter(|number| number % nodes == index);
     let own = own.map(|number| format!("name/{number}"));
-    let first = index == 0 || index == nodes / 2;
-    let both = (0..CONTESTED).filter(|_| first);
-    let names = own.chain(both.map(|number| format!("both/{number}")));
+    let is_first_of_side = index == 0 || index == nodes / 2;
+    let contested = if is_first_of_side { CONTESTED } else { 0 };
+    let names = own.chain((0..contested).map(|number| format!("both/{number}")));
     let registrations = names.map(|name| Registration::new(SCOPE, name, process));
     let registered = replica.registry.register_all(registrations.collect()).await;
     registered.map_err(|error| error.to_string())?;
@@ -215,10 +222,10 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
     let after = traffic.read();
     Ok(Figures {
         time: agreed - start,
-        messages: between.0 - before.0,
-        bytes: between.1 - before.1,
-        idle_messages: after.0 - idle.0,
-        idle_bytes: after.1 - idle.1,
+        messages: between.messages - before.messages,
+        bytes: between.bytes - before.bytes,
+        idle_messages: after.messages - idle.messages,
+        idle_bytes: after.bytes - idle.bytes,
     })
 }
 

@@ -180,14 +180,15 @@ fn node_with_data_of_another_cluster_is_rejected_without_disruption() {
             assert_eq!(found.map(|entry| entry.value), Some("first".into()));
         }
         nodes[0].raft.store().put("goes on", "1").await?;
-        let theirs = (first.to_string(), second.to_string());
+        let first_id = first.to_string();
+        let second_id = second.to_string();
         let foreign = &nodes[2];
         let reported_by_own =
-            |node: &Started| node.reported(&["n3 has data of", &theirs.0, &theirs.1]);
+            |node: &Started| node.reported(&["n3 has data of", &first_id, &second_id]);
         let reported_by_foreign = |node: &Started| {
             ["n1", "n2"].iter().any(|other| {
                 let holds = format!("{other} has data of");
-                node.reported(&[&holds, &theirs.0, &theirs.1])
+                node.reported(&[&holds, &first_id, &second_id])
             })
         };
         foreign.until(reported_by_foreign).await?;

@@ -18,7 +18,7 @@ fn contract_holds_in_simulation() {
         .run(|world| async move {
             let cases = cases::<SimCluster>();
             let case = &cases[(world.plan().seed % cases.len() as u64) as usize];
-            let verdict = case.run(Arc::new(Cluster::of(&world).await)).await;
+            let verdict = case.run(Arc::new(Cluster::from_world(&world).await)).await;
             verdict
                 .map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
         });

@@ -48,7 +48,7 @@ async fn client(world: World, node: NodeId) -> ClientLog {
     let mut log = ClientLog::default();
     let mut number = 0_u64;
     while world.time() < DURATION {
-        let Some(replica) = replicas.of(node) else {
+        let Some(replica) = replicas.get(node) else {
             world.sleep(Duration::from_millis(20)).await;
             continue;
         };
@@ -72,7 +72,7 @@ async fn client(world: World, node: NodeId) -> ClientLog {
 
 /// Checks that every acknowledged write was applied exactly once on every node.
 async fn check_results(world: &World, logs: &[ClientLog]) -> Result<(), TestError> {
-    let harness = Cluster::of(world).await;
+    let harness = Cluster::from_world(world).await;
     let mut seen = Vec::new();
     for _ in NODES {
         let store = harness.store().await;
@@ -82,7 +82,7 @@ async fn check_results(world: &World, logs: &[ClientLog]) -> Result<(), TestErro
     if seen.iter().any(|other| *other != seen[0]) {
         return Err("the nodes hold different states".into());
     }
-    let entries = &seen[0].1;
+    let (_, entries) = &seen[0];
     for log in logs {
         for (key, revision) in &log.put {
             let found = entries.iter().find(|entry| entry.key.to_string() == *key);

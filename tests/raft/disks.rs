@@ -24,7 +24,11 @@ async fn cluster(world: &World) -> Result<ClusterId, TestError> {
         let known = replicas.statuses();
         let first = known.first()?.1.cluster;
         let same = known.iter().all(|(_, status)| status.cluster == first);
-        first.filter(|_| same && known.len() == NODES.len())
+        if same && known.len() == NODES.len() {
+            first
+        } else {
+            None
+        }
     };
     if world.until(SECOND * 10, || common().is_some()).await
         && let Some(cluster) = common()

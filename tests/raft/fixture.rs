@@ -79,7 +79,7 @@ impl<R: Runtime> Replicas<R> {
         lock(&self.0).insert(replica.node.runtime().node(), replica);
     }
 
-    pub(crate) fn of(&self, node: NodeId) -> Option<Replica<R>> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<Replica<R>> {
         lock(&self.0).get(&node).cloned()
     }
 
@@ -171,7 +171,7 @@ pub(crate) fn block_on<F: Future>(test: F) -> F::Output {
 
 /// Returns the replica of a node.
 pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica<SimRuntime>, TestError> {
-    let replica = world.shared_state::<SimReplicas>().of(node);
+    let replica = world.shared_state::<SimReplicas>().get(node);
     replica.ok_or_else(|| format!("{node} has not booted").into())
 }
 
@@ -217,10 +217,10 @@ impl<R: Runtime> Cluster<R> {
 
 impl Cluster<SimRuntime> {
     /// The store of a simulated world, once its first node has booted.
-    pub(crate) async fn of(world: &World) -> Self {
+    pub(crate) async fn from_world(world: &World) -> Self {
         let replicas = world.shared_state::<SimReplicas>();
         let clock = loop {
-            if let Some(replica) = replicas.of(NODES[0]) {
+            if let Some(replica) = replicas.get(NODES[0]) {
                 break replica.node.runtime().clone();
             }
             world.sleep(Duration::from_millis(1)).await;
@@ -235,7 +235,7 @@ impl<R: Runtime> Harness for Cluster<R> {
     async fn store(&self) -> Store {
         let node = NODES[self.next_node.fetch_add(1, Ordering::Relaxed) % NODES.len()];
         loop {
-            if let Some(replica) = self.replicas.of(node) {
+            if let Some(replica) = self.replicas.get(node) {
                 let store = replica.raft.store();
                 if store.get("any").await.is_ok() {
                     return store;
@@ -254,7 +254,7 @@ impl<R: Runtime> Harness for Cluster<R> {
             if let Some(replica) = self
                 .replicas
                 .leader()
-                .and_then(|leader| self.replicas.of(leader))
+                .and_then(|leader| self.replicas.get(leader))
             {
                 let child = replica.supervisor.which_child("store").await;
                 if let Some(process) = child.ok().and_then(|child| child.process) {
@@ -281,7 +281,7 @@ pub(crate) async fn leader(world: &World) -> Result<Replica<SimRuntime>, TestErr
     let replicas = world.shared_state::<SimReplicas>();
     let led = || {
         let leader = replicas.leader()?;
-        let replica = replicas.of(leader)?;
+        let replica = replicas.get(leader)?;
         let knows = replica.raft.status()?.leader == Some(leader);
         knows.then_some(replica)
     };

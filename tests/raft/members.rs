@@ -128,7 +128,7 @@ fn uncommitted_change_blocks_the_next() {
 /// Returns the current leader's voters, unless a change is in progress.
 fn settled(world: &World) -> Option<Vec<NodeId>> {
     let replicas = world.shared_state::<SimReplicas>();
-    let status = replicas.of(replicas.leader()?)?.raft.status()?;
+    let status = replicas.get(replicas.leader()?)?.raft.status()?;
     let is_settled = status.changing_to.is_none();
     is_settled.then(|| status.voters.into_iter().collect())
 }

@@ -82,7 +82,7 @@ impl Nodes {
         let replica = self
             .cluster
             .replicas
-            .of(node)
+            .get(node)
             .expect("the node was not started");
         assert!(replica.node.stop(STOP).await, "{node} had to be killed");
         replica.node.runtime().close().await;
@@ -165,7 +165,7 @@ fn another_node_is_elected_after_the_leader_stops() {
         let leader = nodes.cluster.replicas.leader().expect("no leader");
         nodes.stop_node(leader).await;
         let other = NODES.into_iter().find(|node| *node != leader);
-        let other = nodes.cluster.replicas.of(other.expect("no other node"));
+        let other = nodes.cluster.replicas.get(other.expect("no other node"));
         let store = other.expect("the node was not started").raft.store();
         // A request may fail while there is no leader. It takes effect at most once.
         let mut attempts = 0;

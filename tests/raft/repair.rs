@@ -76,7 +76,10 @@ async fn damage(world: &World, node: NodeId, prefix: &str) -> Result<(), TestErr
     let at = oldest.unwrap_or(bytes.len() / 2);
     match Corruption::ALL[world.plan().seed as usize % Corruption::ALL.len()] {
         Corruption::FlipBit => bytes[at] ^= 1,
-        Corruption::ZeroPage => bytes.iter_mut().take(4096).for_each(|byte| *byte = 0),
+        Corruption::ZeroPage => {
+            let len = bytes.len().min(4096);
+            bytes[..len].fill(0);
+        }
         Corruption::Truncate => bytes.truncate(at),
         Corruption::RemoveFile | _ => return Ok(storage.remove(file).await?),
     }
@@ -92,7 +95,7 @@ async fn stop(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
 }
 
 /// Starts the stopped stores, and checks that each has the writes of [`fill`].
-async fn start(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
+async fn restart_and_verify(world: &World, nodes: &[NodeId]) -> Result<(), TestError> {
     for node in nodes {
         let supervisor = replica_of(world, *node)?.supervisor;
         supervisor.restart_child("store").await?;
@@ -129,7 +132,7 @@ fn damage_to_purged_entries_on_all_nodes_prevents_neither_a_backup_nor_a_start()
                 let backup = RaftStore::backup_stopped(replica.node.runtime(), &options).await?;
                 ensure!(backup.revision() == revision, "{backup:?} of {node}");
             }
-            start(&world, &NODES).await
+            restart_and_verify(&world, &NODES).await
         });
 }
 
@@ -147,7 +150,7 @@ fn damage_that_loses_nothing_is_reported_at_the_start() {
             stop(&world, only).await?;
             damage(&world, only[0], "store/log").await?;
             damage(&world, only[0], "store/mark").await?;
-            start(&world, only).await
+            restart_and_verify(&world, only).await
         });
 }
 
@@ -174,7 +177,7 @@ async fn damage_while_running(world: World, nodes: &[NodeId]) -> Result<(), Test
         }
     }
     stop(&world, nodes).await?;
-    start(&world, nodes).await
+    restart_and_verify(&world, nodes).await
 }
 
 /// Expects damage to be found in the background, and none at a start.
@@ -248,7 +251,7 @@ fn failing_disk(name: &'static str, time: Duration, incidents: Incidents) {
             world.note(FAIL);
             world.sleep(time + SECOND * 3).await;
             stop(&world, only).await?;
-            start(&world, only).await
+            restart_and_verify(&world, only).await
         });
 }
 
@@ -271,7 +274,7 @@ fn error_names_a_damaged_snapshot_as_in_the_data_directory() {
         fill(&world, only).await?;
         stop(&world, only).await?;
         damage(&world, only[0], "store/snapshot-").await?;
-        let error = start(&world, only)
+        let error = restart_and_verify(&world, only)
             .await
             .err()
             .ok_or("the store has started")?;

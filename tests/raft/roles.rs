@@ -131,7 +131,7 @@ fn follower_forwards_writes_or_fails_without_a_leader() {
 
 /// Submits many concurrent requests, deposes the leader and counts the responses.
 async fn depose_with_pending_writes(world: World) -> Result<(), TestError> {
-    let cluster = Cluster::of(&world).await;
+    let cluster = Cluster::from_world(&world).await;
     let first = leader(&world).await?;
     let store = first.raft.store().within(SECOND * 5);
     let puts = (0..100).map(|number| {
@@ -325,7 +325,7 @@ fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
         })
         .run(|world| async move {
             // Wait for the first node to boot.
-            Cluster::of(&world).await;
+            Cluster::from_world(&world).await;
             world.sleep_until(Duration::from_millis(1_500)).await;
             let store = replica_of(&world, NODES[0])?.raft.store();
             let mut last = None;

@@ -216,7 +216,7 @@ impl Source {
                 }
                 Item::Macro(item) => {
                     let exported = has(&item.attrs, "macro_export");
-                    if let Some(name) = item.ident.as_ref().filter(|_| exported) {
+                    if exported && let Some(name) = &item.ident {
                         let root = self.modules.entry(Module::new()).or_default();
                         let entry = Entry::Use(vec!["macro".to_owned()]);
                         root.push(Named {

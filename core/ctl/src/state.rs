@@ -53,9 +53,10 @@ impl Document {
             let json = serde_json::to_vec_pretty(document);
             json.is_ok_and(|json| json.len() < REQUEST_LEN_MAX / 2 && parse(&json).is_ok())
         };
-        let named = Self::named(state).ok().filter(|_| !is_legacy(state));
-        let named = named.filter(is_usable);
-        named.unwrap_or_else(|| Self::stored(state))
+        match Self::named(state) {
+            Ok(named) if !is_legacy(state) && is_usable(&named) => named,
+            Ok(_) | Err(_) => Self::stored(state),
+        }
     }
 }
 

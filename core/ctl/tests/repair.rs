@@ -349,9 +349,9 @@ async fn list_continues_across_pages_and_names_are_accepted_as_printed() -> Acto
         assert_eq!((all.len(), next), (71, Value::Null));
         let (mut names, mut next) = site.names("wallet --limit 30");
         while let Some(from) = next.as_str() {
-            let page = site.names(&format!("wallet --limit 30 --from {from}"));
-            names.extend(page.0);
-            next = page.1;
+            let (page, after) = site.names(&format!("wallet --limit 30 --from {from}"));
+            names.extend(page);
+            next = after;
         }
         assert_eq!(names, all);
         assert_eq!(BTreeSet::from_iter(names), keys);

@@ -262,7 +262,9 @@ fn operator_handles_a_lost_node_a_stuck_lock_an_upgrade_and_a_lost_cluster() {
     service
         .run(&format!("bootstrap {new_cluster}"))
         .expect(0, "bootstrapped");
-    (1..=3).for_each(|node| service.start(node));
+    for node in 1..=3 {
+        service.start(node);
+    }
     service.await_health();
     service
         .run("-s 1.sock key put settings/mode fast")
@@ -294,7 +296,9 @@ fn operator_handles_a_lost_node_a_stuck_lock_an_upgrade_and_a_lost_cluster() {
     service
         .run(&format!("restore jobs.backup {new_cluster}"))
         .expect(0, "restored");
-    (1..=3).for_each(|node| service.start(node));
+    for node in 1..=3 {
+        service.start(node);
+    }
     service.await_health();
     service.run("-s 1.sock status").expect(0, "ready");
     service

@@ -122,9 +122,10 @@ fn restart_service(
         if shared.service(&name).is_none() {
             return Err(UnknownService { service: name }.into());
         }
-        let is_running = shared.status().state == BootState::Running;
-        let services = shared.services().filter(|_| is_running);
-        let services = services.ok_or(RestartServiceError::NotRunning)?;
+        if shared.status().state != BootState::Running {
+            return Err(RestartServiceError::NotRunning);
+        }
+        let services = shared.services().ok_or(RestartServiceError::NotRunning)?;
         let restarted = services.with_limit(limit).restart_group(&name).await;
         restarted.map_err(|error| match error {
             RestartGroupError::Failed { child, reason } => RestartServiceError::Failed {

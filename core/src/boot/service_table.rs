@@ -295,8 +295,10 @@ impl ServiceTable {
     /// Records an event if a service's health changed, except before its first start and
     /// during shutdown.
     fn emit_health_change(&mut self, name: &Label, events: &mut Vec<BootEvent>) {
-        let quiet = !matches!(self.state, BootState::Starting | BootState::Running);
-        let Some(service) = self.services.get_mut(name).filter(|_| !quiet) else {
+        if !matches!(self.state, BootState::Starting | BootState::Running) {
+            return;
+        }
+        let Some(service) = self.services.get_mut(name) else {
             return;
         };
         let (to, detail) = service.health();

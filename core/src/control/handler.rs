@@ -181,7 +181,7 @@ impl<'a> Handler<'a> {
             consistency,
         };
         let overview = Overview::select(&self.store()?, &root(), selection).await?;
-        Ok(Queues::of(overview, usize::MAX))
+        Ok(Queues::from_overview(overview, usize::MAX))
     }
 
     pub(super) async fn queues(&self, name: Option<&Label>) -> Result<Response, Failure> {

@@ -10,7 +10,7 @@ use foca::{Header, Message as Kind, State};
 
 use super::config::MembershipConfig;
 use super::error::{MembershipError, ProtocolError};
-use super::hub::{Hub, Requests};
+use super::hub::{DriverStart, Hub, Requests};
 use super::outbox::{Outbox, Sent};
 use super::protocol::{Effects, GracefulLeave, Protocol, notice};
 use super::report_once::Problem;
@@ -107,8 +107,8 @@ impl Driver {
 
     fn start(&mut self) -> Result<(), ExitReason> {
         match self.hub.driver_started(&self.context) {
-            Ok((identity, table)) => self.start_protocol(identity, table),
-            Err(departed) => {
+            DriverStart::Running { identity, table } => self.start_protocol(identity, table),
+            DriverStart::Departed(departed) => {
                 self.role = Role::Departed(departed.departing());
                 Ok(())
             }
@@ -429,10 +429,9 @@ impl Driver {
             self.start_protocol(identity, Vec::new())?;
         }
         self.step(|protocol, now, _| {
-            requests
-                .join
-                .iter()
-                .for_each(|node| protocol.add_seed(*node, now));
+            for node in &requests.join {
+                protocol.add_seed(*node, now);
+            }
             Ok(())
         })
     }

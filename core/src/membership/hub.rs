@@ -23,6 +23,17 @@ use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, NodeId, timeout};
 use crate::sync::{Mutex, register_waker};
 use crate::types::Member;
 
+/// The state in which a driver starts.
+pub(super) enum DriverStart {
+    /// The node is a member. `table` is the member table of the previous driver.
+    Running {
+        identity: Identity,
+        table: Vec<foca::Member<Identity>>,
+    },
+    /// The node has left the cluster under this identity.
+    Departed(Identity),
+}
+
 /// The state of the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -142,19 +153,18 @@ impl Hub {
         change(&mut self.state.lock().reports)
     }
 
-    /// Registers a starting driver. Returns its identity and the previous member table, or
-    /// `Err` with the last identity if the node has left.
-    pub(super) fn driver_started(
-        &self,
-        context: &Context,
-    ) -> Result<(Identity, Vec<foca::Member<Identity>>), Identity> {
+    /// Registers a starting driver, and returns the state in which it starts.
+    pub(super) fn driver_started(&self, context: &Context) -> DriverStart {
         let mut state = self.state.lock();
         if state.stage == Stage::Departed {
-            return Err(self.identity(state.generation.unwrap_or(0)));
+            return DriverStart::Departed(self.identity(state.generation.unwrap_or(0)));
         }
         state.stage = Stage::Running;
         let identity = self.next_identity(&mut state, context);
-        Ok((identity, state.roster.table()))
+        DriverStart::Running {
+            identity,
+            table: state.roster.table(),
+        }
     }
 
     /// Records the driver's renewed identity.
@@ -185,7 +195,9 @@ impl Hub {
             }
             regressions = roster.take_regressions();
         }
-        readers.into_iter().for_each(Waker::wake);
+        for waker in readers {
+            waker.wake();
+        }
         for (member, before) in regressions {
             let error = MembershipError::SteppedBack { member, before };
             context.node().failure(error).report(Severity::Warning);
@@ -198,7 +210,11 @@ impl Hub {
         {
             let mut state = self.state.lock();
             state.stage = Stage::Departed;
-            state.leave_result = acknowledged.then_some(()).ok_or(LeaveError::Unanswered);
+            state.leave_result = if acknowledged {
+                Ok(())
+            } else {
+                Err(LeaveError::Unanswered)
+            };
             state.requests.leave = false;
             state.leaving = false;
             state.roster.clear();
@@ -209,7 +225,9 @@ impl Hub {
                 wakers.extend(queue.restart(Vec::new()));
             }
         }
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     /// Records that the node rejoins after leaving. Returns its new identity.
@@ -233,7 +251,9 @@ impl Hub {
             state.leaving = false;
             std::mem::take(&mut state.leave_waiters)
         };
-        leave_waiters.into_iter().for_each(Waker::wake);
+        for waker in leave_waiters {
+            waker.wake();
+        }
     }
 
     /// Requests that the driver join through a node.
@@ -247,7 +267,9 @@ impl Hub {
             join.insert(node);
             state.driver.take()
         };
-        driver.into_iter().for_each(Waker::wake);
+        if let Some(driver) = driver {
+            driver.wake();
+        }
         Ok(())
     }
 
@@ -266,7 +288,9 @@ impl Hub {
             state.leave_result = Err(LeaveError::NotRunning);
             state.driver.take()
         };
-        driver.into_iter().for_each(Waker::wake);
+        if let Some(driver) = driver {
+            driver.wake();
+        }
     }
 
     /// Requests that the driver leave, and waits for completion.

@@ -52,7 +52,7 @@ struct Entry {
 }
 
 impl Entry {
-    fn of(member: &foca::Member<Identity>) -> Self {
+    fn from_member(member: &foca::Member<Identity>) -> Self {
         Self {
             identity: *member.id(),
             refutations: member.incarnation(),
@@ -108,7 +108,7 @@ impl Roster {
     /// Updates the roster from the protocol's table and returns the changes.
     pub(super) fn update(&mut self, table: &[&foca::Member<Identity>]) -> Vec<MemberChange> {
         let others = table.iter().filter(|member| member.id().node != self.own);
-        let rows = others.map(|member| (member.id().node, Entry::of(member)));
+        let rows = others.map(|member| (member.id().node, Entry::from_member(member)));
         // Most steps change nothing.
         if rows.clone().count() == self.entries.len()
             && rows

@@ -416,7 +416,11 @@ impl<R: Runtime> Node<R> {
         let (sender, receiver) = reply();
         let (monitor, rejected) = self.table().watch(process, Watcher::External(sender));
         drop(rejected);
-        let guard = Unwatch(self.erased(), process, monitor);
+        let guard = Unwatch {
+            node: self.erased(),
+            process,
+            monitor,
+        };
         Box::pin(async move {
             let _guard = guard;
             receiver.await.unwrap_or(ExitReason::NoProcess)
@@ -561,29 +565,39 @@ impl<R: Runtime> Node<R> {
     pub(super) fn with_table<T>(&self, change: impl FnOnce(&mut Table, &mut Wakers) -> T) -> T {
         let mut wakers = Wakers::new();
         let result = change(&mut self.table(), &mut wakers);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
         result
     }
 }
 
 /// A guard that removes a watcher of a process.
-struct Unwatch(Node, ProcessId, MonitorRef);
+struct Unwatch {
+    node: Node,
+    process: ProcessId,
+    monitor: MonitorRef,
+}
 
 impl Drop for Unwatch {
     fn drop(&mut self) {
-        let watcher = self.0.table().take_watcher(self.1, self.2);
+        let watcher = self.node.table().take_watcher(self.process, self.monitor);
         drop(watcher);
     }
 }
 
 /// A guard that stops a top-level process if the stop's hook kills its own caller, so that the code
 /// that waits for that process can complete the stop.
-struct ExitOnDrop<'a>(&'a Node, Option<ProcessId>);
+struct ExitOnDrop<'a> {
+    node: &'a Node,
+    /// `None` if the guard is disarmed.
+    root: Option<ProcessId>,
+}
 
 impl Drop for ExitOnDrop<'_> {
     fn drop(&mut self) {
-        if let Some(root) = self.1 {
-            self.0.exit(root, &ExitReason::SHUTDOWN);
+        if let Some(root) = self.root {
+            self.node.exit(root, &ExitReason::SHUTDOWN);
         }
     }
 }
@@ -599,9 +613,12 @@ impl Node {
             while let Some(root) = roots.pop() {
                 if let Some(hook) = &hook {
                     let is_process = current(self.table_address()).is_some();
-                    let mut guard = ExitOnDrop(&self, is_process.then_some(root));
+                    let mut guard = ExitOnDrop {
+                        node: &self,
+                        root: is_process.then_some(root),
+                    };
                     hook.before_stop(root, limit).await;
-                    guard.1 = None;
+                    guard.root = None;
                 }
                 self.0.stop.set_final();
                 orderly &= self.stop_root(root, limit).await;

@@ -58,7 +58,10 @@ impl Signal {
     /// Returns the process whose exit this announces.
     pub(super) fn exited(&self) -> Option<ProcessId> {
         match self {
-            Self::Exit { from, linked, .. } => from.filter(|_| *linked),
+            Self::Exit {
+                from, linked: true, ..
+            } => *from,
+            Self::Exit { linked: false, .. } => None,
             Self::Down { process, .. } | Self::ChildExited { process, .. } => Some(*process),
         }
     }

@@ -369,7 +369,7 @@ impl Owner {
         Self(is_audited.then(|| Box::new((runtime.clone(), dropped))))
     }
 
-    /// Gives up the ownership, so that the process may outlive this marker.
+    /// Releases the ownership, so that the process may outlive this marker.
     pub(crate) fn release(&mut self) {
         self.0 = None;
     }

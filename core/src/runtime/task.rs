@@ -66,16 +66,19 @@ impl Shared {
             state.observed = !state.watchers.is_empty();
             std::mem::take(&mut state.watchers)
         };
-        watchers.into_iter().for_each(Waker::wake);
+        for waker in watchers {
+            waker.wake();
+        }
     }
 }
 
 /// A handle to a task. Dropping it aborts the task.
 #[must_use = "dropping the handle aborts the task"]
-pub struct TaskHandle(
-    Arc<Shared>,
-    Option<Box<dyn Send + Sync + RefUnwindSafe + UnwindSafe>>,
-);
+pub struct TaskHandle {
+    shared: Arc<Shared>,
+    /// Held only to be dropped with the handle.
+    marker: Option<Box<dyn Send + Sync + RefUnwindSafe + UnwindSafe>>,
+}
 
 impl TaskHandle {
     /// Stores a value that is dropped with the handle, for an adapter that audits handles.
@@ -84,7 +87,7 @@ impl TaskHandle {
         mut self,
         marker: impl Send + Sync + RefUnwindSafe + UnwindSafe + 'static,
     ) -> Self {
-        self.1 = Some(Box::new(marker));
+        self.marker = Some(Box::new(marker));
         self
     }
 
@@ -92,8 +95,8 @@ impl TaskHandle {
     /// is reported. Idempotent, and has no effect on a finished task.
     pub fn abort(&self) {
         let waker = {
-            let mut state = self.0.state.lock();
-            self.0.abort_requested.store(true, Ordering::Release);
+            let mut state = self.shared.state.lock();
+            self.shared.abort_requested.store(true, Ordering::Release);
             state.task.take()
         };
         if let Some(waker) = waker {
@@ -104,7 +107,7 @@ impl TaskHandle {
     /// Returns the task's outcome, if it has finished.
     #[must_use]
     pub fn end(&self) -> Option<TaskEnd> {
-        let mut state = self.0.state.lock();
+        let mut state = self.shared.state.lock();
         state.observed |= state.end.is_some();
         state.end.clone()
     }
@@ -112,7 +115,7 @@ impl TaskHandle {
     /// Returns a function that checks whether the outcome has been observed through this
     /// handle. For adapters that report unobserved panics.
     pub fn end_is_seen(&self) -> impl Fn() -> bool + Send + use<> {
-        let shared = self.0.clone();
+        let shared = self.shared.clone();
         move || shared.state.lock().observed
     }
 
@@ -123,7 +126,7 @@ impl TaskHandle {
     /// This method is cancel safe, and can be called repeatedly.
     pub async fn ended(&self) -> TaskEnd {
         std::future::poll_fn(|context| {
-            let mut state = self.0.state.lock();
+            let mut state = self.shared.state.lock();
             if let Some(end) = state.end.clone() {
                 state.observed = true;
                 return Poll::Ready(end);
@@ -182,7 +185,13 @@ where
         registered: None,
         shared: shared.clone(),
     };
-    (wrapped, TaskHandle(shared, None))
+    (
+        wrapped,
+        TaskHandle {
+            shared,
+            marker: None,
+        },
+    )
 }
 
 struct SupervisedTask<F: ?Sized> {

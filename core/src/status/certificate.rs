@@ -11,7 +11,7 @@ use crate::runtime::Clock as _;
 use crate::supervision::ChildSpec;
 
 /// The interval between two checks of the certificate.
-const CHECK_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 1_000 });
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The certificate that a node presents to other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

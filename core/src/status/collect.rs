@@ -111,7 +111,7 @@ async fn queues(sources: &Sources, missing: &mut Vec<Label>) -> Queues {
             Err(_) => missing.push("locks and sessions: the store request timed out".into()),
         }
     }
-    let queues = Queues::of(overview, Status::QUEUES_MAX);
+    let queues = Queues::from_overview(overview, Status::QUEUES_MAX);
     if queues.more {
         missing.push("some locks, elections or sessions: the list was truncated".into());
     }

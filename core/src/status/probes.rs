@@ -22,7 +22,7 @@ const BUSY_AFTER: Duration = Duration::from_millis(200);
 const HUNG_AFTER: Duration = Duration::from_secs(30);
 
 impl ProbeResult {
-    fn of(reasons: Vec<Label>) -> Self {
+    fn from_failures(reasons: Vec<Label>) -> Self {
         let ok = reasons.is_empty();
         Self { ok, reasons }
     }
@@ -48,7 +48,7 @@ pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult 
             .into_iter()
             .flatten(),
     );
-    let mut result = ProbeResult::of(reasons);
+    let mut result = ProbeResult::from_failures(reasons);
     result.reasons.extend(store.warning.clone());
     // Open connections outlive a certificate, so the node stays ready.
     for problem in certificate::problems(&sources.node, sources.settings.certificate) {
@@ -66,7 +66,7 @@ pub(super) async fn alive(sources: &Sources) -> ProbeResult {
     };
     let ran = timeout(node.runtime(), BUSY_AFTER, node.exited(process)).await;
     if ran.is_ok() {
-        return ProbeResult::of(Vec::new());
+        return ProbeResult::from_failures(Vec::new());
     }
     liveness_after(node.runtime().now().since(since))
 }

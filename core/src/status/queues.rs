@@ -18,7 +18,7 @@ pub(crate) struct Queues {
 
 impl Queues {
     /// Returns the lists, each truncated to `len_max`.
-    pub(crate) fn of(overview: Overview, len_max: usize) -> Self {
+    pub(crate) fn from_overview(overview: Overview, len_max: usize) -> Self {
         let Overview {
             sessions,
             queues,

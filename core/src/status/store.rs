@@ -46,7 +46,7 @@ impl StoreHealth {
             status = Some(StoreStatus {
                 bytes,
                 bytes_max: bytes.map(|_| store.limits().bytes_max as u64),
-                problem: problem.filter(|_| unavailable.is_none()),
+                problem: if unavailable.is_none() { problem } else { None },
                 ..empty(store.kind())
             });
         } else if sources.settings.store {
@@ -63,10 +63,10 @@ impl StoreHealth {
             status =
                 Some(raft.map_or_else(|| empty("raft"), |raft| replicated(raft, own, has_read)));
         }
-        Self::of(status, unavailable)
+        Self::assess(status, unavailable)
     }
 
-    fn of(status: Option<StoreStatus>, unavailable: Option<Label>) -> Self {
+    fn assess(status: Option<StoreStatus>, unavailable: Option<Label>) -> Self {
         let mut health = Self::default();
         let problem = status.as_ref().and_then(|status| status.problem.clone());
         health
@@ -141,7 +141,7 @@ fn replicated(raft: RaftStatus, own: NodeId, has_read: bool) -> StoreStatus {
     let replicated = raft.replicated.into_iter();
     StoreStatus {
         engine: "raft".into(),
-        leader: raft.leader.filter(|_| has_quorum),
+        leader: if has_quorum { raft.leader } else { None },
         term: raft.term,
         voters: raft.voters,
         learners: raft.learners,
@@ -165,6 +165,9 @@ mod tests {
             problem: Some("repairing".into()),
             ..empty("raft")
         };
-        assert_eq!(StoreHealth::of(Some(status), None).failures, ["repairing"]);
+        assert_eq!(
+            StoreHealth::assess(Some(status), None).failures,
+            ["repairing"]
+        );
     }
 }

@@ -50,7 +50,9 @@ impl LeaseCell {
                 }
             }
         };
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
         end
     }
 
@@ -135,7 +137,7 @@ impl LeaseHandle {
     /// state.
     pub(crate) fn resume<C: Clock>(&self, clock: C) -> KeepAlive<C> {
         let renewal = self.cell.0.lock().renewal;
-        KeepAlive::of(&self.store, clock, self.lease, renewal)
+        KeepAlive::from_renewal(&self.store, clock, self.lease, renewal)
     }
 }
 
@@ -180,10 +182,10 @@ impl<C: Clock> KeepAlive<C> {
         let sent_at = clock.now();
         let granted = store.grant_beyond(ttl, delay).await?;
         let renewal = Renewal::new(granted.ttl, sent_at);
-        Ok(Self::of(store, clock, granted.lease, renewal))
+        Ok(Self::from_renewal(store, clock, granted.lease, renewal))
     }
 
-    fn of(store: &Store, clock: C, lease: LeaseId, renewal: Renewal) -> Self {
+    fn from_renewal(store: &Store, clock: C, lease: LeaseId, renewal: Renewal) -> Self {
         let until = renewal.until();
         let shared = Shared {
             state: LeaseState::Valid { until },

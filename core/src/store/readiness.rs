@@ -83,7 +83,8 @@ impl Readiness {
                 if !state.is_running && !state.restarts {
                     return Err(Unavailable::NotRunning);
                 }
-                (state.until.filter(|_| !state.is_running), state.changes)
+                let until = if state.is_running { None } else { state.until };
+                (until, state.changes)
             };
             let now = clock.now();
             let deadline = *deadline.get_or_insert(now + limit);
@@ -139,7 +140,7 @@ pub(super) type Body = Box<dyn Fn(Context) -> BoxFuture<'static, ExitReason> + S
 pub(super) struct Restartable(Readiness);
 
 impl Restartable {
-    pub(super) fn of(readiness: &Readiness) -> Self {
+    pub(super) fn new(readiness: &Readiness) -> Self {
         readiness.change(|state| state.restarts = true);
         Self(readiness.clone())
     }
@@ -169,7 +170,7 @@ mod tests {
         run(0, async |node| {
             let clock = node.runtime();
             let readiness = Readiness::default();
-            let restarts = Restartable::of(&readiness);
+            let restarts = Restartable::new(&readiness);
             let started_at = clock.now();
             let timed_out = readiness.opened(clock, LIMIT).await;
             assert_eq!(timed_out, Err(Unavailable::NotRunning));
@@ -206,7 +207,7 @@ mod tests {
             readiness.end();
             assert!(fails_immediately(&readiness).await);
             // After its supervisor stops restarting it.
-            let restarts = Restartable::of(&readiness);
+            let restarts = Restartable::new(&readiness);
             restarts.begin();
             readiness.end();
             drop(restarts);
@@ -219,7 +220,7 @@ mod tests {
         run(0, async |node| {
             let clock = node.runtime();
             let readiness = Readiness::default();
-            let restarts = Restartable::of(&readiness);
+            let restarts = Restartable::new(&readiness);
             restarts.begin();
             readiness.open();
             readiness.stopping(clock.now());

@@ -4,6 +4,13 @@ use std::time::Duration;
 
 use crate::runtime::Timestamp;
 
+/// The number of renewals per TTL. Also bounds the timeout of each, so that one that is lost
+/// leaves time for another.
+const RENEWALS_PER_TTL: u32 = 3;
+
+/// The TTL divided by this is the delay after a failed renewal.
+const RETRIES_PER_TTL: u32 = 10;
+
 /// The reason why a lease is no longer valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LeaseEnd {
@@ -60,7 +67,7 @@ impl Renewal {
         Self {
             ttl,
             until: sent_at + ttl,
-            next: sent_at + ttl / 3,
+            next: sent_at + ttl / RENEWALS_PER_TTL,
         }
     }
 
@@ -74,7 +81,7 @@ impl Renewal {
         if now >= self.until {
             Step::Lapsed
         } else if now >= self.next {
-            Step::Renew(self.until.since(now).min(self.ttl / 3))
+            Step::Renew(self.until.since(now).min(self.ttl / RENEWALS_PER_TTL))
         } else {
             Step::WaitUntil(self.next)
         }
@@ -84,12 +91,12 @@ impl Renewal {
     pub(super) fn renewed(&mut self, ttl: Duration, sent_at: Timestamp) {
         self.ttl = ttl;
         self.until = self.until.max(sent_at + ttl);
-        self.next = sent_at + ttl / 3;
+        self.next = sent_at + ttl / RENEWALS_PER_TTL;
     }
 
     /// Records a failed renewal and schedules a retry.
     pub(super) fn failed(&mut self, now: Timestamp) {
-        let delay = (self.ttl / 10).max(Duration::from_millis(1));
+        let delay = (self.ttl / RETRIES_PER_TTL).max(Duration::from_millis(1));
         // Never past the deadline, so that expiry is detected on time.
         self.next = (now + delay).min(self.until);
     }

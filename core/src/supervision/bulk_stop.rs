@@ -36,7 +36,7 @@ struct SlowBulkStop {
 
 impl BulkStop {
     /// Returns the state for a shutdown of this many children, if it is a bulk stop.
-    pub(super) fn of(children: usize) -> Option<Self> {
+    pub(super) fn for_children(children: usize) -> Option<Self> {
         (children > THRESHOLD).then(|| Self {
             children,
             is_reported: AtomicBool::new(false),
@@ -146,12 +146,15 @@ mod tests {
     }
 
     /// A waker that takes a tenth of the timeout.
-    struct Slow(TestRuntime, Waker);
+    struct Slow {
+        runtime: TestRuntime,
+        inner: Waker,
+    }
 
     impl Wake for Slow {
         fn wake(self: Arc<Self>) {
-            self.0.block(TIMEOUT / 10);
-            self.1.wake_by_ref();
+            self.runtime.block(TIMEOUT / 10);
+            self.inner.wake_by_ref();
         }
     }
 
@@ -160,7 +163,10 @@ mod tests {
         async fn child(context: Context<TestRuntime>) {
             let mut signal = pin!(context.signal());
             let signal = poll_fn(|task| {
-                let slow = Slow(context.runtime().clone(), task.waker().clone());
+                let slow = Slow {
+                    runtime: context.runtime().clone(),
+                    inner: task.waker().clone(),
+                };
                 let waker = Waker::from(Arc::new(slow));
                 signal.as_mut().poll(&mut task::Context::from_waker(&waker))
             });

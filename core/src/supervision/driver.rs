@@ -222,7 +222,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 self.handle(spawned, &mut effects);
             }
         }
-        if let Some(bulk_stop) = BulkStop::of(signalled) {
+        if let Some(bulk_stop) = BulkStop::for_children(signalled) {
             self.bulk_stop = Some(bulk_stop);
             let took = self.context.runtime().now().since(began);
             self.machine.extend_timeouts(took);

@@ -187,7 +187,7 @@ impl<R: Runtime> SupervisorRef<R> {
     /// See [`CallError`]. A nested supervisor that has exited or does not respond is shown
     /// without its children.
     pub async fn tree(&self) -> Result<Tree, CallError> {
-        Tree::of(self.erased()).await
+        Tree::query(self.erased()).await
     }
 
     /// Replaces the supervisor's settings. Siblings that were stopped for a pending restart

@@ -12,7 +12,7 @@ use crate::sync::{Mutex, register_waker};
 struct Shared<T> {
     requests: VecDeque<T>,
     open: bool,
-    /// Why the supervisor exceeded its restart limit. Its exit reason is a plain
+    /// The reason the supervisor exceeded its restart limit. Its exit reason is a plain
     /// `shutdown`.
     limit_exceeded: Option<Label>,
     /// The exit reason, kept for queries after the supervisor has exited.

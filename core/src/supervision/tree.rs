@@ -36,7 +36,7 @@ pub struct Tree {
 
 impl Tree {
     /// Builds the tree by querying a supervisor and its descendants.
-    pub(super) fn of(supervisor: SupervisorRef) -> BoxFuture<'static, Result<Self, CallError>> {
+    pub(super) fn query(supervisor: SupervisorRef) -> BoxFuture<'static, Result<Self, CallError>> {
         Box::pin(async move {
             Ok(Self {
                 name: supervisor.path().ok_or(CallError::Gone)?,

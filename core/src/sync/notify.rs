@@ -95,11 +95,14 @@ mod tests {
     use crate::sync::Mutex;
 
     /// Records its number when it is woken.
-    struct Waiter(u32, Arc<Mutex<Vec<u32>>>);
+    struct Waiter {
+        number: u32,
+        woken: Arc<Mutex<Vec<u32>>>,
+    }
 
     impl Wake for Waiter {
         fn wake(self: Arc<Self>) {
-            self.1.lock().push(self.0);
+            self.woken.lock().push(self.number);
         }
     }
 
@@ -109,7 +112,10 @@ mod tests {
         let woken = Arc::new(Mutex::default());
         let wait = |number| {
             let mut waiting = Box::pin(latch.wait());
-            let waker = Waker::from(Arc::new(Waiter(number, woken.clone())));
+            let waker = Waker::from(Arc::new(Waiter {
+                number,
+                woken: woken.clone(),
+            }));
             let mut task = Context::from_waker(&waker);
             assert!(waiting.as_mut().poll(&mut task).is_pending());
             waiting

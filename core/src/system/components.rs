@@ -136,8 +136,9 @@ impl Components {
 
     #[cfg(feature = "http")]
     async fn start_http(&mut self, node: &Node, config: &SystemConfig) -> Result<(), SystemError> {
-        let address = config.http.as_ref().filter(|_| status::has_sockets(node));
-        if let Some(address) = address {
+        if let Some(address) = &config.http
+            && status::has_sockets(node)
+        {
             let (child, bound) = http::child_spec(self.sources.clone(), address.as_str().into());
             self.start_child("HTTP server", child).await?;
             self.http = Some(bound);

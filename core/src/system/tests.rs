@@ -552,16 +552,19 @@ fn memory_store_logs_a_warning_with_actors_peers_or_a_data_directory() {
 
 /// An engine that rejects the first watch.
 #[derive(Debug)]
-struct FirstWatchFails(Arc<dyn Engine>, AtomicU32);
+struct FirstWatchFails {
+    inner: Arc<dyn Engine>,
+    watches: AtomicU32,
+}
 
 impl Interceptor for FirstWatchFails {
     fn inner(&self) -> &dyn Engine {
-        &*self.0
+        &*self.inner
     }
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
-        if self.1.fetch_add(1, Ordering::Relaxed) > 0 {
-            return self.0.watch(from, limit);
+        if self.watches.fetch_add(1, Ordering::Relaxed) > 0 {
+            return self.inner.watch(from, limit);
         }
         let reason = "permission denied".to_owned();
         Box::pin(async { Err(Unavailable::Failed { reason }.into()) })
@@ -586,7 +589,12 @@ async fn pong(_: Context, mut child: Child<Ping, ()>) -> Result<(), ExitReason> 
 async fn singleton_starts_after_a_rejected_watch_although_no_record_changes() {
     let builder = System::builder().store_from(|node| {
         let store = LocalStore::start(node, "store", LocalOptions::default()).unwrap();
-        store.wrapped(|inner| Arc::new(FirstWatchFails(inner, AtomicU32::new(0))))
+        store.wrapped(|inner| {
+            Arc::new(FirstWatchFails {
+                inner,
+                watches: AtomicU32::new(0),
+            })
+        })
     });
     let builder = builder.child_type(ChildType::singleton("pong", pong));
     let system = builder.start().await.unwrap();

@@ -95,7 +95,9 @@ impl ErrorCause {
     pub fn new(error: &(dyn Error + 'static)) -> Self {
         let mut causes = Vec::new();
         let mut next = error.source();
-        while let Some(cause) = next.filter(|_| causes.len() < Self::DEPTH_MAX) {
+        while let Some(cause) = next
+            && causes.len() < Self::DEPTH_MAX
+        {
             causes.push(cause.to_string().into());
             next = cause.source();
         }

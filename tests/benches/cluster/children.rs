@@ -38,11 +38,15 @@ impl Log {
 }
 
 /// Logs the end of an instance, however it ends.
-struct LogExit(Log, NodeId, String);
+struct LogExit {
+    log: Log,
+    node: NodeId,
+    name: String,
+}
 
 impl Drop for LogExit {
     fn drop(&mut self) {
-        self.0.write("end", self.1, &self.2);
+        self.log.write("end", self.node, &self.name);
     }
 }
 
@@ -52,7 +56,11 @@ pub(crate) async fn child(
     log: Log,
 ) -> Result<u64, SystemError> {
     log.write("start", context.id().node, &child.name);
-    let _guard = LogExit(log, context.id().node, child.name.to_string());
+    let _guard = LogExit {
+        log,
+        node: context.id().node,
+        name: child.name.to_string(),
+    };
     while let Some(request) = child.mailbox.receive().await {
         if let Request::Get(reply) = request {
             child.state += 1;
@@ -202,7 +210,7 @@ pub(crate) async fn run(data: &Path, count: usize) {
         .into_iter()
         .max_by_key(|(_, count)| *count);
     let (victim, lost) = busiest.unwrap();
-    let program = &mut programs[victim.0 as usize - 1].0;
+    let (program, ..) = &mut programs[victim.0 as usize - 1];
     program.kill().unwrap();
     let start = Instant::now();
     program.wait().unwrap();

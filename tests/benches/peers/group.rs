@@ -170,7 +170,7 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
             messages = sent as f64 / simulated;
             simulated / time.as_secs_f64()
         });
-        let Spread { min, median, max } = Spread::of(rounds.collect());
+        let Spread { min, median, max } = Spread::from_measurements(rounds.collect());
         let load = format!("{operations} operations a second");
         println!("{load:<34} {messages:>9.0} {min:>6.0} {median:>6.0} {max:>6.0}");
     }
@@ -202,7 +202,7 @@ pub(crate) fn measure_explanation(seeds: u64) {
         cpu_time(|| assert!(matches!(on_fresh_thread(run), Ok(Ending::Returned(())))))
     };
     let ratios = (0..seeds).map(|seed| time(seed, true).div_duration_f64(time(seed, false)));
-    let Spread { min, median, max } = Spread::of(ratios.collect());
+    let Spread { min, median, max } = Spread::from_measurements(ratios.collect());
     println!(
         "{:<44} {min:>6.1} {median:>6.1} {max:>6.1}",
         "a violation explained, in passing runs"

@@ -32,8 +32,8 @@ pub(crate) fn compare(rounds: u64, seeds: u64) {
         let seeds = Seeds::new(seeds).expect("the range is not empty");
         let threads = measure(|| on_threads(seeds));
         let forks = measure(|| in_a_sweep(seeds));
-        processor.push(forks.0 / threads.0);
-        wall.push(forks.1 / threads.1);
+        processor.push(forks.processor / threads.processor);
+        wall.push(forks.wall / threads.wall);
     }
     println!(
         "\nIsolation: {seeds} seeds, a sweep that forks a process for each (one worker) \
@@ -44,16 +44,24 @@ pub(crate) fn compare(rounds: u64, seeds: u64) {
         ("processor time, ratio", processor),
         ("wall clock, ratio", wall),
     ] {
-        let Spread { min, median, max } = Spread::of(ratios);
+        let Spread { min, median, max } = Spread::from_measurements(ratios);
         println!("{name:<40} {min:>10.3} {median:>10.3} {max:>10.3}");
     }
 }
 
 /// Processor time and wall-clock time, in seconds.
-fn measure(work: impl FnOnce()) -> (f64, f64) {
+struct Cost {
+    processor: f64,
+    wall: f64,
+}
+
+fn measure(work: impl FnOnce()) -> Cost {
     let watch = Stopwatch::start();
     let processor = cpu_time(work);
-    (processor.as_secs_f64(), watch.elapsed().as_secs_f64())
+    Cost {
+        processor: processor.as_secs_f64(),
+        wall: watch.elapsed().as_secs_f64(),
+    }
 }
 
 /// Runs in a separate process. Otherwise every fork of the sweep would copy the memory that

@@ -23,7 +23,7 @@ pub(crate) struct Spread {
 
 impl Spread {
     /// Summarizes the measurements, which must not be empty.
-    pub(crate) fn of(mut measurements: Vec<f64>) -> Self {
+    pub(crate) fn from_measurements(mut measurements: Vec<f64>) -> Self {
         measurements.sort_by(f64::total_cmp);
         Self {
             min: measurements[0],

@@ -234,7 +234,7 @@ pub(crate) fn compare(rounds: u64) {
                 rates.push(measure(contender, round, load));
             }
         }
-        let spreads = rates.map(Spread::of);
+        let spreads = rates.map(Spread::from_measurements);
         println!(
             "Streams, {}; a fresh thread per seed, {rounds} rounds; answers per second of \
              processor time",

@@ -62,7 +62,7 @@ pub(crate) fn compare(rounds: u64, timing: SendTiming) {
             rates.push(contender.measure(round, timing));
         }
     }
-    let spreads = rates.map(Spread::of);
+    let spreads = rates.map(Spread::from_measurements);
     let median = |name| {
         let found = CONTENDERS
             .iter()

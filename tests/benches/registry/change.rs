@@ -109,7 +109,7 @@ async fn register_and_unregister(fixture: &Fixture, processes: &[ProcessId]) {
         fixture.register(&scope, number, *process).await;
     }
     for (number, _) in (0..).zip(processes) {
-        let removal = Removal::new(&scope, Name::of(number).as_str());
+        let removal = Removal::new(&scope, Name::numbered(number).as_str());
         let removed = fixture.registry.unregister(removal).await;
         removed.expect("the name is held");
     }

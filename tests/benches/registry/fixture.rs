@@ -77,7 +77,7 @@ impl Fixture {
     }
 
     pub(crate) async fn register(&self, scope: &Label, number: u32, holder: ProcessId) {
-        let registration = Registration::new(scope, Name::of(number).as_str(), holder);
+        let registration = Registration::new(scope, Name::numbered(number).as_str(), holder);
         let registered = self.registry.register(registration).await;
         registered.expect("the name is free");
     }

@@ -190,7 +190,7 @@ fn cost(find: &Find<'_>, count: u32, threads: u64, lookups: u32, seed: u64) -> f
         // by byte waits for all earlier loads, which would serialize lookups on memory
         // latency.
         let order = shuffled(count, seed.wrapping_mul(2 * thread + 1));
-        let names = order.take(lookups as usize).map(Name::of);
+        let names = order.take(lookups as usize).map(Name::numbered);
         let names: String = names.map(|name| name.as_str().to_owned()).collect();
         begin.wait();
         let before = thread_time();

@@ -43,7 +43,7 @@ async fn exit_cost(backend: Backend, count: u32, named: bool) -> f64 {
     let cost = process_time() - before;
     assert_eq!(fixture.registry.stats().entries(), 0, "names are left");
     assert_eq!(fixture.registry.audit(), Vec::<Label>::new());
-    let first = fixture.registry.whereis(SCOPE, Name::of(0).as_str());
+    let first = fixture.registry.whereis(SCOPE, Name::numbered(0).as_str());
     assert_eq!(first, Ok(None));
     cost.as_nanos() as f64 / f64::from(count)
 }

@@ -13,7 +13,7 @@ impl Name {
     pub(crate) const LEN: usize = 14;
 
     /// Returns the name with this number.
-    pub(crate) fn of(number: u32) -> Self {
+    pub(crate) fn numbered(number: u32) -> Self {
         let mut text = *b"agent/00000000";
         for (index, digit) in text[6..].iter_mut().enumerate() {
             *digit = DIGITS[(number >> (28 - 4 * index)) as usize & 15];

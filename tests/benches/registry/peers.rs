@@ -32,7 +32,10 @@ impl kameo::Actor for Idle {
 
 /// Starts named actors. ractor names an actor only at spawn.
 pub(crate) async fn ractor_named(count: u32) -> Vec<ActorCell> {
-    ractor_started(count, |number| Some(Name::of(number).as_str().to_owned())).await
+    ractor_started(count, |number| {
+        Some(Name::numbered(number).as_str().to_owned())
+    })
+    .await
 }
 
 /// Starts unnamed actors.
@@ -71,7 +74,7 @@ pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
     let actor = Idle::spawn(Idle);
     let mut registry = ACTOR_REGISTRY.lock().expect("the lock is not poisoned");
     for number in 0..count {
-        let name = Name::of(number).as_str().to_owned();
+        let name = Name::numbered(number).as_str().to_owned();
         assert!(registry.insert(name, actor.clone()), "the name is free");
     }
     actor

@@ -61,7 +61,7 @@ fn waits(
     is_querying: bool,
 ) -> Vec<f64> {
     let scope = Label::from(SCOPE);
-    let name = Name::of(u32::MAX);
+    let name = Name::numbered(u32::MAX);
     let holder = executor.block_on(async { fixture.start_idle() });
     let ended = &AtomicBool::new(false);
     std::thread::scope(|threads| {

@@ -46,7 +46,7 @@ pub(crate) trait Map<V: Stored>: Send + Sync {
 pub(crate) fn filled<V: Stored, M: Map<V>>(map: M, count: u32) -> M {
     let scope = Label::from(SCOPE);
     for number in 0..count {
-        let key = RegistryKey::new(&scope, Name::of(number).as_str());
+        let key = RegistryKey::new(&scope, Name::numbered(number).as_str());
         let value = V::of(&key, number);
         map.put(key, value);
     }

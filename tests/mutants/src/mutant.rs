@@ -69,7 +69,9 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
             starts.push((number, text.len()));
         }
         text.push_str(&edit.text.replace(NUMBER, &number.to_string()));
-        if let Some(known) = known.filter(|_| edit.closes) {
+        if edit.closes
+            && let Some(known) = known
+        {
             let (number, start) = starts.swap_remove(known);
             ranges.push((number, start..text.len()));
         }

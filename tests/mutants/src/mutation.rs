@@ -8,6 +8,7 @@
 use std::ops::Range;
 
 use proc_macro2::Span;
+use serde::Deserialize;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{
@@ -16,7 +17,7 @@ use syn::{
 };
 
 /// The kind of mutation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(crate) enum Kind {
     /// A condition is negated.
     Negated,

@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::error::{ToolError, file_error};
 use super::mutant::Mutant;
+use super::mutation::Kind;
 
 /// The list of known survivors.
 #[derive(Deserialize)]
@@ -19,14 +20,25 @@ pub(crate) struct Reasons {
 #[serde(deny_unknown_fields)]
 struct Entry {
     file: PathBuf,
-    /// The kind, as printed in the report.
-    kind: String,
+    kind: Kind,
     /// A prefix of the unmutated code.
     original: String,
     /// The enclosing function, if the same code occurs more than once in the file.
     function: Option<String>,
     /// The reason that no run fails.
     reason: String,
+}
+
+impl Entry {
+    fn matches(&self, mutant: &Mutant) -> bool {
+        self.file == mutant.file
+            && self.kind == mutant.kind
+            && mutant.original.starts_with(&self.original)
+            && self
+                .function
+                .as_ref()
+                .is_none_or(|function| *function == mutant.function)
+    }
 }
 
 impl Reasons {
@@ -45,16 +57,9 @@ impl Reasons {
         }
     }
 
-    pub(crate) fn of(&self, mutant: &Mutant) -> Option<&str> {
-        let entry = self.mutant.iter().find(|entry| {
-            entry.file == mutant.file
-                && entry.kind == format!("{:?}", mutant.kind)
-                && mutant.original.starts_with(&entry.original)
-                && entry
-                    .function
-                    .as_ref()
-                    .is_none_or(|function| *function == mutant.function)
-        });
-        entry.map(|entry| &*entry.reason)
+    /// Returns the reason why a mutant survives, if it is listed.
+    pub(crate) fn reason_for(&self, mutant: &Mutant) -> Option<&str> {
+        let entry = self.mutant.iter().find(|entry| entry.matches(mutant))?;
+        Some(&entry.reason)
     }
 }

@@ -32,14 +32,18 @@ pub(crate) fn print(
     let mut domains: BTreeMap<&str, Counts> = BTreeMap::new();
     for mutant in mutants {
         let counts = domains.entry(&mutant.domain).or_default();
-        let reason = survivors.of(mutant).unwrap_or("no reason is known");
+        let reason = survivors.reason_for(mutant).unwrap_or("no reason is known");
         let (word, detail) = if let Some(failure) = findings.caught.get(&mutant.number) {
             counts.caught.push(failure.seed + 1);
-            if equivalent.of(mutant).or(survivors.of(mutant)).is_some() {
+            if equivalent
+                .reason_for(mutant)
+                .or(survivors.reason_for(mutant))
+                .is_some()
+            {
                 eprintln!("warning: caught, but listed with a reason to survive: {mutant}");
             }
             ("caught  ", describe(failure))
-        } else if let Some(reason) = equivalent.of(mutant) {
+        } else if let Some(reason) = equivalent.reason_for(mutant) {
             counts.equivalent += 1;
             ("same    ", reason.to_owned())
         } else if findings.reached.contains(&mutant.number) {
@@ -90,10 +94,10 @@ fn print_row(domain: &str, counts: Counts) {
 pub(crate) fn print_unreached(mutants: &[&Mutant], findings: &Findings) {
     let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for mutant in mutants {
-        let counts = counts.entry(&mutant.domain).or_default();
-        counts.0 += 1;
+        let (count, unreached) = counts.entry(&mutant.domain).or_default();
+        *count += 1;
         if !findings.reached.contains(&mutant.number) {
-            counts.1 += 1;
+            *unreached += 1;
             println!("{mutant}");
         }
     }

@@ -20,8 +20,11 @@ use super::actors::{Account, READ, Request, call_all, cluster, is_reported, shor
 use super::cluster_moves::{LIMIT, shared, short, systems};
 use super::harness::{SECOND, assert_matches};
 
-/// The token and sequence number of a row, and its state.
-type Row = ((FencingToken, u64), Option<Vec<u8>>);
+struct Row {
+    /// The fencing token and the sequence number.
+    version: (FencingToken, u64),
+    state: Option<Vec<u8>>,
+}
 
 #[derive(Default)]
 struct Database {
@@ -50,9 +53,12 @@ impl Connection {
 impl CheckpointStore for Connection {
     async fn load(&self, key: &str, token: FencingToken) -> ActorResult<Option<Vec<u8>>> {
         Self::transact(|rows| {
-            let row = rows.entry(key.into()).or_insert(((token, 0), None));
-            row.0 = row.0.max((token, 0));
-            Ok(row.1.clone())
+            let row = rows.entry(key.into()).or_insert(Row {
+                version: (token, 0),
+                state: None,
+            });
+            row.version = row.version.max((token, 0));
+            Ok(row.state.clone())
         })
     }
 
@@ -62,8 +68,9 @@ impl CheckpointStore for Connection {
                 .iter()
                 .filter(|(key, _)| key.as_str() > after)
                 .take(limit);
-            let row = |(key, ((token, sequence), state)): (&String, &Row)| {
-                Checkpoint::new(key.as_str(), *token, *sequence, state.clone())
+            let row = |(key, row): (&String, &Row)| {
+                let (token, sequence) = row.version;
+                Checkpoint::new(key.as_str(), token, sequence, row.state.clone())
             };
             Ok(page.map(row).collect())
         })
@@ -83,8 +90,13 @@ impl CheckpointStore for Connection {
             for checkpoint in checkpoints {
                 let version = (checkpoint.token, checkpoint.sequence);
                 let row = rows.get_mut(checkpoint.key.as_str());
-                let row = row.filter(|row| row.0 <= version).ok_or("stale token")?;
-                *row = (version, checkpoint.state.clone());
+                let row = row
+                    .filter(|row| row.version <= version)
+                    .ok_or("stale token")?;
+                *row = Row {
+                    version,
+                    state: checkpoint.state.clone(),
+                };
             }
             Ok(())
         })
@@ -186,7 +198,7 @@ fn stop_waits_for_saves_that_outlast_its_limit() {
                 .lock()
                 .unwrap()
                 .values()
-                .all(|(_, state)| state.is_some())
+                .all(|row| row.state.is_some())
         );
         Ok(())
     });
@@ -268,11 +280,13 @@ fn interrupted_move_resumes_and_a_row_takes_precedence() {
             let revision = store
                 .put(format!("steadfast-actors/accounts/{key}"), value)
                 .await?;
-            database
-                .rows
-                .lock()
-                .unwrap()
-                .insert(key.into(), ((FencingToken(revision), 0), row));
+            database.rows.lock().unwrap().insert(
+                key.into(),
+                Row {
+                    version: (FencingToken(revision), 0),
+                    state: row,
+                },
+            );
         }
         assert_eq!(call_all(&all[0], 0..3, || READ).await, vec![Ok(5); 3]);
         let kept = store.get("steadfast-superseded/accounts/2").await?;

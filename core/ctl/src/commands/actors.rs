@@ -124,7 +124,9 @@ fn list(
         ));
     }
     print_list(remote, actor_type, &listed, next.as_deref())?;
-    notes.iter().for_each(|note| remote.output.note(note));
+    for note in &notes {
+        remote.output.note(note);
+    }
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! A state as an operator sees it, and the check of one that an operator supplies.
 
-use rmpv::Value as Tree;
+use rmpv::{Integer, Value as Tree};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{
@@ -108,18 +108,27 @@ fn altered(given: &Tree, kept: &Tree) -> Option<String> {
             kept.is_finite() && *given as f32 == *kept
         }
         (Tree::F64(given), Tree::F32(kept)) => given.is_nan() == kept.is_nan(),
-        (Tree::Integer(given), _) => {
-            let signed = given.as_i64().map(i128::from);
-            let given = signed.or(given.as_u64().map(i128::from));
-            // A negative number wraps if the type is a `u128`, which the bytes do not show.
-            let wide = given.filter(|given| *given >= 0).map(i128::to_be_bytes);
-            let float = kept.as_f64().filter(|_| kept.is_number());
-            matches!((kept, wide), (Tree::Binary(bytes), Some(wide)) if *bytes == wide)
-                || !matches!(kept, Tree::Integer(_)) && float.map(|float| float as i128) == given
-        }
+        (Tree::Integer(given), _) => is_same_integer(*given, kept),
         _ => false,
     };
     (!is_same).then(String::new)
+}
+
+/// Returns `true` if `kept` represents an integer in another form: as a float, or as the 16 bytes
+/// of a 128-bit integer.
+fn is_same_integer(given: Integer, kept: &Tree) -> bool {
+    let given = given
+        .as_i64()
+        .map(i128::from)
+        .or(given.as_u64().map(i128::from));
+    if let Tree::Binary(bytes) = kept {
+        // A negative number wraps if the type is a `u128`, which the bytes do not show.
+        given.is_some_and(|given| given >= 0 && *bytes == given.to_be_bytes())
+    } else if let Tree::F32(_) | Tree::F64(_) = kept {
+        kept.as_f64().map(|float| float as i128) == given
+    } else {
+        false
+    }
 }
 
 /// Returns a hash that ignores the order of elements and the width of floats.

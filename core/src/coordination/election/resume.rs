@@ -96,13 +96,13 @@ impl Resume<'_> {
                 .otherwise(reads);
             let error = match session.store().transact(put).await {
                 Ok(done) if done.succeeded => return Ok(Some(done.revision)),
-                Ok(done) => match self.current_revision(&done) {
-                    Some(None) => return Ok(None),
-                    Some(Some(revision)) => {
+                Ok(done) => match self.diagnose(&done) {
+                    Mismatch::LeadershipGone => return Ok(None),
+                    Mismatch::Modified(revision) => {
                         written = revision;
                         continue;
                     }
-                    None => TransactError::LeaseNotFound {
+                    Mismatch::SessionGone => TransactError::LeaseNotFound {
                         lease: session.id(),
                     },
                 },
@@ -112,14 +112,29 @@ impl Resume<'_> {
         }
     }
 
-    /// Returns the leadership's last modification revision, if it still exists. The outer
-    /// `None` means that the session is gone.
-    fn current_revision(&self, done: &Transacted) -> Option<Option<Revision>> {
+    /// Returns the reason why the transaction of [`take_over`](Self::take_over) did not succeed.
+    fn diagnose(&self, done: &Transacted) -> Mismatch {
         let mut reads = done.readings().cloned().map(Reading::into_first);
-        let fence = reads.next().flatten()?;
+        let Some(fence) = reads.next().flatten() else {
+            return Mismatch::SessionGone;
+        };
         let entry = reads.next().flatten();
         self.session.observe_fence(fence.mod_revision);
-        let entry = entry.filter(|entry| entry.create_revision == self.record.term.0);
-        Some(entry.map(|entry| entry.mod_revision))
+        match entry {
+            Some(entry) if entry.create_revision == self.record.term.0 => {
+                Mismatch::Modified(entry.mod_revision)
+            }
+            Some(_) | None => Mismatch::LeadershipGone,
+        }
     }
+}
+
+/// The comparison that failed in an attempt to take over a leadership.
+enum Mismatch {
+    /// The new session no longer exists.
+    SessionGone,
+    /// The leadership no longer exists.
+    LeadershipGone,
+    /// The leadership exists, and was last modified at this revision.
+    Modified(Revision),
 }

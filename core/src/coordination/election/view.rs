@@ -12,8 +12,19 @@ pub(super) struct View {
     revision: Revision,
     terms: SortedMap<Key, FencingToken>,
     candidates: SortedMap<(FencingToken, Key), QueueEntry>,
-    /// The term and value revision last reported, or `None` before the first report.
-    reported: Option<Option<(FencingToken, Revision)>>,
+    reported: Reported,
+}
+
+/// The last report about the leader.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Reported {
+    #[default]
+    Nothing,
+    NoLeader,
+    Leader {
+        term: FencingToken,
+        value_revision: Revision,
+    },
 }
 
 impl View {
@@ -68,11 +79,17 @@ impl View {
     /// Returns the current leader if it differs from the last one reported.
     fn leader_change(&mut self) -> Option<LeaderChange> {
         let first = self.candidates.values().next();
-        let seen = first.map(|entry| (entry.token, entry.changed));
-        if self.reported == Some(seen) {
+        let current = match first {
+            Some(entry) => Reported::Leader {
+                term: entry.token,
+                value_revision: entry.changed,
+            },
+            None => Reported::NoLeader,
+        };
+        if self.reported == current {
             return None;
         }
-        self.reported = Some(seen);
+        self.reported = current;
         Some(LeaderChange {
             leader: first.cloned().map(Leader::from_entry),
             revision: self.revision,

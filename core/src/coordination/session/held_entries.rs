@@ -99,6 +99,8 @@ impl HeldEntries {
             });
             lost.map(|(_, holder)| holder.clone()).collect()
         };
-        lost.into_iter().for_each(Holder::lose);
+        for holder in lost {
+            holder.lose();
+        }
     }
 }

@@ -17,17 +17,18 @@ fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
 
 /// Returns the sums of the confirmed and of the indeterminate additions.
 fn added(fixture: &Fixture) -> (i64, i64) {
-    let mut sums = (0, 0);
+    let mut confirmed = 0;
+    let mut indeterminate = 0;
     for event in events!(fixture, Counter) {
         match event {
-            CounterEvent::Added { by, .. } => sums.0 += by,
-            CounterEvent::Unknown { by, .. } => sums.1 += by,
+            CounterEvent::Added { by, .. } => confirmed += by,
+            CounterEvent::Unknown { by, .. } => indeterminate += by,
             CounterEvent::Stored { .. }
             | CounterEvent::Loaded { .. }
             | CounterEvent::Refused { .. } => {}
         }
     }
-    sums
+    (confirmed, indeterminate)
 }
 
 const WITHIN: Duration = Duration::from_secs(4);
@@ -62,10 +63,10 @@ fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
             fixture.spawn(async move {
                 for _ in 0..8 {
                     let result = counter.add(1, Duration::from_millis(400)).await;
-                    let mut results = results.lock().unwrap();
+                    let (confirmed, indeterminate) = &mut *results.lock().unwrap();
                     match result {
-                        Ok(_) => results.0 += 1,
-                        Err(CounterError::Unknown { .. }) => results.1 += 1,
+                        Ok(_) => *confirmed += 1,
+                        Err(CounterError::Unknown { .. }) => *indeterminate += 1,
                         Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
                         Err(error) => panic!("{error}"),
                     }

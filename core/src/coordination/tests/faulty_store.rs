@@ -279,9 +279,9 @@ impl Interceptor for FaultyStore {
             self.apply_reordered(limit).await;
             let late = std::mem::take(&mut *self.late.lock().unwrap());
             let fault = self.next_fault.lock().unwrap()(&mut self.random.lock().unwrap());
-            let result = match fault.filter(|_| self.is_enabled()) {
-                Some(fault) => self.inject(fault, transaction, limit).await,
-                None => self.engine.transact(transaction, limit).await,
+            let result = match fault {
+                Some(fault) if self.is_enabled() => self.inject(fault, transaction, limit).await,
+                Some(_) | None => self.engine.transact(transaction, limit).await,
             };
             for transaction in late {
                 self.engine.transact(transaction, limit).await?;

@@ -121,8 +121,9 @@ impl Holders {
         let capacity = u128::from(kind.share().capacity);
         assert!(units.sum::<u128>() <= capacity, "{name:?}: {holders:?}");
         if kind.share().is_all() {
-            let before = self.highest.insert(name.clone(), holder.1);
-            assert!(before < Some(holder.1), "{name:?}: {holder:?}, {before:?}");
+            let (_, token) = holder;
+            let before = self.highest.insert(name.clone(), token);
+            assert!(before < Some(token), "{name:?}: {holder:?}, {before:?}");
         }
     }
 

@@ -183,11 +183,11 @@ fn suspect_is_challenged_until_the_suspicion_expires() {
     let (probed_at, target, _) = fixture.first_probe();
     let suspected_at = probed_at + period;
     let sent = fixture.run_until(suspected_at + fixture.config.suspicion);
-    let is_challenge = |packet: &&(Timestamp, Packet)| {
+    let is_challenge = |(_, packet): &&(Timestamp, Packet)| {
         let suspicion = foca::Member::new(target, 0, State::Suspect);
-        packet.1.header.dst == target
-            && packet.1.members.contains(&suspicion)
-            && matches!(packet.1.header.message, Message::Ping(0))
+        packet.header.dst == target
+            && packet.members.contains(&suspicion)
+            && matches!(packet.header.message, Message::Ping(0))
     };
     let times: Vec<_> = sent
         .iter()
@@ -229,11 +229,10 @@ fn member_suspected_by_another_node_is_challenged() {
     fixture.receive(&Packet::new(identity(2), fixture.own(), Message::Gossip).with(suspicion));
     assert_eq!(fixture.state_of(3), Some(State::Suspect));
     let sent = fixture.run_until(fixture.now + fixture.config.seek_period);
-    let is_challenge = |packet: &&(Timestamp, Packet)| {
-        let to_it = packet.1.header.dst == identity(3);
-        to_it && packet.1.members.contains(&member(3, State::Suspect))
+    let is_challenge = |(_, packet): &(Timestamp, Packet)| {
+        packet.header.dst == identity(3) && packet.members.contains(&member(3, State::Suspect))
     };
-    assert!(sent.iter().any(|packet| is_challenge(&packet)), "{sent:#?}");
+    assert!(sent.iter().any(is_challenge), "{sent:#?}");
 }
 
 #[test]

@@ -36,7 +36,7 @@ enum Slot {
 }
 
 impl Slot {
-    fn of(timer: &Timer) -> Self {
+    fn for_timer(timer: &Timer) -> Self {
         let swim = match timer {
             Timer::Protocol(swim) => swim,
             Timer::Challenge => return Self::Challenge,
@@ -71,7 +71,7 @@ impl TimerQueue {
     /// protocol state. The first timeout of a suspicion is kept instead, so that repeated
     /// suspicions do not postpone it.
     pub(crate) fn set(&mut self, at: Timestamp, timer: Timer) {
-        let slot = Slot::of(&timer);
+        let slot = Slot::for_timer(&timer);
         if let Some(present) = self.slots.get(&slot).copied() {
             let is_current = match (&timer, self.due.get(&present)) {
                 (
@@ -98,7 +98,9 @@ impl TimerQueue {
         self.due
             .retain(|_, timer| !matches!(timer, Timer::Protocol(_)));
         let due = self.due.iter();
-        self.slots = due.map(|(key, timer)| (Slot::of(timer), *key)).collect();
+        self.slots = due
+            .map(|(key, timer)| (Slot::for_timer(timer), *key))
+            .collect();
     }
 
     /// Returns the earliest deadline.
@@ -110,7 +112,7 @@ impl TimerQueue {
     pub(crate) fn take(&mut self, now: Timestamp) -> Option<Timer> {
         self.next().filter(|at| *at <= now)?;
         let (_, timer) = self.due.pop_first()?;
-        self.slots.remove(&Slot::of(&timer));
+        self.slots.remove(&Slot::for_timer(&timer));
         Some(timer)
     }
 
@@ -140,7 +142,7 @@ impl TimerQueue {
         let overdue = std::mem::take(&mut self.due);
         for ((at, order), timer) in overdue {
             let key = (at + late, order);
-            self.slots.insert(Slot::of(&timer), key);
+            self.slots.insert(Slot::for_timer(&timer), key);
             self.due.insert(key, timer);
         }
         true

@@ -54,7 +54,9 @@ fn discards_are_emitted_with_their_running_count() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("worker"), async |context| {
             let (address, _mailbox) = context.mailbox(1, FullPolicy::DropNewest);
-            (0..3).for_each(|number| address.try_send(number).unwrap());
+            for number in 0..3 {
+                address.try_send(number).unwrap();
+            }
         });
         let process = started.unwrap();
         node.exited(process).await;

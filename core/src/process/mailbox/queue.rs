@@ -135,7 +135,9 @@ impl<M> Deferred<M> {
     };
 
     fn run(self) {
-        self.wakers.into_iter().for_each(Waker::wake);
+        for waker in self.wakers {
+            waker.wake();
+        }
         if let (Some(hook), false) = (self.hook, self.messages.is_empty()) {
             hook(self.messages);
         }
@@ -413,7 +415,9 @@ impl<M> Queue<M> {
         // The next message may be smaller.
         let wakers = state.refill();
         drop(state);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
         Some(waiter.message)
     }
 
@@ -431,7 +435,9 @@ impl<M> Queue<M> {
                 }
             }
         };
-        senders.into_iter().for_each(Waker::wake);
+        for waker in senders {
+            waker.wake();
+        }
         Poll::Ready(message)
     }
 
@@ -486,7 +492,9 @@ impl<M> Queue<M> {
     /// Changes the state, and then wakes the tasks that `change` returns.
     fn change(&self, change: impl FnOnce(&mut State<M>) -> Vec<Waker>) {
         let wakers = change(&mut self.0.lock());
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     pub(super) fn close(&self) {

@@ -170,10 +170,11 @@ impl View {
                 row.priority = again.priority;
             }
             if keys == Keys::Unique && !puts.contains_key(&store_key) {
-                let create = self.rows.get(&store_key).filter(|_| !fresh);
-                compares.push(match create.map(|stored| stored.create) {
-                    Some(create) => Compare::create_revision(store_key.clone(), create),
-                    None => Compare::missing(store_key.clone()),
+                compares.push(match self.rows.get(&store_key) {
+                    Some(stored) if !fresh => {
+                        Compare::create_revision(store_key.clone(), stored.create)
+                    }
+                    Some(_) | None => Compare::missing(store_key.clone()),
                 });
             }
             puts.insert(store_key.clone(), row);
@@ -195,9 +196,8 @@ impl View {
             Keys::Unique => self.layout.name(key),
             Keys::Duplicate => {
                 self.join_count += 1;
-                let (node, incarnation, life) = self.me;
                 self.layout
-                    .member(key, node, incarnation, life, self.join_count)
+                    .member(key, self.node, self.incarnation, self.life, self.join_count)
             }
         }
     }

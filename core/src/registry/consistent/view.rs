@@ -80,7 +80,10 @@ pub(super) struct Effects {
 
 /// The local view and the queue of requested changes.
 pub(super) struct View {
-    pub(super) me: (NodeId, Incarnation, u64),
+    pub(super) node: NodeId,
+    pub(super) incarnation: Incarnation,
+    /// Distinguishes the views that one incarnation creates.
+    pub(super) life: u64,
     pub(super) config: Arc<ConsistentConfig>,
     pub(super) rules: Rules,
     pub(super) layout: KeyLayout,
@@ -121,16 +124,18 @@ pub(super) struct View {
 
 impl View {
     pub(super) fn new(
-        me: (NodeId, Incarnation),
+        (node, incarnation): (NodeId, Incarnation),
         now: Timestamp,
         registry: &Label,
         config: Arc<ConsistentConfig>,
         table: Table,
     ) -> Self {
         Self {
+            node,
+            incarnation,
             // Unique within an incarnation, because the clock is monotonic.
-            me: (me.0, me.1, now.0),
-            rules: Rules::of(me, config.owner_only),
+            life: now.0,
+            rules: Rules::for_incarnation(node, incarnation, config.owner_only),
             config,
             layout: KeyLayout::new(registry),
             table,
@@ -158,7 +163,7 @@ impl View {
     }
 
     pub(super) fn is_own(&self, process: ProcessId) -> bool {
-        (process.node, process.incarnation) == (self.me.0, self.me.1)
+        (process.node, process.incarnation) == (self.node, self.incarnation)
     }
 
     /// Returns the number of registrations of local processes.
@@ -178,7 +183,7 @@ impl View {
     /// Makes a registration visible if its scope is open on this node.
     pub(super) fn show(&mut self, store_key: &store::Key, out: &mut Effects) {
         let is_candidate = matches!(self.role, Role::Candidate { .. });
-        let me = (self.me.0, self.me.1);
+        let me = (self.node, self.incarnation);
         let Some(stored) = self.rows.get_mut(store_key) else {
             return;
         };
@@ -452,9 +457,9 @@ impl View {
             handle,
         };
         self.rows.insert(store_key.clone(), stored);
-        if process.node == self.me.0 && !self.is_own(process) {
+        if process.node == self.node && !self.is_own(process) {
             // Left by an earlier incarnation of this node, whose processes are dead.
-            if process.incarnation < self.me.1 {
+            if process.incarnation < self.incarnation {
                 self.deletions.insert(store_key.clone(), create);
                 return;
             }
@@ -492,9 +497,12 @@ impl View {
         if let Some((_, handle)) = handle {
             stored.handle = handle;
         }
-        let Some(old) = old.filter(|_| metadata_changed || has_new_handle) else {
+        let Some(old) = old else {
             return;
         };
+        if !metadata_changed && !has_new_handle {
+            return;
+        }
         if metadata_changed {
             self.revision += 1;
             stored.revision = Some(self.revision);

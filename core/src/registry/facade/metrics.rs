@@ -223,11 +223,13 @@ mod tests {
     #[test]
     fn immediate_calls_are_timed_at_the_sampling_interval() {
         let metrics = Metrics::default();
-        let timed = (0..2 * OperationStats::SAMPLED).filter(|_| {
-            let timed = metrics.should_time(RegistryOperation::Update);
+        let mut timed = 0;
+        for _ in 0..2 * OperationStats::SAMPLED {
+            if metrics.should_time(RegistryOperation::Update) {
+                timed += 1;
+            }
             metrics.record_result(RegistryOperation::Update, None);
-            timed
-        });
-        assert_eq!(timed.count(), 2);
+        }
+        assert_eq!(timed, 2);
     }
 }

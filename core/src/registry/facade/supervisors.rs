@@ -160,7 +160,10 @@ fn driver_supervisor_spec(registry: &Registry, group: usize) -> ChildSpec {
         let driver = registry.tree.state.lock().driver_of(group);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(5, Duration::from_secs(10))
-            .listener(Arc::new(DriverListener(registry.tree.clone(), group)));
+            .listener(Arc::new(DriverListener {
+                tree: registry.tree.clone(),
+                group,
+            }));
         driver.into_iter().fold(spec, SupervisorSpec::child).into()
     })
 }
@@ -211,11 +214,14 @@ impl Listener for TopListener {
 }
 
 /// A listener that records the handle of a driver's supervisor.
-struct DriverListener(Arc<SupervisionTree>, usize);
+struct DriverListener {
+    tree: Arc<SupervisionTree>,
+    group: usize,
+}
 
 impl Listener for DriverListener {
     fn on_start(&self, _context: &Context, supervisor: &SupervisorRef) {
-        self.0.state.lock().driver_supervisors[self.1] = Some(supervisor.clone());
+        self.tree.state.lock().driver_supervisors[self.group] = Some(supervisor.clone());
     }
 
     fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}

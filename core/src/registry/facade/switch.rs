@@ -249,16 +249,18 @@ impl Switch {
             return Err(SwitchError::NoSupervisor);
         }
         let (switched, _) = self.take_over(&backend, &[])?;
-        let stale = tree
-            .set_driver(driver)
-            .then(|| StaleDriver(Some((&**tree, node))));
+        let stale = tree.set_driver(driver).then(|| StaleDriver {
+            tree,
+            node,
+            is_restarted: false,
+        });
         drop(gate);
         if let Some(mut stale) = stale {
             let restarted = tree.restart_driver(self.remaining()).await;
             restarted.map_err(|error| SwitchError::Driver {
                 why: error.to_string().into(),
             })?;
-            stale.0 = None;
+            stale.is_restarted = true;
         }
         Ok(switched)
     }
@@ -493,12 +495,16 @@ impl Drop for Candidate<'_> {
 }
 
 /// A guard that restarts the driver of a replaced backend even if the switch is cancelled.
-struct StaleDriver<'a>(Option<(&'a SupervisionTree, &'a Node)>);
+struct StaleDriver<'a> {
+    tree: &'a SupervisionTree,
+    node: &'a Node,
+    is_restarted: bool,
+}
 
 impl Drop for StaleDriver<'_> {
     fn drop(&mut self) {
-        if let Some((tree, node)) = self.0 {
-            tree.request_driver_restart(node);
+        if !self.is_restarted {
+            self.tree.request_driver_restart(self.node);
         }
     }
 }

@@ -204,8 +204,13 @@ impl Backend for Local {
     fn stats(&self) -> BackendStats {
         let states = self.lock_all();
         let scopes = states[0].table.scopes().map(|(scope, keys)| {
-            let counts = states.iter().map(|state| state.table.scope_counts(&scope));
-            let (names, entries) = counts.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+            let mut names = 0;
+            let mut entries = 0;
+            for state in &states {
+                let (partition_names, partition_entries) = state.table.scope_counts(&scope);
+                names += partition_names;
+                entries += partition_entries;
+            }
             ScopeStats {
                 scope,
                 keys,
@@ -242,7 +247,7 @@ impl Backend for Local {
                 }
                 if !self
                     .holders
-                    .of(held.process)
+                    .partitions(held.process)
                     .any(|recorded| recorded == index)
                 {
                     let what =

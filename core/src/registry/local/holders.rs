@@ -54,7 +54,7 @@ impl Holders {
 
     /// Returns the partitions in which a process may have registrations, in ascending
     /// order.
-    pub(super) fn of(&self, process: ProcessId) -> impl Iterator<Item = usize> + use<> {
+    pub(super) fn partitions(&self, process: ProcessId) -> impl Iterator<Item = usize> + use<> {
         let mut mask = match self.shard_of(process) {
             Some(shard) => shard.get(&process).copied().unwrap_or_default(),
             None => 1,
@@ -68,7 +68,9 @@ impl Holders {
 
     /// Removes all records.
     pub(super) fn clear(&self) {
-        self.shards.iter().for_each(|shard| shard.lock().clear());
+        for shard in &self.shards {
+            shard.lock().clear();
+        }
     }
 
     /// Returns the number of recorded processes.

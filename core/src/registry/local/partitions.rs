@@ -494,7 +494,7 @@ impl Local {
     }
 
     pub(super) fn remove_process(&self, process: ProcessId) {
-        for index in self.holders.of(process) {
+        for index in self.holders.partitions(process) {
             let mut changes = Vec::new();
             let mut state = self.partitions[index].lock();
             if self.check_available().is_err() {

@@ -85,34 +85,60 @@ impl Rank {
     ///
     /// # Errors
     ///
-    /// Returns the panic message, together with the lowest rank, if the resolver panics.
-    pub(super) fn of(claim: &Claim, resolver: Option<&Resolver>) -> (Self, Result<(), Label>) {
+    /// Returns the panic message if the resolver panics. The claim then has the lowest rank.
+    pub(super) fn compute(claim: &Claim, resolver: Option<&Resolver>) -> Result<Self, Label> {
         let Some(Resolver(rank)) = resolver else {
-            return (Self::LOWEST, Ok(()));
+            return Ok(Self::LOWEST);
         };
         // The claim is immutable, and the resolver is responsible for its own state.
         match catch_unwind(AssertUnwindSafe(|| rank(claim))) {
-            Ok(rank) => (Self(Some(rank)), Ok(())),
-            Err(panic) => (Self::LOWEST, Err(panic_text(&*panic).into())),
+            Ok(rank) => Ok(Self(Some(rank))),
+            Err(panic) => Err(panic_text(&*panic).into()),
         }
     }
 }
 
-/// Compares two claims to a name; the lesser one wins. Also returns the deciding rule.
-pub(super) fn decide(one: (&Claim, Rank), other: (&Claim, Rank)) -> (Ordering, Rule) {
-    let by_rank = Reverse(one.1).cmp(&Reverse(other.1));
-    let one = one.0;
-    let other = other.0;
-    let steps = [
+/// A claim and the resolver's rank for it.
+#[derive(Clone, Copy)]
+pub(super) struct RankedClaim<'a> {
+    pub(super) claim: &'a Claim,
+    pub(super) rank: Rank,
+}
+
+#[cfg(test)]
+impl<'a> RankedClaim<'a> {
+    pub(super) fn new(claim: &'a Claim, resolver: Option<&Resolver>) -> Self {
+        let rank = Rank::compute(claim, resolver).unwrap_or(Rank::LOWEST);
+        Self { claim, rank }
+    }
+}
+
+/// The outcome of comparing two claims to a name.
+pub(super) struct Decision {
+    /// `Less` if the first claim wins.
+    pub(super) order: Ordering,
+    /// The first rule that distinguishes the claims.
+    pub(super) rule: Rule,
+}
+
+/// Compares two claims to a name by rank, then priority, then age, then process id.
+pub(super) fn decide(one: RankedClaim<'_>, other: RankedClaim<'_>) -> Decision {
+    let by_rank = Reverse(one.rank).cmp(&Reverse(other.rank));
+    let by_priority = Reverse(one.claim.priority).cmp(&Reverse(other.claim.priority));
+    let by_stamp = one.claim.stamp.cmp(&other.claim.stamp);
+    for (order, rule) in [
         (by_rank, Rule::Resolver),
-        (
-            Reverse(one.priority).cmp(&Reverse(other.priority)),
-            Rule::Priority,
-        ),
-        (one.stamp.cmp(&other.stamp), Rule::Earlier),
-    ];
-    let decided = steps.into_iter().find(|(order, _)| order.is_ne());
-    decided.unwrap_or((one.process.cmp(&other.process), Rule::Identity))
+        (by_priority, Rule::Priority),
+        (by_stamp, Rule::Earlier),
+    ] {
+        if order.is_ne() {
+            return Decision { order, rule };
+        }
+    }
+    Decision {
+        order: one.claim.process.cmp(&other.claim.process),
+        rule: Rule::Identity,
+    }
 }
 
 #[cfg(test)]
@@ -138,9 +164,13 @@ mod tests {
     }
 
     fn winner(claims: [&Claim; 2], resolver: Option<&Resolver>) -> (u32, Rule) {
-        let [one, other] = claims.map(|claim| (claim, Rank::of(claim, resolver).0));
-        let (order, rule) = decide(one, other);
-        let winner = if order.is_lt() { one.0 } else { other.0 };
+        let [one, other] = claims.map(|claim| RankedClaim::new(claim, resolver));
+        let Decision { order, rule } = decide(one, other);
+        let winner = if order.is_lt() {
+            one.claim
+        } else {
+            other.claim
+        };
         (winner.process.node.0, rule)
     }
 
@@ -166,7 +196,7 @@ mod tests {
         let bad = claim(1, 9, 1);
         let good = claim(2, 0, 9);
         assert_eq!(winner([&bad, &good], Some(&panicking)), (2, Rule::Resolver));
-        let (_, failed) = Rank::of(&bad, Some(&panicking));
+        let failed = Rank::compute(&bad, Some(&panicking));
         assert!(failed.is_err_and(|text| text.contains("not this one")));
     }
 
@@ -179,8 +209,8 @@ mod tests {
         #[test]
         fn claims_are_totally_ordered(a in claims(), b in claims(), c in claims(), ranked: bool) {
             let resolver = ranked.then(|| Resolver::new(|claim| claim.stamp.clock % 2));
-            let rank = |claim| Rank::of(claim, resolver.as_ref()).0;
-            let order = |one, other| decide((one, rank(one)), (other, rank(other))).0;
+            let rank = |claim| RankedClaim::new(claim, resolver.as_ref());
+            let order = |one, other| decide(rank(one), rank(other)).order;
             prop_assert_eq!(order(&a, &b), order(&b, &a).reverse());
             prop_assert_eq!(order(&a, &b).is_eq(), a == b);
             if order(&a, &b).is_lt() && order(&b, &c).is_lt() {

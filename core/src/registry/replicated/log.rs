@@ -97,7 +97,9 @@ mod tests {
     fn steps_are_numbered_from_one() {
         let mut log = Log::new(10, 10_000);
         assert_eq!((log.last(), log.retains_after(0)), (0, true));
-        (1..=3).for_each(|row| log.push(removed(row)));
+        for row in 1..=3 {
+            log.push(removed(row));
+        }
         assert_eq!(log.last(), 3);
         assert_eq!(rows(&log, 0), [1, 2, 3]);
         assert_eq!(rows(&log, 2), [3]);
@@ -107,7 +109,9 @@ mod tests {
     #[test]
     fn oldest_steps_are_evicted_at_either_limit() {
         for mut log in [Log::new(2, 10_000), Log::new(10, 130)] {
-            (1..=5).for_each(|row| log.push(removed(row)));
+            for row in 1..=5 {
+                log.push(removed(row));
+            }
             assert_eq!(log.last(), 5);
             assert!(log.retains_after(3) && !log.retains_after(2));
             assert_eq!(rows(&log, 3), [4, 5]);

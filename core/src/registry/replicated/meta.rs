@@ -113,7 +113,7 @@ mod tests {
             let alone = false;
             let written = Written {
                 stamp: Stamp { alone, clock },
-                origin: Origin::of(node, 1, life),
+                origin: Origin::from_parts(node, 1, life),
                 value: value.map(Value::Int),
             };
             (Label::from(format!("f{field}")), written)
@@ -159,7 +159,7 @@ mod tests {
                 alone: false,
                 clock,
             },
-            origin: Origin::of(1, 1, 0),
+            origin: Origin::from_parts(1, 1, 0),
             value,
         };
         let put = written(1, Some(Value::Int(7)));
@@ -176,7 +176,7 @@ mod tests {
                 alone: true,
                 clock: 1,
             },
-            origin: Origin::of(2, 1, life),
+            origin: Origin::from_parts(2, 1, life),
             value: Some(Value::Int(life as i64)),
         };
         let write = |life| (Label::from("f"), written(life));

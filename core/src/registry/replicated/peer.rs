@@ -254,7 +254,7 @@ mod tests {
     use crate::registry::data::Cause;
 
     fn origin(incarnation: u32, life: u64) -> Origin {
-        Origin::of(2, incarnation, life)
+        Origin::from_parts(2, incarnation, life)
     }
 
     fn steps(count: u64) -> Vec<Step> {

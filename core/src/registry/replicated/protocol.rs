@@ -84,10 +84,12 @@ impl Replica {
             MemberUpdate::All(members) => {
                 let gone = self.up().map(|(_, peer)| peer.member);
                 let gone: Vec<_> = gone.filter(|member| !members.contains(member)).collect();
-                gone.into_iter().for_each(|member| self.member_down(member));
-                members
-                    .into_iter()
-                    .for_each(|member| self.member_up(member, now));
+                for member in gone {
+                    self.member_down(member);
+                }
+                for member in members {
+                    self.member_up(member, now);
+                }
             }
             MemberUpdate::Up(member) => self.member_up(member, now),
             MemberUpdate::Down(member) | MemberUpdate::Left(member) => self.member_down(member),
@@ -459,7 +461,9 @@ impl Replica {
         for row in gone.values() {
             self.hide(node, row, Cause::ScopeClosed);
         }
-        scopes.iter().for_each(|scope| self.recompute_scope(scope));
+        for scope in &scopes {
+            self.recompute_scope(scope);
+        }
         let entries = snapshot.rows.len() as u64;
         self.replace_rows(node, &before.rows, snapshot.rows);
         self.emit_synced(member, entries);
@@ -496,9 +500,9 @@ impl Replica {
         if let Some(holdings) = peer.and_then(|peer| peer.holdings.as_mut()) {
             holdings.rows = after;
         }
-        changes
-            .into_iter()
-            .for_each(|applied| self.apply_to_view(node, applied));
+        for applied in changes {
+            self.apply_to_view(node, applied);
+        }
     }
 }
 
@@ -719,10 +723,10 @@ impl Replica {
         if busy || peer.pull.is_some() || !peer.up || peer.ended {
             return;
         }
-        let relay = peer
-            .relay
-            .filter(|_| peer.unanswered_pulls >= Self::PULLS_BEFORE_RELAY);
-        let target = relay.unwrap_or(node);
+        let target = match peer.relay {
+            Some(relay) if peer.unanswered_pulls >= Self::PULLS_BEFORE_RELAY => relay,
+            Some(_) | None => node,
+        };
         if target == node {
             peer.unanswered_pulls = peer.unanswered_pulls.saturating_add(1);
         } else {
@@ -745,9 +749,9 @@ impl Replica {
             .filter(|(_, peer)| peer.pull.is_none() && is_behind(peer));
         let mut behind: Vec<_> = behind.map(|(node, peer)| (peer.last_pull, node)).collect();
         behind.sort_unstable();
-        behind
-            .into_iter()
-            .for_each(|(_, node)| self.pull(node, now));
+        for (_, node) in behind {
+            self.pull(node, now);
+        }
     }
 
     /// Retries snapshot parts that timed out. A pull that got no response at all is
@@ -801,8 +805,9 @@ impl Replica {
                     self.send(to, empty);
                 }
                 Some(after) => {
-                    let bodies = self.deltas(after);
-                    bodies.into_iter().for_each(|body| self.send(to, body));
+                    for body in self.deltas(after) {
+                        self.send(to, body);
+                    }
                 }
                 None => self.send_snapshot(to, self.me, now),
             }

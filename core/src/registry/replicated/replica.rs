@@ -115,7 +115,7 @@ impl Replica {
             view: View::new(registry.clone(), config.resolver.clone()),
             log: Log::new(config.log_steps_max, config.log_bytes_max),
             registry,
-            rules: Rules::of((me.node, me.incarnation), config.owner_only),
+            rules: Rules::for_incarnation(me.node, me.incarnation, config.owner_only),
             config,
             payload_max,
             own: Holdings::default(),
@@ -197,7 +197,11 @@ impl Replica {
                 rows.insert(row.number);
             }
             Applied::Removed(row, _) => forget(row),
-            Applied::ScopeClosed(_, rows) => rows.iter().for_each(|row| forget(row)),
+            Applied::ScopeClosed(_, rows) => {
+                for row in rows {
+                    forget(row);
+                }
+            }
             Applied::ScopeOpened(_) | Applied::Replaced(_) | Applied::Nothing => {}
         }
         self.apply_to_view(self.me.node, applied);
@@ -317,8 +321,8 @@ impl Replica {
     /// scopes that have a conflicting key kind.
     pub(super) fn resolve(&mut self) {
         while let Some(key) = self.contested.pop_first() {
-            while let Some((lost, best, rule)) = self.view.lost_conflict(self.me.node, &key) {
-                self.release_lost(&key, &lost, best.claim.process, rule);
+            while let Some(lost) = self.view.lost_conflict(self.me.node, &key) {
+                self.release_lost(&key, &lost.row, lost.winner, lost.rule);
             }
         }
         let own_clashes = self.clashes.iter();
@@ -424,7 +428,7 @@ impl Replica {
         admits: Admits<'_>,
     ) -> RegistryResult<Registered> {
         self.evict_departed_holder(&request.key);
-        let claim = |keys, holder| NameClaim::of(&request, keys, || holder);
+        let claim = |keys, holder| NameClaim::classify(&request, keys, || holder);
         if let Err(rejection) = self.check(&request, admits, 0, claim) {
             return Err(self.reject(&request, rejection));
         }
@@ -516,7 +520,9 @@ impl Replica {
             self.commit(Step::ScopeOpened { scope, claim });
         }
         let known = self.view.contenders(&key).first();
-        if let Some(known) = known.filter(|_| keys == Keys::Unique) {
+        if keys == Keys::Unique
+            && let Some(known) = known
+        {
             let number = known.row.number;
             self.replace_handle(number, request.handle.clone());
             let same = self.own.rows.get(&number).map(|row| &row.metadata);
@@ -808,7 +814,9 @@ impl Replica {
                 .flat_map(|holdings| holdings.scopes.keys());
             scopes.extend(before.cloned());
         }
-        scopes.iter().for_each(|scope| self.recompute_scope(scope));
+        for scope in &scopes {
+            self.recompute_scope(scope);
+        }
         let since = self.view.revision();
         self.out.push(Effect::Arriving(arrival.node, since));
     }

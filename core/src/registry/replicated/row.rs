@@ -29,7 +29,7 @@ pub struct Origin {
 
 impl Origin {
     #[cfg(test)]
-    pub(super) const fn of(node: u32, incarnation: u32, life: u64) -> Self {
+    pub(super) const fn from_parts(node: u32, incarnation: u32, life: u64) -> Self {
         Self {
             node: NodeId(node),
             incarnation: Incarnation(incarnation),
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn origins_are_ordered_by_incarnation_then_life() {
-        let origin = |incarnation, life| Origin::of(1, incarnation, life);
+        let origin = |incarnation, life| Origin::from_parts(1, incarnation, life);
         assert!(origin(1, 9) < origin(2, 1));
         assert!(origin(2, 1) < origin(2, 2));
         assert_eq!(origin(2, 5).to_string(), "n1.2+5");

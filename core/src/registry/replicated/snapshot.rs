@@ -232,7 +232,7 @@ mod tests {
         }
     }
 
-    const ORIGIN: Origin = Origin::of(1, 1, 0);
+    const ORIGIN: Origin = Origin::from_parts(1, 1, 0);
 
     fn split_at_once(
         cache: &mut SnapshotCache,

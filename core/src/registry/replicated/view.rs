@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::conflict::{Claim, Rank, Resolver, decide};
+use super::conflict::{Decision, Rank, RankedClaim, Resolver, decide};
 use super::effect::Effect;
 use super::row::Row;
 use crate::event::RegistryEvent;
@@ -15,6 +15,13 @@ use crate::registry::data::{
 };
 use crate::registry::tables::Held;
 use crate::runtime::NodeId;
+
+/// A row that has lost a unique name to another process.
+pub(super) struct LostConflict {
+    pub(super) row: Arc<Row>,
+    pub(super) winner: ProcessId,
+    pub(super) rule: Rule,
+}
 
 /// One row that claims a name.
 #[derive(Debug, Clone)]
@@ -41,8 +48,11 @@ impl Contender {
         }))
     }
 
-    fn ranked_claim(&self) -> (&Claim, Rank) {
-        (&self.row.claim, self.rank.unwrap_or(Rank::LOWEST))
+    fn ranked_claim(&self) -> RankedClaim<'_> {
+        RankedClaim {
+            claim: &self.row.claim,
+            rank: self.rank.unwrap_or(Rank::LOWEST),
+        }
     }
 
     pub(super) fn is(&self, owner: NodeId, number: u64) -> bool {
@@ -239,18 +249,16 @@ impl View {
         }
     }
 
-    /// If a row of `owner` has lost a unique name, returns that row, the winner and the
-    /// deciding rule.
-    pub(super) fn lost_conflict(
-        &self,
-        owner: NodeId,
-        key: &Key,
-    ) -> Option<(Arc<Row>, Arc<Row>, Rule)> {
+    /// Returns the conflict in which a row of `owner` has lost a unique name, if any.
+    pub(super) fn lost_conflict(&self, owner: NodeId, key: &Key) -> Option<LostConflict> {
         let contenders = self.contenders(key);
         let (best, others) = contenders.split_first()?;
         let lost = others.iter().find(|contender| contender.owner == owner)?;
-        let (_, rule) = decide(best.ranked_claim(), lost.ranked_claim());
-        Some((lost.row.clone(), best.row.clone(), rule))
+        Some(LostConflict {
+            row: lost.row.clone(),
+            winner: best.row.claim.process,
+            rule: decide(best.ranked_claim(), lost.ranked_claim()).rule,
+        })
     }
 
     /// Ranks all rows of a unique name and makes the winner visible.
@@ -262,19 +270,19 @@ impl View {
             .iter_mut()
             .filter(|contender| contender.rank.is_none())
         {
-            let (rank, ranked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
-            contender.rank = Some(rank);
-            out.extend(ranked.err().map(|what| {
-                let registry = self.registry.clone();
-                let key = key.clone();
-                Effect::Emit(RegistryEvent::ResolverFailed {
-                    registry,
-                    key,
-                    what,
-                })
-            }));
+            match Rank::compute(&contender.row.claim, self.resolver.as_ref()) {
+                Ok(rank) => contender.rank = Some(rank),
+                Err(what) => {
+                    contender.rank = Some(Rank::LOWEST);
+                    out.push(Effect::Emit(RegistryEvent::ResolverFailed {
+                        registry: self.registry.clone(),
+                        key: key.clone(),
+                        what,
+                    }));
+                }
+            }
         }
-        contenders.sort_by(|one, other| compare(one, other).0);
+        contenders.sort_by(|one, other| compare(one, other).order);
         let Some(visible_index) = contenders
             .iter()
             .position(|contender| contender.revision.is_some())
@@ -285,7 +293,7 @@ impl View {
             return;
         }
         let winner = contenders[0].row.claim.process;
-        let (_, rule) = compare(&contenders[0], &contenders[visible_index]);
+        let rule = compare(&contenders[0], &contenders[visible_index]).rule;
         let hidden = contenders[visible_index].entry();
         contenders[visible_index].revision = None;
         self.visible -= 1;
@@ -323,9 +331,10 @@ fn contenders_mut<'a>(scopes: &'a mut Scopes, key: &Key) -> Option<&'a mut Vec<C
     scopes.get_mut(&key.scope)?.names.get_mut(&key.name)
 }
 
-fn compare(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
-    let (order, rule) = decide(one.ranked_claim(), other.ranked_claim());
+fn compare(one: &Contender, other: &Contender) -> Decision {
+    let Decision { order, rule } = decide(one.ranked_claim(), other.ranked_claim());
     // A process can hold a name twice only on a node that has not yet received the removal
     // of the first row.
-    (order.then(one.row.number.cmp(&other.row.number)), rule)
+    let order = order.then(one.row.number.cmp(&other.row.number));
+    Decision { order, rule }
 }

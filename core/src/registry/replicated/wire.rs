@@ -113,7 +113,7 @@ mod tests {
 
     fn packet(body: Body) -> Packet {
         Packet {
-            from: Origin::of(1, 2, u64::MAX),
+            from: Origin::from_parts(1, 2, u64::MAX),
             clock: u64::MAX,
             body,
         }

@@ -16,14 +16,13 @@ impl Table {
         let names: usize = scopes.clone().map(|scope| scope.names).sum();
         let entries: usize = scopes.map(|scope| scope.rows.len()).sum();
         let held = self.by_holder.len();
-        let size = (self.size.names, self.size.rows);
-        if (held, size) == (entries, (names, entries)) {
+        if held == entries && self.size.names == names && self.size.rows == entries {
             return Ok(());
         }
         Err(format!(
             "{names} names in order, {entries} registrations in scopes and {held} by holder, \
              sizes of {} and {}",
-            size.0, size.1
+            self.size.names, self.size.rows
         )
         .into())
     }
@@ -58,7 +57,8 @@ impl Table {
         for held in forward.symmetric_difference(&reverse) {
             problems.push(format!("{held:?} is stored on one side only").into());
         }
-        let processes: BTreeSet<ProcessId> = reverse.iter().map(|held| held.1).collect();
+        let processes: BTreeSet<ProcessId> =
+            reverse.iter().map(|(_, process, _)| *process).collect();
         if processes.len() != self.by_holder.processes() {
             let counted = self.by_holder.processes();
             problems.push(format!("{counted} processes, not {}", processes.len()).into());

@@ -24,10 +24,9 @@ impl Index {
         }
     }
 
-    /// Returns the registrations whose field has the value, or `None` if the field is not
-    /// indexed.
-    pub(crate) fn find(&self, field: &str, value: &Value) -> Option<Option<&Rows>> {
-        Some(self.fields.get(field)?.get(value))
+    /// Returns the registrations by their value of a field, or `None` if the field is not indexed.
+    pub(crate) fn by_value(&self, field: &str) -> Option<&BTreeMap<Value, Rows>> {
+        self.fields.get(field)
     }
 
     pub(crate) fn add(&mut self, entry: &RegistryEntry) {
@@ -119,7 +118,7 @@ impl HolderIndex {
     }
 
     /// Returns a snapshot of a process's registrations.
-    pub(crate) fn of(&self, process: ProcessId) -> Rows {
+    pub(crate) fn rows(&self, process: ProcessId) -> Rows {
         self.processes.get(&process).cloned().unwrap_or_default()
     }
 

@@ -13,7 +13,7 @@ impl InlineKey {
     const TOO_LONG: Self = Self([0; Self::BYTES]);
 
     /// Stores a key inline, or returns the placeholder if it does not fit.
-    pub(crate) fn of(scope: &str, name: &str) -> Self {
+    pub(crate) fn new(scope: &str, name: &str) -> Self {
         let scope = scope.as_bytes();
         let name = name.as_bytes();
         let mut bytes = [0; Self::BYTES];
@@ -49,7 +49,7 @@ mod tests {
     const TEXT_MAX: usize = InlineKey::BYTES - 2;
 
     fn text(scope: &str, name: &str) -> Option<(Vec<u8>, Vec<u8>)> {
-        let inline = InlineKey::of(scope, name);
+        let inline = InlineKey::new(scope, name);
         let (scope, name) = inline.text()?;
         Some((scope.to_vec(), name.to_vec()))
     }

@@ -95,7 +95,7 @@ struct StoredKey {
 
 impl StoredKey {
     fn new(hash: u64, key: &Key) -> Self {
-        let inline = InlineKey::of(&key.scope, &key.name);
+        let inline = InlineKey::new(&key.scope, &key.name);
         Self {
             hash,
             inline,
@@ -172,7 +172,7 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
     #[inline(always)]
     pub(crate) fn probe<'a>(&self, scope: &'a str, name: &'a str) -> Probe<'a> {
         Probe {
-            hash: self.hash.of(scope, name),
+            hash: self.hash.hash_key(scope, name),
             scope,
             name,
         }
@@ -281,7 +281,7 @@ impl KeyHash {
 
     /// Returns the hash of a key.
     #[inline(always)]
-    pub(crate) fn of(&self, scope: &str, name: &str) -> u64 {
+    pub(crate) fn hash_key(&self, scope: &str, name: &str) -> u64 {
         let mut hasher = FoldHasher::with_seed(self.first, &self.rest);
         hasher.write(scope.as_bytes());
         // The length separates scope and name, so that shifting their boundary changes the

@@ -44,15 +44,19 @@ impl Rules {
     /// Creates the rules for a host's processes. In owner-only mode, only the holder may
     /// modify a registration.
     pub(crate) fn new(host: &dyn Host, owner_only: bool) -> Self {
-        Self::of((host.node(), host.incarnation()), owner_only)
+        Self::for_incarnation(host.node(), host.incarnation(), owner_only)
     }
 
     /// Like [`new`](Self::new), for the processes of one incarnation of a node.
-    pub(crate) const fn of(me: (NodeId, Incarnation), owner_only: bool) -> Self {
+    pub(crate) const fn for_incarnation(
+        node: NodeId,
+        incarnation: Incarnation,
+        owner_only: bool,
+    ) -> Self {
         Self {
             owner_only,
-            node: me.0,
-            incarnation: me.1,
+            node,
+            incarnation,
         }
     }
 
@@ -184,7 +188,7 @@ pub(crate) enum NameClaim {
 
 impl NameClaim {
     /// Classifies a single registration. `holder` looks up the holder of its unique name.
-    pub(crate) fn of(
+    pub(crate) fn classify(
         request: &Registration,
         keys: Keys,
         holder: impl FnOnce() -> Option<ProcessId>,
@@ -205,7 +209,7 @@ impl NameClaim {
 pub(crate) struct Batch<'a>(BTreeMap<&'a Key, ProcessId>);
 
 impl<'a> Batch<'a> {
-    /// Classifies the next row. See [`NameClaim::of`].
+    /// Classifies the next row. See [`NameClaim::classify`].
     pub(crate) fn claim(
         &mut self,
         request: &'a Registration,
@@ -219,7 +223,7 @@ impl<'a> Batch<'a> {
                 None => {}
             }
         }
-        NameClaim::of(request, keys, holder)
+        NameClaim::classify(request, keys, holder)
     }
 }
 

@@ -262,15 +262,17 @@ impl Table {
             return scope.rows.clone();
         }
         if let Some(process) = query.holder() {
-            return self.by_holder.of(process);
+            return self.by_holder.rows(process);
         }
-        let equal = query.equalities();
-        let found = equal.filter_map(|(field, value)| scope.index.find(field, value));
-        let fewest = found.min_by_key(|found| found.map_or(0, Rows::len));
-        match fewest {
-            Some(fewest) => fewest.cloned().unwrap_or_default(),
-            None => scope.rows.clone(),
-        }
+        // Each indexed equality narrows the candidates, so use the most selective one.
+        let no_rows = Rows::default();
+        let matches = query.equalities().filter_map(|(field, value)| {
+            Some(scope.index.by_value(field)?.get(value).unwrap_or(&no_rows))
+        });
+        matches
+            .min_by_key(|rows| rows.len())
+            .unwrap_or(&scope.rows)
+            .clone()
     }
 
     /// Calls `f`, then returns the [`candidates`](Self::candidates). For backends with a
@@ -301,7 +303,7 @@ impl Table {
 
     /// Returns a snapshot of a process's registrations.
     pub(crate) fn held_by(&self, process: ProcessId) -> Rows {
-        self.by_holder.of(process)
+        self.by_holder.rows(process)
     }
 
     /// Returns the approximate memory use, in bytes.

@@ -58,7 +58,8 @@ impl Tombstones {
                 kept: false,
             },
         );
-        f(SlotAction::Free(before.hash.filter(|_| before.kept)))
+        let kept_hash = if before.kept { before.hash } else { None };
+        f(SlotAction::Free(kept_hash))
     }
 
     /// Counts a new tombstone.

@@ -27,15 +27,19 @@ pub(super) struct Settings {
 impl Settings {
     const FIELDS: [&str; 2] = ["tier", "roles"];
 
+    const fn indexed_fields(&self) -> &'static [&'static str] {
+        if self.indexed { &Self::FIELDS } else { &[] }
+    }
+
     fn local(&self) -> MemoryOptions {
         let mut options = MemoryOptions::new().entries_max(self.entries_max);
         options.owner_only = self.owner_only;
-        let fields = Self::FIELDS.into_iter().filter(|_| self.indexed);
+        let fields = self.indexed_fields().iter().copied();
         fields.fold(options, MemoryOptions::indexed)
     }
 
     fn indexes(&self) -> Vec<Label> {
-        let fields = Self::FIELDS.into_iter().filter(|_| self.indexed);
+        let fields = self.indexed_fields().iter().copied();
         fields.map(Label::from).collect()
     }
 }

@@ -40,7 +40,9 @@ impl Faults {
     pub(super) fn delay_responses(&self, late: bool) {
         self.late.store(late, Ordering::SeqCst);
         let waiting = std::mem::take(&mut *self.waiting.lock().unwrap());
-        waiting.into_iter().for_each(Waker::wake);
+        for waker in waiting {
+            waker.wake();
+        }
     }
 
     pub(super) fn report(&self, health: HealthStatus) {

@@ -122,11 +122,11 @@ pub(crate) fn host() -> (Arc<MockHost>, SharedHost) {
 
 /// Both backends on fresh hosts, with a unique scope `s` and a group scope `g`.
 pub(crate) fn local_backends(options: &MemoryOptions) -> Vec<(Arc<MockHost>, Local)> {
-    let one = host();
-    let other = host();
-    let memory = Local::memory(one.1, &Seeded(1), options.clone());
-    let partitioned = Local::partitioned(other.1, &Seeded(2), options.clone(), 8);
-    let backends = vec![(one.0, memory), (other.0, partitioned)];
+    let (memory_mock, memory_host) = host();
+    let (partitioned_mock, partitioned_host) = host();
+    let memory = Local::memory(memory_host, &Seeded(1), options.clone());
+    let partitioned = Local::partitioned(partitioned_host, &Seeded(2), options.clone(), 8);
+    let backends = vec![(memory_mock, memory), (partitioned_mock, partitioned)];
     for (_, backend) in &backends {
         assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
         assert_eq!(

@@ -69,10 +69,12 @@ pub(super) fn registration() -> impl Strategy<Value = Registration> {
 /// Generates a batch of registrations, half of the time for a single name.
 pub(super) fn batch() -> impl Strategy<Value = Vec<Registration>> {
     let rows = proptest::collection::vec(registration(), 1..5);
-    (rows, any::<bool>()).prop_map(|(mut rows, alike)| {
-        let key = rows[0].key.clone();
-        for row in rows.iter_mut().filter(|_| alike) {
-            row.key = key.clone();
+    (rows, any::<bool>()).prop_map(|(mut rows, same_key)| {
+        if same_key {
+            let key = rows[0].key.clone();
+            for row in &mut rows {
+                row.key = key.clone();
+            }
         }
         rows
     })

@@ -39,7 +39,9 @@ impl Hub {
             let pushed = queues.into_iter().map(|queue| queue.push(changes));
             pushed.flatten().collect()
         };
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     /// Routes changes that match a filter to a queue.

@@ -273,7 +273,9 @@ impl Dispatcher {
                 }
             }
         }
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 }
 

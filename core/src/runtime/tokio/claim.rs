@@ -178,7 +178,7 @@ impl Claim {
 pub(super) struct ActivityGuard(Arc<Claim>);
 
 impl ActivityGuard {
-    pub(super) fn on(claim: &Arc<Claim>) -> Self {
+    pub(super) fn new(claim: &Arc<Claim>) -> Self {
         claim.running.fetch_add(1, Ordering::AcqRel);
         Self(claim.clone())
     }
@@ -300,10 +300,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let claim = Claim::take(root.path(), 1).ok().unwrap();
         let other = File::open(root.path().join(FILE)).unwrap();
-        drop(ActivityGuard::on(&claim));
+        drop(ActivityGuard::new(&claim));
         other.try_lock().unwrap();
         other.unlock().unwrap();
-        let _guard = ActivityGuard::on(&claim);
+        let _guard = ActivityGuard::new(&claim);
         drop(claim.enter().unwrap());
         assert!(matches!(other.try_lock(), Err(TryLockError::WouldBlock)));
     }

@@ -21,8 +21,8 @@ use crate::event::Event;
 use crate::label::Label;
 use crate::runtime::{
     BindError, BoxFuture, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation,
-    Network, NodeId, Observer, Port, SendError, Spawner, Storage, StorageError, StorageOperation,
-    TaskEnd, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
+    Network, NodeId, Observer, OneLine, Port, SendError, Spawner, Storage, StorageError,
+    StorageOperation, TaskEnd, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
 };
 use crate::sync::Mutex;
 
@@ -125,7 +125,11 @@ impl TokioRuntime {
         F: Future<Output = TaskEnd> + Send + Unpin + 'static,
     {
         log!(trace "task.spawned" task = %name, place = %location);
-        let dedicated = self.0.dedicated.as_ref().filter(|_| system);
+        let dedicated = if system {
+            self.0.dedicated.as_ref()
+        } else {
+            None
+        };
         let activity_guard = self.0.storage.as_ref().map(Directory::activity_guard);
         let task = WithGuards {
             task,

@@ -111,7 +111,7 @@ impl Directory {
 
     /// Returns a guard that keeps the directory held.
     pub(super) fn activity_guard(&self) -> ActivityGuard {
-        ActivityGuard::on(&self.claim)
+        ActivityGuard::new(&self.claim)
     }
 
     /// Releases the directory for other runtimes.

@@ -99,7 +99,11 @@ impl Actor for Cart {
 
     async fn handle(&mut self, succeeds: bool, context: &mut ActorContext<Self>) -> ActorResult {
         context.checkpoint();
-        succeeds.then_some(()).ok_or("the cart has failed".into())
+        if succeeds {
+            Ok(())
+        } else {
+            Err("the cart has failed".into())
+        }
     }
 }
 

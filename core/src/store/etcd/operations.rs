@@ -148,7 +148,7 @@ impl EtcdEngine {
     ) -> Result<Transacted, TransactError> {
         // A member would evaluate a transaction without operations on its local state.
         let is_bare = transaction.success.is_empty() && transaction.failure.is_empty();
-        if let Some(compare) = transaction.compares.first().filter(|_| is_bare) {
+        if is_bare && let Some(compare) = transaction.compares.first() {
             let read = Read::new(compare.range().clone()).limit(1);
             transaction.failure.push(Operation::Read(read));
         }

@@ -93,7 +93,9 @@ impl LocalEngine {
             state.open = false;
             state.watchers.wake_all()
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
     }
 
     /// Returns the driver's next action and registers `waker` to be woken when it changes.
@@ -153,7 +155,9 @@ impl LocalEngine {
             }
             (response, woken)
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         Ok(response)
     }
 

@@ -108,7 +108,7 @@ fn start(node: &Node, name: Label, options: LocalOptions) -> Result<Store, Spawn
 fn restartable(runtime: AnyRuntime, options: LocalOptions) -> (Store, Body) {
     let engine = Arc::new(LocalEngine::new(runtime, options));
     let inner = engine.clone();
-    let restarts = Restartable::of(&engine.readiness);
+    let restarts = Restartable::new(&engine.readiness);
     let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
         restarts.begin();
         inner.open();

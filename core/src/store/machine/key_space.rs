@@ -241,7 +241,9 @@ impl KeySpace {
         }
         let first_kept = self.changes.get(&revision).cloned().unwrap_or_default();
         // Versions that the first kept revision replaced may be older than any removed one.
-        first_kept.iter().for_each(|key| self.trim(key));
+        for key in &first_kept {
+            self.trim(key);
+        }
     }
 
     /// Raises the revision without a change, and compacts the history before it.
@@ -352,8 +354,12 @@ impl KeySpace {
 
     /// Estimates the number of keys in a range.
     pub(super) fn span(&self, range: &KeyRange) -> usize {
-        let bounds = range.bounds().filter(|_| range.single().is_none());
-        bounds.map_or(0, |bounds| self.versions.span(bounds))
+        if range.single().is_some() {
+            return 0;
+        }
+        range
+            .bounds()
+            .map_or(0, |bounds| self.versions.span(bounds))
     }
 
     /// Estimates the number of keys that the automatic compaction after a write visits.

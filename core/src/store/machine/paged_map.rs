@@ -15,6 +15,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The maximum number of entries in a page.
 const PAGE_LEN: usize = 128;
 
+/// The position of an entry, or of the gap where one would be inserted.
+#[derive(Clone, Copy)]
+struct Position {
+    page: usize,
+    offset: usize,
+}
+
 /// An ordered map of copy-on-write pages. A clone copies one pointer per page, and a page is
 /// copied when it is first modified afterwards. It is serialized like a `BTreeMap`.
 #[derive(Clone)]
@@ -40,24 +47,28 @@ impl<K, V> PagedMap<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
-    /// Returns the page and offset of the first entry whose key is not `before`.
-    fn partition(&self, before: impl Fn(&K) -> bool) -> (usize, usize) {
+    /// Returns the position of the first entry whose key is not `before`.
+    fn partition(&self, before: impl Fn(&K) -> bool) -> Position {
         let is_before = |page: &Arc<Vec<(K, V)>>| before(&page[page.len() - 1].0);
         let page = self.pages.partition_point(is_before);
         let entries = self.pages.get(page);
         let offset = entries.map_or(0, |entries| entries.partition_point(|(key, _)| before(key)));
-        (page, offset)
+        Position { page, offset }
     }
 
-    fn find(&self, key: &K) -> Result<(usize, usize), (usize, usize)> {
-        let (page, offset) = self.partition(|other| other < key);
-        match self.pages.get(page) {
-            Some(entries) if entries[offset].0 == *key => Ok((page, offset)),
-            Some(_) | None => Err((page, offset)),
+    fn find(&self, key: &K) -> Result<Position, Position> {
+        let position = self.partition(|other| other < key);
+        match self
+            .pages
+            .get(position.page)
+            .map(|entries| &entries[position.offset])
+        {
+            Some((found, _)) if found == key => Ok(position),
+            Some(_) | None => Err(position),
         }
     }
 
-    fn start(&self, bound: Bound<&K>) -> (usize, usize) {
+    fn start(&self, bound: Bound<&K>) -> Position {
         self.partition(|key| match bound {
             Bound::Included(start) => key < start,
             Bound::Excluded(start) => key <= start,
@@ -65,7 +76,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         })
     }
 
-    fn end(&self, bound: Bound<&K>) -> (usize, usize) {
+    fn end(&self, bound: Bound<&K>) -> Position {
         self.partition(|key| match bound {
             Bound::Included(end) => key <= end,
             Bound::Excluded(end) => key < end,
@@ -74,7 +85,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn get_key_value(&self, key: &K) -> Option<&(K, V)> {
-        let (page, offset) = self.find(key).ok()?;
+        let Position { page, offset } = self.find(key).ok()?;
         Some(&self.pages[page][offset])
     }
 
@@ -83,7 +94,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        let (page, offset) = self.find(key).ok()?;
+        let Position { page, offset } = self.find(key).ok()?;
         Some(&mut Arc::make_mut(&mut self.pages[page])[offset].1)
     }
 
@@ -94,10 +105,14 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     ) -> impl Iterator<Item = &'a (K, V)> + use<'a, K, V> {
         let start = self.start(start);
         let end = self.end(end);
-        let pages = self.pages[start.0..].iter().zip(start.0..=end.0);
+        let pages = self.pages[start.page..].iter().zip(start.page..=end.page);
         pages.flat_map(move |(entries, page)| {
-            let from = if page == start.0 { start.1 } else { 0 };
-            let to = if page == end.0 { end.1 } else { entries.len() };
+            let from = if page == start.page { start.offset } else { 0 };
+            let to = if page == end.page {
+                end.offset
+            } else {
+                entries.len()
+            };
             entries.get(from..to).unwrap_or_default()
         })
     }
@@ -105,12 +120,15 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     /// Estimates the number of entries between two bounds without visiting them.
     #[cfg(feature = "raft")]
     pub(super) fn span(&self, (start, end): (Bound<&K>, Bound<&K>)) -> usize {
-        self.end(end).0.saturating_sub(self.start(start).0) * PAGE_LEN
+        self.end(end).page.saturating_sub(self.start(start).page) * PAGE_LEN
     }
 
     pub(super) fn insert(&mut self, key: K, value: V) {
-        let (mut page, mut offset) = match self.find(&key) {
-            Ok((page, offset)) => {
+        let Position {
+            mut page,
+            mut offset,
+        } = match self.find(&key) {
+            Ok(Position { page, offset }) => {
                 Arc::make_mut(&mut self.pages[page])[offset].1 = value;
                 return;
             }
@@ -140,7 +158,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
-        let (page, offset) = self.find(key).ok()?;
+        let Position { page, offset } = self.find(key).ok()?;
         let entries = Arc::make_mut(&mut self.pages[page]);
         let (_, value) = entries.remove(offset);
         if entries.is_empty() {

@@ -43,8 +43,10 @@ impl LogEvents {
     pub(crate) fn voted(&self, vote: &Vote) {
         // A committed vote was not cast by this node: it records a leader that others
         // elected.
-        let candidate = vote.leader_id().voted_for();
-        let Some(candidate) = candidate.filter(|_| !vote.is_committed()) else {
+        if vote.is_committed() {
+            return;
+        }
+        let Some(candidate) = vote.leader_id().voted_for() else {
             return;
         };
         self.emit(StoreEvent::Voted {

@@ -15,7 +15,7 @@ struct State {
 }
 
 /// A semaphore that admits the waiter with the oldest ticket first. A request that exceeds the
-/// capacity is admitted alone, so the default gate is a mutex.
+/// capacity is admitted alone, so the default semaphore is a mutex.
 #[derive(Clone, Default)]
 pub(crate) struct Semaphore(Arc<Mutex<State>>);
 
@@ -26,7 +26,10 @@ pub(crate) struct SemaphorePermit {
 }
 
 /// An entry in the queue, which is removed when this is dropped.
-struct Waiter<'a>(&'a Semaphore, u64);
+struct Waiter<'a> {
+    semaphore: &'a Semaphore,
+    ticket: u64,
+}
 
 impl Semaphore {
     /// Changes the state, and wakes the first waiter.
@@ -59,7 +62,10 @@ impl Semaphore {
     /// Waits for `amount` of the capacity. A ticket can be used repeatedly, by one waiter at a
     /// time. Cancel safe.
     pub(crate) async fn acquire_with(&self, ticket: u64, amount: usize) -> SemaphorePermit {
-        let _waiter = Waiter(self, ticket);
+        let _waiter = Waiter {
+            semaphore: self,
+            ticket,
+        };
         std::future::poll_fn(|task| {
             let mut state = self.0.lock();
             let is_first = state
@@ -103,7 +109,8 @@ impl Drop for SemaphorePermit {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        self.0.change(|state| drop(state.waiting.remove(&self.1)));
+        self.semaphore
+            .change(|state| drop(state.waiting.remove(&self.ticket)));
     }
 }
 

@@ -176,9 +176,11 @@ impl<F: Clone> ChildLifecycle<F> {
             Start::Ready(info) => {
                 if let Some(child) = self.children.get_mut(key) {
                     // Retained only for nested supervisors, whose handles can be queried.
-                    child.info = info
-                        .clone()
-                        .filter(|_| child.policy.kind == ChildKind::Supervisor);
+                    child.info = if child.policy.kind == ChildKind::Supervisor {
+                        info.clone()
+                    } else {
+                        None
+                    };
                 }
                 Some((key, self.started(key, process, info, now, fx)))
             }
@@ -201,7 +203,7 @@ impl<F: Clone> ChildLifecycle<F> {
         // Until the child is running, `info` belongs to its previous process.
         let runs =
             matches!(child.state(), State::Running { process: runs, .. } if *runs == process);
-        child.info.as_ref().filter(|_| runs)
+        if runs { child.info.as_ref() } else { None }
     }
 
     /// Records why a nested supervisor exceeded its restart limit, just before it exits.

@@ -382,12 +382,13 @@ impl<F: Clone> StaticMachine<F> {
             validation::dependencies(policy, is_sibling)?;
             return Ok(());
         };
-        let process = children.state(key).and_then(State::process);
-        // A child that is being restarted counts as present, not as started.
-        Err(process.filter(|_| !self.is_being_restarted(key)).map_or(
-            StartChildError::AlreadyPresent,
-            StartChildError::AlreadyStarted,
-        ))
+        match children.state(key).and_then(State::process) {
+            Some(process) if !self.is_being_restarted(key) => {
+                Err(StartChildError::AlreadyStarted(process))
+            }
+            // A child that is being restarted counts as present, not as started.
+            Some(_) | None => Err(StartChildError::AlreadyPresent),
+        }
     }
 
     fn check_restart(&self, id: &Label) -> Result<ChildKey, RestartChildError> {

@@ -632,8 +632,10 @@ impl<F: Clone> Machine<F> for StaticMachine<F> {
         let limit = children.next_timeout().map(|(limit, _)| limit);
         // During an operation a due restart has to wait, so its time must not wake the
         // supervisor.
+        if self.operation.is_some() {
+            return limit;
+        }
         let due = children.next_restart().map(|(due, _)| due);
-        let due = due.filter(|_| self.operation.is_none());
         limit.into_iter().chain(due).min()
     }
 }

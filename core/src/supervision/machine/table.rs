@@ -98,7 +98,7 @@ pub(super) struct Child<F> {
     pub(super) restarts: u64,
     /// The handle from a nested supervisor's start acknowledgement.
     pub(super) info: Option<StartInfo>,
-    /// Why a nested supervisor last exceeded its restart limit. Cleared when it starts
+    /// The reason a nested supervisor last exceeded its restart limit. Cleared when it starts
     /// again.
     pub(super) limit_exceeded: Option<Label>,
     /// Dependencies that a stopped child had through a removed sibling or an earlier spec.
@@ -124,9 +124,10 @@ impl<F> Child<F> {
     /// Returns the current process, or the previous one during a restart.
     pub(super) fn current_or_previous(&self) -> Option<ProcessId> {
         let restarting = matches!(self.state, State::Restarting | State::Exited { .. });
-        self.state
-            .process()
-            .or_else(|| self.last.filter(|_| restarting))
+        match self.state.process() {
+            None if restarting => self.last,
+            current => current,
+        }
     }
 
     pub(super) const fn deadline(&self) -> Option<Timestamp> {
@@ -153,9 +154,12 @@ impl<F> Child<F> {
     }
 
     fn known_processes(&self) -> [Option<ProcessId>; 3] {
-        let [first, last] = [self.first, self.last]
-            .map(|process| process.filter(|_| self.state.matches_former_processes()));
-        [self.state.process(), first, last]
+        let current = self.state.process();
+        if self.state.matches_former_processes() {
+            [current, self.first, self.last]
+        } else {
+            [current, None, None]
+        }
     }
 }
 

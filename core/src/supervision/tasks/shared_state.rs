@@ -178,7 +178,9 @@ impl SharedState {
             state.requests.clear();
             state.table.close()
         };
-        records.into_iter().for_each(Self::abandon);
+        for record in records {
+            Self::abandon(record);
+        }
     }
 
     fn add(&self, process: ProcessId, child: Label, shutdown: ShutdownPolicy, record: TaskRecord) {

@@ -21,7 +21,7 @@ fn cancelled_start_in_a_group_restart_still_starts_siblings() {
         starts.plan("a", &[Start::Hang]);
         control.exit("a", crash());
         sleep(&node, millis(10)).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         supervisor.terminate_child("a").await.unwrap();
         sleep(&node, millis(1)).await;
         assert_eq!(cursor.read(), "^a .a -a +b");

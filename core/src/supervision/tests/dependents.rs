@@ -28,7 +28,7 @@ fn crash_of(
     for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let _supervisor = start(&node, spec(&control)).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         control.exit(victim, crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), expected);
@@ -88,7 +88,7 @@ fn failed_start_delays_only_its_dependents() {
             .child(control.worker("d").depends_on(["b"]));
         starts.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
         let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let summary = cursor.read();
@@ -107,7 +107,7 @@ fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
             .child(control.worker("b").backoff(constant_backoff(seconds(5))))
             .child(idle("c").depends_on(["a", "b"]));
         let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         control.exit("b", crash());
@@ -149,7 +149,7 @@ fn dependent_of_two_starts_once_both_have_restarted() {
             .child(control.worker("c").depends_on(["a", "b"]))
             .child(control.worker("d").depends_on(["c"]));
         let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         control.exit("a", crash());
         sleep(&node, millis(50)).await;
         control.exit("b", crash());
@@ -171,7 +171,7 @@ fn failed_start_with_backoff_delays_only_its_dependents() {
             .child(idle("c").depends_on(["b"]))
             .child(idle("d").depends_on(["a"]));
         let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         starts.plan("b", &[Start::Fail]);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;
@@ -192,7 +192,7 @@ fn restart_group_follows_the_strategy_and_ignores_intensity() {
             let mut spec = four(&ChildControl::default()).intensity(0, seconds(60));
             spec.flags.strategy = strategy;
             let supervisor = start(&node, spec).await;
-            let mut cursor = EventCursor::of(&node);
+            let mut cursor = EventCursor::at_end(&node);
             assert_eq!(supervisor.restart_group("b").await, Ok(()));
             assert_eq!(cursor.read(), expected);
             let unknown = supervisor.restart_group("x").await;
@@ -206,7 +206,7 @@ fn restart_group_starts_a_stopped_child() {
     for_all_seeds(|node| async move {
         let supervisor = start(&node, four(&ChildControl::default())).await;
         supervisor.terminate_child("b").await.unwrap();
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         assert_eq!(supervisor.restart_group("b").await, Ok(()));
         assert_eq!(cursor.read(), ".d -d +b +d");
     });
@@ -222,7 +222,7 @@ fn failed_restart_group_returns_an_error_and_retries() {
             .child(starts.child("b", &control))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         starts.plan("b", &[Start::Fail]);
         let child = "b".into();
         let reason = ExitReason::failed("no start");

@@ -188,7 +188,7 @@ fn child_that_stops_or_restarts_itself_gets_an_error_and_is_stopped() {
             });
             let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
             let supervisor = start_parent(&node, &parent, one_for_one().child(child)).await;
-            let mut cursor = EventCursor::of(&node);
+            let mut cursor = EventCursor::at_end(&node);
             sleep(&node, millis(1500)).await;
             let expected = if restarts {
                 ".self -self +self"

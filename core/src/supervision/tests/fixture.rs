@@ -194,7 +194,7 @@ pub(super) struct EventCursor {
 
 impl EventCursor {
     /// Returns a cursor at the end of the event log.
-    pub(super) fn of(node: &Node<Rt>) -> Self {
+    pub(super) fn at_end(node: &Node<Rt>) -> Self {
         let read = node.runtime().events().len();
         Self {
             node: node.clone(),

@@ -84,7 +84,7 @@ fn group_siblings_stop_before_the_backoff() {
             .child(control.worker("b"))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         control.exit("b", crash());
         sleep(&node, millis(500)).await;
         assert_eq!(cursor.read(), "!b ~b .c -c");
@@ -104,7 +104,7 @@ fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
             .child(control.worker("b").backoff(growing(0.0)))
             .child(idle("c"));
         let _supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         control.exit("b", crash());
         sleep(&node, millis(500)).await;
         control.exit("a", crash());
@@ -129,7 +129,7 @@ fn child_over_its_own_limit_is_abandoned_alone() {
             control.exit("a", crash());
             sleep(&node, seconds(1)).await;
             let bystander = process(&supervisor, "b").await;
-            let mut cursor = EventCursor::of(&node);
+            let mut cursor = EventCursor::at_end(&node);
             control.exit("a", crash());
             sleep(&node, seconds(1)).await;
             assert_eq!(cursor.read(), "!a limit:a");
@@ -158,7 +158,7 @@ fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
             .child(starts.child("b", &control).limit(own))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         starts.plan("b", &[Start::Fail]);
         control.exit("a", crash());
         sleep(&node, seconds(1)).await;

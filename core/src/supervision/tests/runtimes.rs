@@ -1,4 +1,4 @@
-//! Code that names the type of its runtime, code that does not, and both together.
+//! Supervision with typed runtimes, type-erased runtimes, and both together.
 
 use std::time::Duration;
 

@@ -50,7 +50,7 @@ fn stop_interrupts_a_hung_restart() {
         starts.plan("b", &[Start::Hang]);
         control.exit("b", crash());
         sleep(&node, millis(10)).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         let started_at = node.runtime().now();
         assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
         assert_eq!(node.runtime().now(), started_at);
@@ -66,7 +66,7 @@ fn second_exit_request_has_no_effect() {
             .child(idle("a"))
             .child(stubborn.shutdown(ShutdownPolicy::Timeout(seconds(2))));
         let supervisor = start(&node, spec).await;
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
         sleep(&node, seconds(1)).await;
         node.exit(supervisor.id(), &crash());

@@ -24,7 +24,7 @@ fn supervisor_start_waits_for_each_child_in_order() {
             .child(starts.child("a", &control))
             .child(ChildSpec::supervisor("inner", inner))
             .child(idle("b"));
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         let _supervisor = start(&node, spec).await;
         assert_eq!(
             cursor.read(),
@@ -40,7 +40,7 @@ fn unacknowledged_start_is_killed_and_fails() {
         let starts = Starts::default();
         starts.plan("a", &[Start::Hang]);
         let spec = empty().child(starts.child("a", &control).acknowledged(seconds(2)));
-        let mut cursor = EventCursor::of(&node);
+        let mut cursor = EventCursor::at_end(&node);
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
         assert!(
             error.to_string().contains("not acknowledged in time"),

@@ -155,8 +155,11 @@ impl Scenario for Cluster {
         Box::pin(async move {
             // Permanently crashed nodes restart here, and must boot before they can stop.
             world.sleep(Duration::from_secs(1)).await;
-            let unfinished = || "the case did not finish within the safety phase".to_owned();
-            finished.then_some(()).ok_or_else(unfinished)
+            if finished {
+                Ok(())
+            } else {
+                Err("the case did not finish within the safety phase".to_owned())
+            }
         })
     }
 }

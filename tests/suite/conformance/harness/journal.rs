@@ -45,12 +45,19 @@ impl JournalEntry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Mark(pub(super) usize);
 
+/// A recorded task event.
+struct TaskEntry {
+    /// The number of core events that precede it.
+    index: usize,
+    at: Timestamp,
+    event: TaskEvent,
+}
+
 #[derive(Default)]
 struct State {
     written: u64,
     entries: Vec<JournalEntry>,
-    /// Task events, each with the number of preceding core events.
-    tasks: Vec<(usize, Timestamp, TaskEvent)>,
+    tasks: Vec<TaskEntry>,
     readers: Vec<Waker>,
 }
 
@@ -88,7 +95,7 @@ impl Journal {
         }
         let mut state = self.lock();
         let index = state.entries.len();
-        state.tasks.push((index, at, event));
+        state.tasks.push(TaskEntry { index, at, event });
     }
 
     /// Records an event.
@@ -102,7 +109,9 @@ impl Journal {
             state.entries.push(JournalEntry { at, event });
             std::mem::take(&mut state.readers)
         };
-        readers.into_iter().for_each(Waker::wake);
+        for waker in readers {
+            waker.wake();
+        }
     }
 
     /// Returns the current end of the journal.
@@ -160,8 +169,8 @@ impl Journal {
                 let stopping = NodeEvent::Stopping { incarnation };
                 events.push((now, TraceEvent::Node(stopping)));
             }
-            while let Some((_, at, task)) = tasks.next_if(|(before, ..)| *before <= index) {
-                events.push((*at, TraceEvent::Task(task.clone())));
+            while let Some(task) = tasks.next_if(|task| task.index <= index) {
+                events.push((task.at, TraceEvent::Task(task.event.clone())));
             }
             if let Some(entry) = state.entries.get(index) {
                 events.push((entry.at, TraceEvent::Core(entry.event.clone())));

@@ -27,7 +27,7 @@ pub(super) struct View {
 }
 
 impl Views {
-    fn of(&self, node: u32) -> View {
+    fn get(&self, node: u32) -> View {
         let views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         views
             .get(&NodeId(node))
@@ -124,7 +124,7 @@ pub(super) fn converged(world: &World, nodes: &[u32]) -> bool {
         })
         .collect();
     nodes.iter().all(|node| {
-        let members = views.of(*node).membership.members();
+        let members = views.get(*node).membership.members();
         let seen: Vec<_> = members
             .iter()
             .map(|peer| (peer.member, peer.state))
@@ -177,7 +177,7 @@ pub(super) async fn converge(
     }
     let views = world.shared_state::<Views>();
     let seen = nodes.iter().map(|node| {
-        let members = views.of(*node).membership.members();
+        let members = views.get(*node).membership.members();
         let members = members
             .iter()
             .map(|peer| format!("{} {}", peer.member, peer.state));
@@ -191,7 +191,7 @@ pub(super) async fn converge(
 
 /// Returns the handles of a node.
 pub(super) fn view(world: &World, node: u32) -> View {
-    world.shared_state::<Views>().of(node)
+    world.shared_state::<Views>().get(node)
 }
 
 /// Leaves the cluster gracefully, with a timeout of one second.

@@ -166,7 +166,8 @@ fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (us
         let suspected = observations.iter().filter(suspected).count();
         (suspected, downs(&observations, 30 * SECOND))
     });
-    errors.fold((0, 0), |sum, errors| (sum.0 + errors.0, sum.1 + errors.1))
+    let (suspicions, deaths): (Vec<usize>, Vec<usize>) = errors.unzip();
+    (suspicions.iter().sum(), deaths.iter().sum())
 }
 
 #[test]

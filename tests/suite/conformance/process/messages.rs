@@ -275,8 +275,8 @@ async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Ben
         let messages: Vec<_> = lines.iter().map(|(_, message)| *message).collect();
         assert_eq!(messages, [1, 2, 4, 6, 7]);
         // Each poison message crashed one of the three processes.
-        let second = lines[2].0;
-        let third = lines[3].0;
+        let (second, _) = lines[2];
+        let (third, _) = lines[3];
         let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
         assert_eq!(by, [first, first, second, third, third]);
         assert!(first < second && second < third);

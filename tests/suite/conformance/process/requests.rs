@@ -43,10 +43,11 @@ fn limits() -> RequestLimits {
 type Response = (Result<Vec<u8>, RequestError>, Timestamp);
 
 /// Asserts that the next probe detected the loss, long before the request's timeout.
-fn assert_detected(result: &Response, expected: RequestError, lost: Timestamp) {
-    assert_eq!(result.0, Err(expected));
-    let took = result.1.since(lost);
-    assert!(result.1 >= lost && took <= SECOND + STEP, "{took:?}");
+fn assert_detected(response: &Response, expected: RequestError, lost: Timestamp) {
+    let (result, completed_at) = response;
+    assert_eq!(*result, Err(expected));
+    let took = completed_at.since(lost);
+    assert!(*completed_at >= lost && took <= SECOND + STEP, "{took:?}");
 }
 
 async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Peer) {

@@ -158,8 +158,9 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
     bench.settle().await;
     let reported = bench.incidents(mark);
     assert_eq!(reported.len(), 1);
-    assert_eq!(reported[0].0, Severity::Error);
-    assert!(reported[0].1.contains("error: no"), "{reported:?}");
+    let (severity, text) = &reported[0];
+    assert_eq!(*severity, Severity::Error);
+    assert!(text.contains("error: no"), "{reported:?}");
 }
 
 /// Returns the callers of a task, nearest first.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::network::{Message, Network, SCOPE};
+use super::network::{Message, Network, SCOPE, TrafficCount};
 use crate::event::RegistryEvent;
 use crate::registry::replicated::inspection::lagging_peers;
 use crate::registry::replicated::wire::{Body, Codec};
@@ -22,7 +22,7 @@ fn snapshots(network: &mut Network, node: u32) -> usize {
 
 #[test]
 fn out_of_order_changes_are_buffered_and_the_gap_is_pulled() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     for name in ["a", "b", "c"] {
         network.claim(1, name);
         network.flush(1);
@@ -40,7 +40,7 @@ fn out_of_order_changes_are_buffered_and_the_gap_is_pulled() {
 
 #[test]
 fn lost_change_is_repaired_without_a_snapshot() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let process = network.claim(1, "k");
     network.flush(1);
     network.in_flight.clear();
@@ -77,7 +77,7 @@ fn burst_larger_than_the_log_is_pulled_immediately() {
 
 #[test]
 fn snapshot_is_atomic_and_lost_parts_are_requested_again() {
-    let mut network = Network::of(1);
+    let mut network = Network::with_nodes(1);
     network.payload_max = 120;
     network.claim_many(1, 200);
     network.crash(1);
@@ -112,7 +112,7 @@ fn snapshot_is_atomic_and_lost_parts_are_requested_again() {
 
 #[test]
 fn changes_that_overtake_a_snapshot_are_applied_after_it() {
-    let mut network = Network::of(1);
+    let mut network = Network::with_nodes(1);
     network.claim(1, "old");
     network.start(2);
     network.heal();
@@ -141,7 +141,7 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
 #[test]
 fn changes_of_an_unreachable_owner_are_relayed() {
     // Nodes 2 and 3 cannot reach each other, but consider each other members.
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     network.link(2, 3, false);
     let process = network.claim(2, "k");
     network.rounds(12);
@@ -155,7 +155,7 @@ fn changes_of_an_unreachable_owner_are_relayed() {
 
 #[test]
 fn pulls_from_an_unresponsive_peer_are_bounded_and_stop_when_it_is_down() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.link(1, 2, false);
     network.claim(2, "k");
     let member = network.member(2);
@@ -165,7 +165,7 @@ fn pulls_from_an_unresponsive_peer_are_bounded_and_stop_when_it_is_down() {
             peer.head += 1;
         }
     });
-    network.sent = (0, 0);
+    network.sent = TrafficCount::default();
     for _ in 0..20 {
         network.pass(Duration::from_millis(500));
         network.tick(1);
@@ -173,30 +173,30 @@ fn pulls_from_an_unresponsive_peer_are_bounded_and_stop_when_it_is_down() {
     }
     // One summary per interval, and one request per second.
     assert!(
-        network.sent.0 <= 32,
+        network.sent.messages <= 32,
         "{} messages in ten seconds",
-        network.sent.0
+        network.sent.messages
     );
     network.send_update(1, MemberUpdate::Down(member));
-    network.sent = (0, 0);
+    network.sent = TrafficCount::default();
     network.pass(Duration::from_secs(5));
     network.tick(1);
-    assert_eq!(network.sent.0, 0);
+    assert_eq!(network.sent.messages, 0);
 }
 
 #[test]
 fn idle_traffic_is_independent_of_cluster_size() {
     let mut costs = Vec::new();
     for nodes in [3, 12, 40] {
-        let mut network = Network::of(nodes);
+        let mut network = Network::with_nodes(nodes);
         for node in 1..=nodes {
             network.claim(node, &format!("k{node}"));
         }
         network.settle();
         network.round();
-        network.sent = (0, 0);
+        network.sent = TrafficCount::default();
         network.rounds(10);
-        let (messages, bytes) = network.sent;
+        let TrafficCount { messages, bytes } = network.sent;
         let rounds = 10 * usize::try_from(nodes).expect("few nodes");
         costs.push((messages / rounds, bytes / messages));
     }
@@ -240,7 +240,7 @@ fn buffer_overflow_is_reported_and_repaired() {
 
 #[test]
 fn lag_beyond_the_limit_is_reported() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(1, "lost");
     network.flush(1);
     network.in_flight.clear();
@@ -261,7 +261,7 @@ fn lag_beyond_the_limit_is_reported() {
 
 #[test]
 fn cached_snapshot_with_a_released_claim_is_not_reused() {
-    let mut network = Network::of(1);
+    let mut network = Network::with_nodes(1);
     network.claim(1, "k");
     network.start(2);
     network.introduce(1);

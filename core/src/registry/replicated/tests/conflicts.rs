@@ -27,7 +27,7 @@ fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
 
 #[test]
 fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     network.split(&[1]);
     network.claim(1, "busy");
     let late = network.claim(1, "k");
@@ -44,9 +44,16 @@ fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
     let winner = early;
     let rule = Rule::Earlier;
     let cause = Cause::Conflict { winner, rule };
-    let delivered = network.changes(1).into_iter().any(
-        |change| matches!(change, RegistryChange::Unregistered { entry, cause: why } if entry.process == late && why == cause),
-    );
+    let delivered = network.changes(1).into_iter().any(|change| {
+        let RegistryChange::Unregistered {
+            entry,
+            cause: actual,
+        } = change
+        else {
+            return false;
+        };
+        entry.process == late && actual == cause
+    });
     assert!(delivered);
 }
 
@@ -69,7 +76,7 @@ fn loser_keeps_running_if_configured() {
 
 #[test]
 fn higher_initial_priority_wins_over_an_earlier_claim() {
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     network.split(&[1]);
     let first = network.claim(1, "k");
     let second = network.process(2);
@@ -86,7 +93,7 @@ fn higher_initial_priority_wins_over_an_earlier_claim() {
 
 #[test]
 fn winner_added_and_removed_in_one_batch_leaves_the_name_with_its_holder() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     // The nodes exchange no messages until all of this has happened.
     for name in ["busy", "busier"] {
         network.claim(1, name);
@@ -178,7 +185,12 @@ fn resolver_panic_is_reported_and_the_default_rules_apply() {
     network.claim(2, "k");
     network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(first));
-    let failed = |event: &RegistryEvent| matches!(event, RegistryEvent::ResolverFailed { what, .. } if what == "injected panic");
+    let failed = |event: &RegistryEvent| {
+        let RegistryEvent::ResolverFailed { what, .. } = event else {
+            return false;
+        };
+        what == "injected panic"
+    };
     assert!(network.node(2).events.iter().any(failed));
     network.claim(1, "other");
 }
@@ -199,7 +211,7 @@ fn resolver_is_not_called_without_a_conflict() {
 
 #[test]
 fn restarted_node_loses_to_existing_holders() {
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     for number in 0..10 {
         let name = format!("busy{number}");
         network.claim(2, &name);

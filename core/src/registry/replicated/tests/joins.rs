@@ -143,7 +143,7 @@ fn no_data_is_exchanged_with_a_non_member() {
 
 #[test]
 fn earlier_incarnation_is_accepted_once_the_later_one_is_down() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let process = network.claim(2, "k");
     let early = network.member(2);
     let incarnation = Incarnation(early.incarnation.0 + 9);
@@ -176,7 +176,7 @@ const fn member(node: u32) -> Member {
 /// Returns a replica of node 2 with the given number of names.
 fn owner(names: usize) -> Replica {
     let Member { node, incarnation } = member(2);
-    let me = Origin::of(2, 1, 1);
+    let me = Origin::from_parts(2, 1, 1);
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut replica = Replica::new(me, "names".into(), Arc::new(config), 10_000);
     assert_eq!(replica.open_scope(&"s".into(), Keys::Unique), Ok(()));

@@ -2,65 +2,98 @@
 //! entries, and the best claim for each unique name.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::process::ProcessId;
-use crate::registry::data::{Key, Keys, Metadata, Registration, Update, Value};
+use crate::registry::data::{Key, Keys, Metadata, Registration, RegistryEntry, Update, Value};
 use crate::registry::replicated::ReplicatedConfig;
-use crate::registry::replicated::conflict::{Rank, decide};
+use crate::registry::replicated::conflict::{RankedClaim, decide};
 use crate::registry::replicated::inspection::audit;
 use crate::registry::replicated::replica::Replica;
 use crate::registry::replicated::row::Row;
 
-/// A reader's view: names with holders and metadata, without node-local fields.
-type Seen = BTreeSet<(Key, ProcessId, Metadata, usize)>;
+/// A registry entry without its node-local fields.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct VisibleEntry {
+    key: Key,
+    process: ProcessId,
+    metadata: Metadata,
+}
 
-fn counted(all: impl Iterator<Item = (Key, ProcessId, Metadata)>) -> Seen {
-    let mut counts = BTreeMap::new();
-    for item in all {
-        *counts.entry(item).or_insert(0) += 1;
+impl From<&Row> for VisibleEntry {
+    fn from(row: &Row) -> Self {
+        Self {
+            key: row.claim.key.clone(),
+            process: row.claim.process,
+            metadata: row.metadata.clone(),
+        }
     }
-    let all = counts.into_iter();
-    all.map(|((key, process, metadata), count)| (key, process, metadata, count))
-        .collect()
+}
+
+impl From<&RegistryEntry> for VisibleEntry {
+    fn from(entry: &RegistryEntry) -> Self {
+        Self {
+            key: entry.key.clone(),
+            process: entry.process,
+            metadata: entry.metadata.clone(),
+        }
+    }
+}
+
+/// A reader's view, as a multiset: a process can join a group more than once.
+type EntryCounts = BTreeMap<VisibleEntry, usize>;
+
+fn count_entries(entries: impl Iterator<Item = VisibleEntry>) -> EntryCounts {
+    let mut counts = EntryCounts::new();
+    for entry in entries {
+        *counts.entry(entry).or_insert(0) += 1;
+    }
+    counts
 }
 
 impl Network {
-    /// Returns the expected view according to the owners, and the names that are still
-    /// contested.
-    fn expected_view(&self) -> (Seen, Vec<Key>) {
-        let mut names: BTreeMap<Key, &Row> = BTreeMap::new();
-        let mut groups = Vec::new();
-        let mut contested = Vec::new();
-        for replica in self
-            .test_nodes
+    fn live_replicas(&self) -> impl Iterator<Item = &Replica> {
+        self.test_nodes
             .values()
             .filter_map(|test_node| test_node.replica.as_ref())
-        {
+    }
+
+    /// Returns `true` if `one` wins a conflict with `other`.
+    fn wins(&self, one: &Row, other: &Row) -> bool {
+        let resolver = self.config.resolver.as_ref();
+        let one = RankedClaim::new(&one.claim, resolver);
+        let other = RankedClaim::new(&other.claim, resolver);
+        decide(one, other).order.is_lt()
+    }
+
+    /// Returns the expected view according to the owners, and the names that are still
+    /// contested.
+    fn expected_view(&self) -> (EntryCounts, Vec<Key>) {
+        let mut winners: BTreeMap<&Key, &Row> = BTreeMap::new();
+        let mut group_members: Vec<&Row> = Vec::new();
+        let mut contested = Vec::new();
+        for replica in self.live_replicas() {
             for row in replica.own.rows.values() {
-                let key = row.claim.key.clone();
+                let key = &row.claim.key;
                 if replica.own.scopes[&key.scope].keys == Keys::Duplicate {
-                    groups.push((key, row.claim.process, row.metadata.clone()));
+                    group_members.push(row);
                     continue;
                 }
-                let rank = |row: &Row| Rank::of(&row.claim, self.config.resolver.as_ref()).0;
-                let best = match names.get(&key) {
-                    None => &**row,
-                    Some(known) => {
-                        contested.push(key.clone());
-                        let order = decide((&known.claim, rank(known)), (&row.claim, rank(row))).0;
-                        if order.is_lt() { known } else { &**row }
+                if let Some(winner) = winners.get(key) {
+                    contested.push(key.clone());
+                    if self.wins(winner, row) {
+                        continue;
                     }
-                };
-                names.insert(key, best);
+                }
+                winners.insert(key, row);
             }
         }
-        let names = names.into_iter();
-        let names = names.map(|(key, row)| (key, row.claim.process, row.metadata.clone()));
-        (counted(names.chain(groups)), contested)
+        let visible = winners.into_values().chain(group_members);
+        (count_entries(visible.map(VisibleEntry::from)), contested)
     }
 
     /// Describes how the live nodes differ from each other or from their rows, if they do.
@@ -70,11 +103,7 @@ impl Network {
             return Some(format!("held twice: {contested:?}"));
         }
         let mut meta: Option<BTreeMap<_, _>> = None;
-        let replicas = self
-            .test_nodes
-            .values()
-            .filter_map(|test_node| test_node.replica.as_ref());
-        let summaries: BTreeSet<u64> = replicas.map(Replica::summary).collect();
+        let summaries: BTreeSet<u64> = self.live_replicas().map(Replica::summary).collect();
         if summaries.len() > 1 {
             return Some("the summaries differ".to_owned());
         }
@@ -82,10 +111,7 @@ impl Network {
             let Some(replica) = &test_node.replica else {
                 continue;
             };
-            let entries = test_node.seen.values();
-            let seen = counted(
-                entries.map(|entry| (entry.key.clone(), entry.process, entry.metadata.clone())),
-            );
+            let seen = count_entries(test_node.seen.values().map(VisibleEntry::from));
             if seen != expected_view {
                 return Some(format!("n{node} sees {seen:?}, expected {expected_view:?}"));
             }
@@ -146,62 +172,89 @@ enum Traffic {
     Flush { node: u32 },
     Tick { node: u32 },
     Deliver { index: usize, times: u8 },
-    Lose { index: usize, times: u8 },
-    Repeat { index: usize },
-    Pass { intervals: u8 },
+    Drop { index: usize, times: u8 },
+    Duplicate { index: usize },
+    AdvanceTime { intervals: u8 },
 }
 
-/// A fault.
+/// A fault, or the recovery from one.
 #[derive(Debug, Clone)]
 enum Fault {
-    Split { side: u8 },
-    Cut { one: u32, other: u32 },
+    /// Separates the nodes in `mask` from the others. Bit 0 is node 1.
+    Partition { mask: u8 },
+    /// Drops all messages between two nodes.
+    CutLink { one: u32, other: u32 },
+    /// Restores all links.
     Heal,
+    /// Stops a node.
     Crash { node: u32 },
+    /// Starts a node with a new incarnation.
     Restart { node: u32 },
+    /// Gives a node a fresh replica within its incarnation.
     Replace { node: u32 },
-    Down { at: u32, of: u32 },
-    Up { at: u32, of: u32 },
+    /// The membership of `observer` reports `subject` as down, whether or not it is.
+    ReportDown { observer: u32, subject: u32 },
+    /// The membership of `observer` reports `subject` as up.
+    ReportUp { observer: u32, subject: u32 },
 }
 
-fn actions() -> impl Strategy<Value = Action> {
-    let node = 1..6_u32;
-    let name = 0..4_u8;
+const NODES: Range<u32> = 1..6;
+const NAMES: Range<u8> = 0..4;
+const FIELDS: Range<u8> = 0..2;
+
+/// Each weight is the sum of the weights in the nested strategy.
+fn action() -> impl Strategy<Value = Action> {
+    prop_oneof![
+        20 => request().prop_map(Action::Request),
+        28 => traffic().prop_map(Action::Traffic),
+        13 => fault().prop_map(Action::Fault),
+    ]
+}
+
+fn request() -> impl Strategy<Value = Request> {
+    prop_oneof![
+        6 => (NODES, NAMES, -1..2_i8)
+            .prop_map(|(node, name, priority)| Request::Register { node, name, priority }),
+        2 => (NODES, NAMES).prop_map(|(node, name)| Request::Join { node, name }),
+        3 => (NODES, NAMES).prop_map(|(node, name)| Request::Unregister { node, name }),
+        3 => (NODES, NAMES, 0..3_i64)
+            .prop_map(|(node, name, value)| Request::Update { node, name, value }),
+        2 => (NODES, any::<usize>()).prop_map(|(node, which)| Request::Exit { node, which }),
+        1 => (NODES, FIELDS, 0..5_i64)
+            .prop_map(|(node, field, value)| Request::PutMeta { node, field, value }),
+        1 => (NODES, FIELDS).prop_map(|(node, field)| Request::DeleteMeta { node, field }),
+        1 => NODES.prop_map(|node| Request::CloseScope { node }),
+        1 => NODES.prop_map(|node| Request::OpenScope { node }),
+    ]
+}
+
+fn traffic() -> impl Strategy<Value = Traffic> {
     let index = any::<usize>;
     prop_oneof![
-        6 => (node.clone(), name.clone(), -1..2_i8)
-            .prop_map(|(node, name, priority)| Action::Request(Request::Register { node, name, priority })),
-        2 => (node.clone(), name.clone()).prop_map(|(node, name)| Action::Request(Request::Join { node, name })),
-        3 => (node.clone(), name.clone()).prop_map(|(node, name)| Action::Request(Request::Unregister { node, name })),
-        3 => (node.clone(), name.clone(), 0..3_i64)
-            .prop_map(|(node, name, value)| Action::Request(Request::Update { node, name, value })),
-        2 => (node.clone(), index()).prop_map(|(node, which)| Action::Request(Request::Exit { node, which })),
-        1 => (node.clone(), 0..2_u8, 0..5_i64)
-            .prop_map(|(node, field, value)| Action::Request(Request::PutMeta { node, field, value })),
-        1 => (node.clone(), 0..2_u8).prop_map(|(node, field)| Action::Request(Request::DeleteMeta { node, field })),
-        1 => node.clone().prop_map(|node| Action::Request(Request::CloseScope { node })),
-        1 => node.clone().prop_map(|node| Action::Request(Request::OpenScope { node })),
-        6 => node.clone().prop_map(|node| Action::Traffic(Traffic::Flush { node })),
-        4 => node.clone().prop_map(|node| Action::Traffic(Traffic::Tick { node })),
-        12 => (index(), 1..20_u8).prop_map(|(index, times)| Action::Traffic(Traffic::Deliver { index, times })),
-        2 => (index(), 1..4_u8).prop_map(|(index, times)| Action::Traffic(Traffic::Lose { index, times })),
-        2 => index().prop_map(|index| Action::Traffic(Traffic::Repeat { index })),
-        2 => (0..32_u8).prop_map(|side| Action::Fault(Fault::Split { side })),
-        1 => (node.clone(), node.clone()).prop_map(|(one, other)| Action::Fault(Fault::Cut { one, other })),
-        2 => Just(Action::Fault(Fault::Heal)),
-        1 => node.clone().prop_map(|node| Action::Fault(Fault::Crash { node })),
-        2 => node.clone().prop_map(|node| Action::Fault(Fault::Restart { node })),
-        1 => node.clone().prop_map(|node| Action::Fault(Fault::Replace { node })),
-        2 => (node.clone(), node.clone()).prop_map(|(at, of)| Action::Fault(Fault::Down { at, of })),
-        2 => (node.clone(), node).prop_map(|(at, of)| Action::Fault(Fault::Up { at, of })),
-        2 => (1..6_u8).prop_map(|intervals| Action::Traffic(Traffic::Pass { intervals })),
+        6 => NODES.prop_map(|node| Traffic::Flush { node }),
+        4 => NODES.prop_map(|node| Traffic::Tick { node }),
+        12 => (index(), 1..20_u8).prop_map(|(index, times)| Traffic::Deliver { index, times }),
+        2 => (index(), 1..4_u8).prop_map(|(index, times)| Traffic::Drop { index, times }),
+        2 => index().prop_map(|index| Traffic::Duplicate { index }),
+        2 => (1..6_u8).prop_map(|intervals| Traffic::AdvanceTime { intervals }),
+    ]
+}
+
+fn fault() -> impl Strategy<Value = Fault> {
+    prop_oneof![
+        2 => (0..32_u8).prop_map(|mask| Fault::Partition { mask }),
+        1 => (NODES, NODES).prop_map(|(one, other)| Fault::CutLink { one, other }),
+        2 => Just(Fault::Heal),
+        1 => NODES.prop_map(|node| Fault::Crash { node }),
+        2 => NODES.prop_map(|node| Fault::Restart { node }),
+        1 => NODES.prop_map(|node| Fault::Replace { node }),
+        2 => (NODES, NODES).prop_map(|(observer, subject)| Fault::ReportDown { observer, subject }),
+        2 => (NODES, NODES).prop_map(|(observer, subject)| Fault::ReportUp { observer, subject }),
     ]
 }
 
 impl Network {
     fn apply_request(&mut self, action: &Request) {
-        let nodes = u32::try_from(self.test_nodes.len()).expect("few nodes");
-        let node_of = |node: &u32| (node - 1) % nodes + 1;
         let name_of = |name: &u8| format!("k{name}");
         match action {
             Request::Register {
@@ -209,7 +262,7 @@ impl Network {
                 name,
                 priority,
             } => {
-                let node = node_of(node);
+                let node = self.node_of(*node);
                 if self.is_up(node) {
                     let process = self.process(node);
                     let request = Registration::new(SCOPE, name_of(name), process);
@@ -218,13 +271,13 @@ impl Network {
                 }
             }
             Request::Join { node, name } => {
-                let node = node_of(node);
+                let node = self.node_of(*node);
                 if self.is_up(node) {
                     drop(self.register(node, GROUPS, &name_of(name)));
                 }
             }
             Request::Unregister { node, name } => {
-                let node = node_of(node);
+                let node = self.node_of(*node);
                 if self.is_up(node) {
                     drop(self.unregister(node, SCOPE, &name_of(name)));
                 }
@@ -232,28 +285,36 @@ impl Network {
             Request::Update { node, name, value } => {
                 let metadata = Metadata::new().with("v", *value);
                 let update = Update::replace(SCOPE, name_of(name), metadata);
-                drop(self.try_on(node_of(node), |replica| replica.update(update)));
+                drop(self.try_on(self.node_of(*node), |replica| replica.update(update)));
             }
             Request::Exit { node, which } => {
-                let alive = &self.node(node_of(node)).alive;
-                let chosen = alive.iter().nth(which % alive.len().max(1)).copied();
-                chosen.into_iter().for_each(|process| self.exit(process));
+                let node = self.node_of(*node);
+                let alive = &self.node(node).alive;
+                if let Some(&process) = alive.iter().nth(which % alive.len().max(1)) {
+                    self.exit(process);
+                }
             }
             Request::PutMeta { node, field, value } => {
                 let field = name_of(field).into();
                 let value = Some(Value::Int(*value));
-                drop(self.try_on(node_of(node), |replica| replica.write_meta(field, value)));
+                drop(self.try_on(self.node_of(*node), |replica| {
+                    replica.write_meta(field, value)
+                }));
             }
             Request::DeleteMeta { node, field } => {
                 let field = name_of(field).into();
-                drop(self.try_on(node_of(node), |replica| replica.write_meta(field, None)));
+                drop(self.try_on(self.node_of(*node), |replica| {
+                    replica.write_meta(field, None)
+                }));
             }
             Request::CloseScope { node } => {
-                drop(self.try_on(node_of(node), |replica| replica.close_scope(&SCOPE.into())));
+                drop(self.try_on(self.node_of(*node), |replica| {
+                    replica.close_scope(&SCOPE.into())
+                }));
             }
             Request::OpenScope { node } => {
                 let keys = Keys::Unique;
-                drop(self.try_on(node_of(node), |replica| {
+                drop(self.try_on(self.node_of(*node), |replica| {
                     replica.open_scope(&SCOPE.into(), keys)
                 }));
             }
@@ -272,7 +333,7 @@ impl Network {
                     }
                 }
             }
-            Traffic::Lose { index, times } => {
+            Traffic::Drop { index, times } => {
                 for _ in 0..*times {
                     if !self.in_flight.is_empty() {
                         let index = self.index_of(*index);
@@ -280,11 +341,12 @@ impl Network {
                     }
                 }
             }
-            Traffic::Repeat { index } => {
-                let message = self.in_flight.get(self.index_of(*index)).cloned();
-                self.in_flight.extend(message);
+            Traffic::Duplicate { index } => {
+                if let Some(message) = self.in_flight.get(self.index_of(*index)) {
+                    self.in_flight.push(message.clone());
+                }
             }
-            Traffic::Pass { intervals } => {
+            Traffic::AdvanceTime { intervals } => {
                 self.now = self.now + Duration::from_millis(500) * u32::from(*intervals);
             }
         }
@@ -294,13 +356,13 @@ impl Network {
     fn inject(&mut self, action: &Fault) {
         let nodes = u32::try_from(self.test_nodes.len()).expect("few nodes");
         match action {
-            Fault::Split { side } => {
+            Fault::Partition { mask } => {
                 let side: Vec<u32> = (1..=nodes)
-                    .filter(|node| side >> (node - 1) & 1 == 1)
+                    .filter(|node| mask & (1 << (node - 1)) != 0)
                     .collect();
                 self.split(&side);
             }
-            Fault::Cut { one, other } => {
+            Fault::CutLink { one, other } => {
                 self.link(self.node_of(*one), self.node_of(*other), false);
             }
             Fault::Heal => self.heal(),
@@ -318,15 +380,21 @@ impl Network {
                     self.introduce(node);
                 }
             }
-            Fault::Down { at, of } => self.report_down(self.node_of(*at), self.node_of(*of)),
-            Fault::Up { at, of } => self.report_up(self.node_of(*at), self.node_of(*of)),
+            Fault::ReportDown { observer, subject } => {
+                self.report_down(self.node_of(*observer), self.node_of(*subject));
+            }
+            Fault::ReportUp { observer, subject } => {
+                self.report_up(self.node_of(*observer), self.node_of(*subject));
+            }
         }
     }
 
+    /// Maps a generated node number to a node of this network.
     fn node_of(&self, node: u32) -> u32 {
         (node - 1) % u32::try_from(self.test_nodes.len()).expect("few nodes") + 1
     }
 
+    /// Maps a generated index to a message in flight.
     fn index_of(&self, index: usize) -> usize {
         index % self.in_flight.len().max(1)
     }
@@ -335,20 +403,37 @@ impl Network {
 /// Maximum number of rounds for three to five nodes to converge after healing.
 const ROUNDS_MAX: usize = 24;
 
-fn run_actions(
+/// The same limit while messages are still being lost.
+const LOSSY_ROUNDS_MAX: usize = 6 * ROUNDS_MAX;
+
+/// The largest batch size with which nodes also defer applying remote changes.
+const SMALL_BATCH_MAX: usize = 2;
+
+/// The settings of one test case.
+#[derive(Clone, Copy)]
+struct Parameters {
     nodes: u32,
-    log: usize,
+    log_len: usize,
     payload_max: usize,
+    /// The percentage of messages lost after the faults are healed.
     loss: u64,
     batch: usize,
-    actions: &[Action],
-) {
+}
+
+fn run_actions(parameters: Parameters, actions: &[Action]) {
+    let Parameters {
+        nodes,
+        log_len,
+        payload_max,
+        loss,
+        batch,
+    } = parameters;
     let config = ReplicatedConfig {
         apply_batch_max: batch,
-        ..ReplicatedConfig::default().log(log, 1 << 20)
+        ..ReplicatedConfig::default().log(log_len, 1 << 20)
     };
-    let mut network = Network::with_room(nodes, config, payload_max);
-    network.defers_work = batch < 3;
+    let mut network = Network::with_payload_max(nodes, config, payload_max);
+    network.defers_work = batch <= SMALL_BATCH_MAX;
     for action in actions {
         match action {
             Action::Request(request) => network.apply_request(request),
@@ -369,12 +454,12 @@ fn run_actions(
     network.loss = loss;
     let rounds = network.settle();
     network.audit();
-    let most = if loss == 0 {
+    let rounds_max = if loss == 0 {
         ROUNDS_MAX
     } else {
-        6 * ROUNDS_MAX
+        LOSSY_ROUNDS_MAX
     };
-    assert!(rounds <= most, "it took {rounds} rounds");
+    assert!(rounds <= rounds_max, "convergence took {rounds} rounds");
 }
 
 proptest! {
@@ -383,12 +468,12 @@ proptest! {
     #[test]
     fn replicas_converge_after_any_faults_are_healed(
         nodes in 3..6_u32,
-        log in prop_oneof![Just(3_usize), Just(1_000)],
+        log_len in prop_oneof![Just(3_usize), Just(1_000)],
         payload_max in prop_oneof![Just(20_usize), Just(1_000)],
         loss in prop_oneof![Just(0_u64), Just(20)],
         batch in prop_oneof![Just(1_usize), Just(2), Just(256)],
-        actions in prop::collection::vec(actions(), 1..120),
+        actions in prop::collection::vec(action(), 1..120),
     ) {
-        run_actions(nodes, log, payload_max, loss, batch, &actions);
+        run_actions(Parameters { nodes, log_len, payload_max, loss, batch }, &actions);
     }
 }

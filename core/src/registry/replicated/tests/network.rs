@@ -45,6 +45,13 @@ pub(super) struct TestNode {
     pub(super) warnings: Vec<Label>,
 }
 
+/// The amount of traffic sent by all nodes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct TrafficCount {
+    pub(super) messages: usize,
+    pub(super) bytes: usize,
+}
+
 /// Some nodes and the messages between them.
 pub(super) struct Network {
     pub(super) test_nodes: BTreeMap<u32, TestNode>,
@@ -55,8 +62,7 @@ pub(super) struct Network {
     pub(super) rng: EntropyStream,
     pub(super) config: Arc<ReplicatedConfig>,
     pub(super) payload_max: usize,
-    /// Messages and bytes that were sent.
-    pub(super) sent: (usize, usize),
+    pub(super) sent: TrafficCount,
     /// The percentage of messages lost.
     pub(super) loss: u64,
     /// Whether nodes sometimes defer applying remote changes.
@@ -69,19 +75,25 @@ pub(super) const GROUPS: &str = "g";
 impl Network {
     /// Creates nodes that know each other, with both scopes open on all of them.
     pub(super) fn new(nodes: u32, config: ReplicatedConfig) -> Self {
-        Self::with_room(nodes, config, 400)
+        Self::with_payload_max(nodes, config, 400)
     }
 
     /// As `new`, with the default configuration.
-    pub(super) fn of(nodes: u32) -> Self {
+    pub(super) fn with_nodes(nodes: u32) -> Self {
         Self::new(nodes, ReplicatedConfig::default())
     }
 
     /// As `new`, with messages of about `payload_max` bytes.
-    pub(super) fn with_room(nodes: u32, config: ReplicatedConfig, payload_max: usize) -> Self {
+    pub(super) fn with_payload_max(
+        nodes: u32,
+        config: ReplicatedConfig,
+        payload_max: usize,
+    ) -> Self {
         let mut network = Self::unconnected(0, config);
         network.payload_max = payload_max;
-        (1..=nodes).for_each(|node| network.start(node));
+        for node in 1..=nodes {
+            network.start(node);
+        }
         for node in 1..=nodes {
             network.introduce(node);
         }
@@ -99,11 +111,13 @@ impl Network {
             rng: EntropyStream::from_seed([7; 32]),
             config: Arc::new(config),
             payload_max: 400,
-            sent: (0, 0),
+            sent: TrafficCount::default(),
             loss: 0,
             defers_work: false,
         };
-        (1..=nodes).for_each(|node| network.start(node));
+        for node in 1..=nodes {
+            network.start(node);
+        }
         network
     }
 
@@ -119,7 +133,7 @@ impl Network {
         let payload_max = self.payload_max;
         let test_node = self.node(node);
         test_node.lives += 1;
-        let me = Origin::of(node, test_node.incarnation, test_node.lives);
+        let me = Origin::from_parts(node, test_node.incarnation, test_node.lives);
         test_node.replica = Some(Replica::new(me, "names".into(), config, payload_max));
         test_node.alive.clear();
         test_node.arriving = None;
@@ -294,7 +308,8 @@ impl Network {
         };
         let bytes = Codec::new("names").encode(&packet);
         for to in to {
-            self.sent = (self.sent.0 + 1, self.sent.1 + bytes.len());
+            self.sent.messages += 1;
+            self.sent.bytes += bytes.len();
             let bytes = bytes.clone();
             self.in_flight.push(Message {
                 from,
@@ -374,7 +389,9 @@ impl Network {
     }
 
     pub(super) fn rounds(&mut self, count: usize) {
-        (0..count).for_each(|_| self.round());
+        for _ in 0..count {
+            self.round();
+        }
     }
 
     pub(super) fn pass(&mut self, time: Duration) {

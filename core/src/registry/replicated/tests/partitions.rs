@@ -11,7 +11,7 @@ use crate::runtime::NodeId;
 
 #[test]
 fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     let first = network.claim(1, "k");
     network.settle();
     network.report_down(2, 1);
@@ -25,7 +25,7 @@ fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
 
 #[test]
 fn delayed_delta_does_not_restore_a_removed_name() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(1, "k");
     network.flush(1);
     let late = network.in_flight.clone();
@@ -51,7 +51,7 @@ fn delayed_delta_does_not_restore_a_removed_name() {
 
 #[test]
 fn stale_snapshot_is_ignored() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(1, "k");
     // Keep a current snapshot in flight, not an earlier one.
     network.pass(Duration::from_secs(5));
@@ -79,7 +79,7 @@ fn stale_snapshot_is_ignored() {
 
 #[test]
 fn restart_drops_old_entries_and_ignores_old_messages() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(1, "old");
     network.flush(1);
     let late = network.in_flight.clone();
@@ -99,7 +99,7 @@ fn restart_drops_old_entries_and_ignores_old_messages() {
 
 #[test]
 fn membership_update_about_the_local_node_is_ignored() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let own = network.member(1);
     network.send_update(1, MemberUpdate::Up(own));
     network.send_update(1, MemberUpdate::Down(own));
@@ -111,7 +111,7 @@ fn membership_update_about_the_local_node_is_ignored() {
 
 #[test]
 fn scope_exists_while_any_member_has_it_open() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let keys = Keys::Unique;
     let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), keys));
     assert_eq!(opened, Some(Ok(())));
@@ -128,7 +128,7 @@ fn scope_exists_while_any_member_has_it_open() {
 
 #[test]
 fn value_deleted_during_a_partition_stays_deleted() {
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     let value = Some(Value::Int(1));
     drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
     network.settle();
@@ -142,7 +142,7 @@ fn value_deleted_during_a_partition_stays_deleted() {
 
 #[test]
 fn value_outlives_its_writer() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let value = Some(Value::Int(1));
     drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
     network.settle();
@@ -156,7 +156,7 @@ fn value_outlives_its_writer() {
 
 #[test]
 fn import_preserves_the_stamp_of_a_claim() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let holder = network.claim(1, "k");
     network.settle();
     let snapshot = network.try_on(1, |replica| export(replica));
@@ -177,7 +177,7 @@ fn import_preserves_the_stamp_of_a_claim() {
 
 #[test]
 fn member_that_comes_up_later_is_notified_of_the_termination() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(1, "k");
     network.settle();
     let other = network.member(2);
@@ -192,7 +192,7 @@ fn member_that_comes_up_later_is_notified_of_the_termination() {
 
 #[test]
 fn anti_entropy_propagates_a_missed_termination() {
-    let mut network = Network::of(3);
+    let mut network = Network::with_nodes(3);
     network.claim(1, "k");
     network.settle();
     network.link(1, 3, false);

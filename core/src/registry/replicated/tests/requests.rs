@@ -10,7 +10,7 @@ use crate::registry::replicated::replica::Replica;
 
 #[test]
 fn remote_name_cannot_be_registered_or_changed() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let holder = network.claim(1, "k");
     network.settle();
     let key = Key::new(SCOPE, "k");
@@ -31,7 +31,7 @@ fn remote_name_cannot_be_registered_or_changed() {
 
 #[test]
 fn registering_again_replaces_metadata_and_handle() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let process = network.claim(1, "k");
     network.changes(1);
     let request = Registration::new(SCOPE, "k", process).handle(Handle::new(7_u32));
@@ -68,7 +68,7 @@ fn registering_again_replaces_metadata_and_handle() {
 
 #[test]
 fn handle_is_dropped_with_its_registration() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let value = std::sync::Arc::new(());
     let process = network.process(1);
     let handle = Handle::new(value.clone());
@@ -84,7 +84,7 @@ fn handle_is_dropped_with_its_registration() {
 
 #[test]
 fn batch_is_atomic() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(2, "b");
     network.settle();
     let process = network.process(1);
@@ -113,7 +113,7 @@ fn batch_is_atomic() {
 
 #[test]
 fn locally_closed_scope_stays_closed_while_peers_use_it() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     network.claim(1, "a");
     network.claim(2, "b");
     network
@@ -162,14 +162,19 @@ fn each_limit_is_reported_in_its_error() {
     };
     let mut network = Network::new(1, config);
     network.claim(1, "a");
-    let full = |limit| move |error: &RegistryError| matches!(error, RegistryError::LimitReached { limit: most, .. } if *most == limit);
+    let is_full = |error: RegistryError, expected| {
+        let RegistryError::LimitReached { limit, .. } = error else {
+            return false;
+        };
+        limit == expected
+    };
     assert!(
         network
             .register(1, SCOPE, "b")
-            .is_err_and(|error| full(1)(&error))
+            .is_err_and(|error| is_full(error, 1))
     );
     let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), Keys::Unique));
-    assert!(opened.is_some_and(|result| result.is_err_and(|error| full(2)(&error))));
+    assert!(opened.is_some_and(|result| result.is_err_and(|error| is_full(error, 2))));
     let mut put = |field: &str| {
         let field = field.into();
         let value = Some(Value::Null);
@@ -177,12 +182,12 @@ fn each_limit_is_reported_in_its_error() {
     };
     assert_eq!(put("f"), Ok(None));
     assert_eq!(put("f"), Ok(Some(Value::Null)));
-    assert!(put("g").is_err_and(|error| full(1)(&error)));
+    assert!(put("g").is_err_and(|error| is_full(error, 1)));
 }
 
 #[test]
 fn imported_entries_are_replicated_by_the_next_life() {
-    let mut network = Network::of(2);
+    let mut network = Network::with_nodes(2);
     let process = network.claim(1, "k");
     network.claim(2, "far");
     network.settle();

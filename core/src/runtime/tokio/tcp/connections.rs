@@ -5,20 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use super::limits::Limits;
 use crate::runtime::{NodeId, TaskHandle, Timestamp};
 use crate::sync::Mutex;
-
-/// The maximum number of inbound connections. At the limit, a new connection evicts the one
-/// that has been silent longest, or is closed if none is silent.
-pub(super) const CONNECTIONS_MAX: usize = if cfg!(test) { 16 } else { 1_024 };
-
-/// The maximum number of unidentified connections. At the limit, a new one evicts the
-/// oldest, so that unknown clients cannot lock out peers.
-pub(super) const UNIDENTIFIED_MAX: usize = CONNECTIONS_MAX / 2;
-
-/// The maximum number of large messages received concurrently. At the limit, a new one
-/// evicts the oldest.
-pub(super) const LONG_MESSAGES_MAX: usize = if cfg!(test) { 4 } else { 64 };
 
 /// The identity of a connected peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,20 +48,64 @@ impl Connection {
     }
 }
 
-#[derive(Default)]
 struct State {
+    limits: Limits,
+    /// Ordered by sequence number.
     connections: Vec<Connection>,
-    last: u64,
+    last_number: u64,
 }
 
 impl State {
-    fn identify(&mut self, number: u64, peer: PeerIdentity) {
-        if let Some(connection) = self
-            .connections
+    fn get_mut(&mut self, number: u64) -> Option<&mut Connection> {
+        self.connections
             .iter_mut()
             .find(|connection| connection.number == number)
-        {
+    }
+
+    fn identify(&mut self, number: u64, peer: PeerIdentity) {
+        if let Some(connection) = self.get_mut(number) {
             connection.peer = Some(peer);
+        }
+    }
+
+    /// Evicts a connection if a limit requires it. Returns `false` if the table is full and no
+    /// connection has been silent for `silence_limit`.
+    fn make_room(&mut self, now: Timestamp, silence_limit: Duration) -> bool {
+        let connections = &mut self.connections;
+        let is_unidentified = |connection: &Connection| connection.peer.is_none();
+        let unidentified = connections
+            .iter()
+            .filter(|connection| is_unidentified(connection));
+        if unidentified.count() >= self.limits.unidentified_max() {
+            if let Some(oldest) = connections.iter().position(is_unidentified) {
+                drop(connections.remove(oldest));
+            }
+        } else if connections.len() >= self.limits.connections_max {
+            let quietest = connections
+                .iter()
+                .enumerate()
+                .min_by_key(|(_, connection)| connection.last_read());
+            match quietest {
+                Some((index, connection)) if connection.silence(now) >= silence_limit => {
+                    drop(connections.remove(index));
+                }
+                Some(_) | None => return false,
+            }
+        }
+        true
+    }
+
+    /// Evicts the connection with the oldest large message if too many are being received.
+    fn limit_long_messages(&mut self) {
+        let receiving = self
+            .connections
+            .iter()
+            .enumerate()
+            .filter_map(|(index, connection)| Some((connection.long_message?, index)));
+        if receiving.clone().count() > self.limits.long_messages_max
+            && let Some((_, oldest)) = receiving.min()
+        {
+            drop(self.connections.remove(oldest));
         }
     }
 }
@@ -85,10 +118,18 @@ pub(super) struct Holder {
 
 /// The connection table, shared by the network's owner and the accept task. Dropping a
 /// connection aborts its task.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Connections(Arc<Mutex<State>>);
 
 impl Connections {
+    pub(super) fn new(limits: Limits) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            limits,
+            connections: Vec::new(),
+            last_number: 0,
+        })))
+    }
+
     /// Removes all connections and returns their tasks.
     pub(super) fn take(&self) -> Vec<TaskHandle> {
         let connections = std::mem::take(&mut self.0.lock().connections);
@@ -117,35 +158,17 @@ impl Connections {
     ) -> bool {
         self.prune(now);
         let mut state = self.0.lock();
-        let connections = &mut state.connections;
-        let unidentified = connections
-            .iter()
-            .filter(|connection| connection.peer.is_none());
-        if unidentified.count() >= UNIDENTIFIED_MAX {
-            if let Some(oldest) = connections
-                .iter()
-                .position(|connection| connection.peer.is_none())
-            {
-                drop(connections.remove(oldest));
-            }
-        } else if connections.len() >= CONNECTIONS_MAX {
-            let each = connections.iter().enumerate();
-            let oldest = each.min_by_key(|(_, connection)| connection.last_read());
-            let Some((oldest, _)) =
-                oldest.filter(|(_, connection)| connection.silence(now) >= silence_limit)
-            else {
-                return false;
-            };
-            drop(connections.remove(oldest));
+        if !state.make_room(now, silence_limit) {
+            return false;
         }
-        state.last += 1;
+        state.last_number += 1;
+        let number = state.last_number;
         let last_read = Arc::new(AtomicU64::new(now.0));
         let connection = ConnectionHandle {
-            number: state.last,
+            number,
             last_read: last_read.clone(),
             state: Arc::downgrade(&self.0),
         };
-        let number = state.last;
         let task = start(connection);
         state.connections.push(Connection {
             number,
@@ -182,7 +205,7 @@ impl ConnectionHandle {
     /// Claims the node id for the peer's run. If another run of that node is connected and
     /// may still be alive, returns it and changes nothing.
     pub(super) fn claim(&self, now: Timestamp, peer: PeerIdentity) -> Option<Holder> {
-        let other = |connection: &Connection| {
+        let is_other_run = |connection: &Connection| {
             let known = connection.peer.filter(|known| known.node == peer.node);
             known.is_some_and(|known| known.run.is_some() && known.run != peer.run)
         };
@@ -190,37 +213,37 @@ impl ConnectionHandle {
             let mut others = state
                 .connections
                 .iter()
-                .filter(|connection| other(connection));
+                .filter(|connection| is_other_run(connection));
             if let Some(connection) = others.find(|connection| !connection.is_expired(now)) {
                 let from = connection.from;
                 let last_read = connection.last_read();
                 return Some(Holder { from, last_read });
             }
             // A run that was paused must not resume on its old connection.
-            state.connections.retain(|connection| !other(connection));
+            state
+                .connections
+                .retain(|connection| !is_other_run(connection));
             state.identify(number, peer);
             None
         })
         .flatten()
     }
 
-    /// Records the start time of a large message, or its completion if `None`.
-    pub(super) fn long_message(&self, since: Option<Timestamp>) {
+    /// Records that a large message has begun to arrive.
+    pub(super) fn begin_long_message(&self, now: Timestamp) {
         self.with(|state, number| {
-            let connections = &mut state.connections;
-            if let Some(connection) = connections
-                .iter_mut()
-                .find(|connection| connection.number == number)
-            {
-                connection.long_message = since;
+            if let Some(connection) = state.get_mut(number) {
+                connection.long_message = Some(now);
             }
-            let long = connections.iter().enumerate();
-            let long =
-                long.filter_map(|(index, connection)| Some((connection.long_message?, index)));
-            if long.clone().count() > LONG_MESSAGES_MAX
-                && let Some((_, oldest)) = long.min()
-            {
-                drop(connections.remove(oldest));
+            state.limit_long_messages();
+        });
+    }
+
+    /// Records that a large message has arrived or has failed.
+    pub(super) fn end_long_message(&self) {
+        self.with(|state, number| {
+            if let Some(connection) = state.get_mut(number) {
+                connection.long_message = None;
             }
         });
     }

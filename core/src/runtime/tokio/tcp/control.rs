@@ -9,8 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::rejection::Rejection;
 use crate::runtime::{Incarnation, NodeId};
 
-/// The minimum and maximum supported protocol versions. Version 1 has no control messages.
-pub(super) const VERSIONS: (u16, u16) = (1, 2);
+/// The oldest supported protocol version, which has no control messages.
+pub(super) const VERSION_MIN: u16 = 1;
+
+/// The newest supported protocol version.
+pub(super) const VERSION_MAX: u16 = 2;
 
 const INTRODUCTION: u8 = 1;
 const ADDRESSES: u8 = 2;
@@ -52,7 +55,7 @@ impl Control {
     pub(super) fn encode(&self) -> Vec<u8> {
         let encoded = match self {
             Self::Introduction(introduction) => {
-                postcard::to_allocvec(&(INTRODUCTION, VERSIONS, introduction))
+                postcard::to_allocvec(&(INTRODUCTION, (VERSION_MIN, VERSION_MAX), introduction))
             }
             Self::Addresses(known) => postcard::to_allocvec(&(ADDRESSES, known)),
         };
@@ -68,13 +71,14 @@ impl Control {
         match *kind {
             INTRODUCTION => {
                 let ((min, max), rest) = take::<(u16, u16)>(rest)?;
-                if max < VERSIONS.0 || VERSIONS.1 < min {
+                if max < VERSION_MIN || VERSION_MAX < min {
                     return Err(Rejection::OtherVersion(min, max));
                 }
-                Ok(Some(Self::Introduction(take(rest)?.0)))
+                let (introduction, _) = take(rest)?;
+                Ok(Some(Self::Introduction(introduction)))
             }
             ADDRESSES => {
-                let known: Vec<KnownAddress> = take(rest)?.0;
+                let (known, _) = take::<Vec<KnownAddress>>(rest)?;
                 if known.len() > ADDRESSES_MAX {
                     return Err(Rejection::Malformed);
                 }

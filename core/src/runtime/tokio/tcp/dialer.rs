@@ -36,6 +36,9 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The write timeout, after which the connection is considered lost.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The number of heartbeats sent per silence limit.
+const HEARTBEATS_PER_LIMIT: u32 = 4;
+
 type Attempt<'a> = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
 
 /// The reason a connection ended.
@@ -51,6 +54,15 @@ impl From<io::Error> for Disconnect {
     fn from(error: io::Error) -> Self {
         explain(&error).map_or(Self::Lost(error), Self::Rejected)
     }
+}
+
+/// The result of serving one connection.
+struct Served {
+    end: Disconnect,
+    /// The number of messages that were being written when the connection ended.
+    lost: usize,
+    /// Whether the peer ever responded.
+    responded: bool,
 }
 
 /// The state of a dialer task. Holds no reference that keeps the task alive.
@@ -83,10 +95,16 @@ impl Dialer {
                 }
             };
             self.outbox.connected();
-            let (end, lost, responded) = self.serve(stream).await;
+            let Served {
+                end,
+                lost,
+                responded,
+            } = self.serve(stream).await;
             self.outbox.disconnected();
             self.ports.count_link_lost(lost);
-            first += usize::from(!responded);
+            if !responded {
+                first += 1;
+            }
             match end {
                 Disconnect::Renewed => {
                     log!(debug "link.renewed" peer = %self.peer);
@@ -102,6 +120,10 @@ impl Dialer {
             // Back off, in case the peer accepts and immediately closes.
             self.clock.sleep(RETRY_DELAY).await;
         }
+    }
+
+    fn heartbeat_interval(&self) -> Duration {
+        self.own.silence_limit / HEARTBEATS_PER_LIMIT
     }
 
     /// Handles a failed connection attempt.
@@ -205,9 +227,8 @@ impl Dialer {
         Ok(stream)
     }
 
-    /// Writes until the connection ends. Returns the reason, the number of messages being
-    /// written at that time, and whether the peer ever responded.
-    async fn serve(&self, stream: Stream) -> (Disconnect, usize, bool) {
+    /// Writes until the connection ends.
+    async fn serve(&self, stream: Stream) -> Served {
         let messages = AtomicUsize::new(0);
         let mut responded = false;
         let (mut responses, mut stream) = tokio::io::split(stream);
@@ -220,9 +241,13 @@ impl Dialer {
                 while responses.read(&mut [0; 64]).await? > 0 {}
                 Ok::<_, io::Error>(())
             };
-            drop(timeout(&self.clock, self.own.silence_limit / 4, orderly).await);
+            drop(timeout(&self.clock, self.heartbeat_interval(), orderly).await);
         }
-        (end, messages.load(Ordering::Relaxed), responded)
+        Served {
+            end,
+            lost: messages.load(Ordering::Relaxed),
+            responded,
+        }
     }
 
     /// Reads responses until the peer closes the connection or the silence timeout elapses.
@@ -232,7 +257,7 @@ impl Dialer {
         let mut responses = ResponseDecoder::default();
         // Use a short timeout for the first response, because a relay can accept a
         // connection during a partition.
-        let mut limit = self.own.silence_limit / 4;
+        let mut limit = self.heartbeat_interval();
         loop {
             let read = stream.read(&mut bytes);
             let read = if self.outbox.ignores_heartbeats() {
@@ -264,7 +289,7 @@ impl Dialer {
 
     /// Writes messages and heartbeats. `in_flight` is the number of messages being written.
     async fn write(&self, stream: &mut WriteHalf<Stream>, in_flight: &AtomicUsize) -> Disconnect {
-        let interval = self.own.silence_limit / 4;
+        let interval = self.heartbeat_interval();
         let mut sent_revision = 0;
         // Send the first heartbeat immediately if there are addresses to share.
         let begin = self

@@ -75,15 +75,25 @@ pub(super) fn write_control(buffer: &mut Vec<u8>, control: &Control) {
     );
 }
 
-/// Decodes the control message of a heartbeat. Returns `None` if the message is not a heartbeat.
-pub(super) fn read_heartbeat(
-    port: Port,
-    payload: &[u8],
-) -> Option<Result<Option<Control>, Rejection>> {
-    let control = payload
-        .strip_prefix(HEARTBEAT)
-        .filter(|_| port == HEARTBEAT_PORT)?;
-    Some(Control::decode(control))
+/// The meaning of a received frame.
+pub(super) enum FrameKind {
+    /// A message for a port.
+    Message,
+    /// A heartbeat without a control message, or with one of an unknown kind.
+    Heartbeat,
+    /// A heartbeat with a control message.
+    Control(Control),
+}
+
+/// Classifies a frame. Fails if it has a control message that is malformed or incompatible.
+pub(super) fn classify(port: Port, payload: &[u8]) -> Result<FrameKind, Rejection> {
+    if port != HEARTBEAT_PORT {
+        return Ok(FrameKind::Message);
+    }
+    let Some(control) = payload.strip_prefix(HEARTBEAT) else {
+        return Ok(FrameKind::Message);
+    };
+    Ok(Control::decode(control)?.map_or(FrameKind::Heartbeat, FrameKind::Control))
 }
 
 /// Reads the port and length of the next message. Returns `None` if the connection closed

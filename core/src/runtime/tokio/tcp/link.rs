@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use super::connections::Connections;
 use super::dialer::Dialer;
 use super::identity::NodeIdentity;
+use super::limits::Limits;
 use super::listener::{Listener, accept};
 use super::network::{Security, TcpNetwork};
 use super::outbox::{Enqueue, Outbox};
@@ -23,16 +24,9 @@ use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::log;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{
-    Clock, Incarnation, Message, NodeId, Port, SendError, TaskHandle, supervised_task,
+    Clock, Incarnation, Message, NodeId, OneLine, Port, SendError, TaskHandle, supervised_task,
 };
 use crate::sync::Mutex;
-
-/// The interval between reloads of the certificate files.
-const RELOAD_INTERVAL: Duration = if cfg!(test) {
-    Duration::from_millis(100)
-} else {
-    Duration::from_secs(10)
-};
 
 /// The default cluster name.
 #[cfg(feature = "tls")]
@@ -126,13 +120,13 @@ impl TcpLink {
             reload_error: ReloadError::default(),
             dialers: Mutex::default(),
             tasks: Mutex::default(),
-            connections: Connections::default(),
+            connections: Connections::new(network.limits),
         };
-        link.listen(socket.map_err(LinkError::Io)?);
+        link.listen(socket.map_err(LinkError::Io)?, network.limits);
         Ok(link)
     }
 
-    fn listen(&self, socket: TcpListener) {
+    fn listen(&self, socket: TcpListener, limits: Limits) {
         let listener = Arc::new(Listener {
             own: self.own.clone(),
             peers: self.peers.clone(),
@@ -140,6 +134,7 @@ impl TcpLink {
             clock: self.clock.clone(),
             tls: self.tls.clone(),
             rejections: RejectionLog::default(),
+            limits,
         });
         let accepting = accept(
             socket,
@@ -153,7 +148,14 @@ impl TcpLink {
             let peers = self.peers.clone();
             let clock = self.clock.clone();
             let error = self.reload_error.clone();
-            let reloading = reload(tls.clone(), error, peers, clock, self.handle.clone());
+            let reloading = reload(
+                tls.clone(),
+                limits.reload_interval,
+                error,
+                peers,
+                clock,
+                self.handle.clone(),
+            );
             tasks.push(spawn(&self.handle, reloading));
         }
     }
@@ -241,6 +243,7 @@ impl TcpLink {
 /// changed. Warns before the current certificate expires.
 async fn reload(
     tls: Arc<Tls>,
+    interval: Duration,
     last_error: ReloadError,
     peers: Peers,
     clock: TokioClock,
@@ -248,10 +251,10 @@ async fn reload(
 ) {
     loop {
         tls.warn_of_expiry();
-        clock.sleep(RELOAD_INTERVAL).await;
-        let again = tls.clone();
+        clock.sleep(interval).await;
+        let reloading = tls.clone();
         // File I/O can block.
-        let problem = match handle.spawn_blocking(move || again.reload()).await {
+        let problem = match handle.spawn_blocking(move || reloading.reload()).await {
             Ok(Ok(true)) => {
                 log!(info "link.certificates" "new certificates are in use");
                 peers.renew();
@@ -262,7 +265,9 @@ async fn reload(
             Err(error) => Some(error.to_string()),
         };
         let logged = std::mem::replace(&mut *last_error.lock(), problem.clone());
-        if let Some(reason) = problem.as_ref().filter(|_| problem != logged) {
+        if problem != logged
+            && let Some(reason) = &problem
+        {
             log!(error "link.certificates_unusable" %reason,
                 "cannot reload the certificates: the current ones stay in use");
         }
@@ -276,7 +281,9 @@ fn spawn(handle: &Handle, task: impl Future<Output = ()> + Send + 'static) -> Ta
 }
 
 async fn abort_all(tasks: Vec<TaskHandle>) {
-    tasks.iter().for_each(TaskHandle::abort);
+    for task in &tasks {
+        task.abort();
+    }
     for task in &tasks {
         task.ended().await;
     }

@@ -11,8 +11,10 @@ use tokio::runtime::Handle;
 
 use super::connections::{ConnectionHandle, Connections, PeerIdentity};
 use super::control::{Control, Introduction, KnownAddress};
+use super::frame::FrameKind;
 use super::identity::NodeIdentity;
 use super::incoming::{Incoming, reject};
+use super::limits::Limits;
 use super::peers::Peers;
 use super::rejection::{ConnectionError, Rejection, RejectionLog};
 use super::tls::{PeerCertificate, Tls};
@@ -21,23 +23,28 @@ use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::log;
 use crate::runtime::tokio::node::TokioRuntime;
 use crate::runtime::tokio::ports::Ports;
-use crate::runtime::{Clock, Message, NodeId, Port, supervised_task, timeout};
+use crate::runtime::{Clock, Message, NodeId, Port, Timestamp, supervised_task, timeout};
 
 /// The idle timeout for peers that send heartbeats, as a multiple of the silence limit.
-const SILENT_LIMITS: u32 = 2;
+const IDLE_TIMEOUT_FACTOR: u32 = 2;
 
 /// The idle timeout for older releases without heartbeats, as a multiple of the silence
 /// limit. Such a peer can be idle for long periods, and reconnects when it needs to send.
-const IDLE_LIMITS: u32 = 30;
+const LEGACY_IDLE_TIMEOUT_FACTOR: u32 = 30;
 
 /// The timeout for receiving a large message, as a multiple of the silence limit.
-const MESSAGE_LIMITS: u32 = 15;
+const MESSAGE_TIMEOUT_FACTOR: u32 = 15;
 
 /// The length from which a message counts as large.
 const LONG_MESSAGE: usize = 64 << 10;
 
-/// The timeout for a peer to identify itself.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 5 });
+/// While a peer waits for its node id, the connection that holds the id is checked this many
+/// times per silence limit.
+const CLAIM_POLLS_PER_LIMIT: u32 = 16;
+
+/// The silence limit divided by this is the time for which data from a dead run may still be in
+/// flight. Data that arrives later shows that the run is alive.
+const IN_FLIGHT_DIVISOR: u32 = 8;
 
 /// The delay after a failed accept, which usually means too many open files.
 const ACCEPT_DELAY: Duration = Duration::from_millis(100);
@@ -50,6 +57,7 @@ pub(super) struct Listener {
     pub(super) clock: TokioClock,
     pub(super) tls: Option<Arc<Tls>>,
     pub(super) rejections: RejectionLog,
+    pub(super) limits: Limits,
 }
 
 /// A connection whose peer has sent its hello.
@@ -60,14 +68,33 @@ struct Opened {
     reads_rejections: bool,
     /// The certificate generation at the time of the handshake.
     generation: u64,
+    /// The time of the first request to reconnect after a certificate change.
+    renewal_requested_at: Option<Timestamp>,
 }
 
-/// The reason a connection ended, and the stream if the reason should be sent on it.
-struct Closed(ConnectionError, Option<Stream>);
+/// A connection that has ended with an error.
+struct Closed {
+    reason: ConnectionError,
+    /// The stream, if the reason should be sent on it.
+    stream: Option<Stream>,
+}
+
+impl Closed {
+    /// Creates a rejection that is sent to the peer.
+    fn rejected(reason: impl Into<ConnectionError>, stream: Stream) -> Self {
+        Self {
+            reason: reason.into(),
+            stream: Some(stream),
+        }
+    }
+}
 
 impl<E: Into<ConnectionError>> From<E> for Closed {
     fn from(reason: E) -> Self {
-        Self(reason.into(), None)
+        Self {
+            reason: reason.into(),
+            stream: None,
+        }
     }
 }
 
@@ -99,7 +126,7 @@ pub(super) async fn accept(
                         .rejections
                         .should_log(clock.now(), from.ip(), "too many")
                 {
-                    log!(warn "link.too_many" limit = super::connections::CONNECTIONS_MAX);
+                    log!(warn "link.too_many" limit = listener.limits.connections_max);
                 }
             }
             Ok(Err(error)) => {
@@ -114,21 +141,24 @@ pub(super) async fn accept(
 impl Listener {
     /// Reads from one connection until it ends.
     async fn serve(self: Arc<Self>, stream: TcpStream, from: IpAddr, connection: ConnectionHandle) {
-        let ended = match self.open(stream, &connection).await {
+        let Closed { reason, stream } = match self.open(stream, &connection).await {
             Ok(mut opened) => match self.admit_and_read(&mut opened, &connection).await {
                 Ok(()) => return,
                 Err(reason) => {
                     let stream = opened.reads_rejections.then(|| opened.stream.into_inner());
-                    Closed(reason, stream.map(Incoming::into_stream))
+                    Closed {
+                        reason,
+                        stream: stream.map(Incoming::into_stream),
+                    }
                 }
             },
             Err(rejected) => rejected,
         };
-        match ended {
-            Closed(ConnectionError::Io(error), _) => {
+        match reason {
+            ConnectionError::Io(error) => {
                 log!(debug "link.closed" %from, %error);
             }
-            Closed(ConnectionError::Rejected(reason), stream) => {
+            ConnectionError::Rejected(reason) => {
                 if self
                     .rejections
                     .should_log(self.clock.now(), from, &reason.to_string())
@@ -149,12 +179,17 @@ impl Listener {
         connection: &ConnectionHandle,
     ) -> Result<Opened, Closed> {
         let mut first = [0];
-        let peeked = timeout(&self.clock, HELLO_TIMEOUT, stream.peek(&mut first)).await;
+        let peeked = timeout(
+            &self.clock,
+            self.limits.hello_timeout,
+            stream.peek(&mut first),
+        )
+        .await;
         if peeked.map_err(|_| Rejection::Silent)?? == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let opened = self.handshake(stream, first[0], connection);
-        let opened = timeout(&self.clock, HELLO_TIMEOUT, opened).await;
+        let opened = timeout(&self.clock, self.limits.hello_timeout, opened).await;
         opened.unwrap_or_else(|_| Err(Rejection::Incomplete.into()))
     }
 
@@ -172,17 +207,17 @@ impl Listener {
                 Ok((stream, certificate)) => (stream, Some(certificate)),
                 Err((reason, stream)) => {
                     let stream = stream.map(|stream| Box::new(stream) as Stream);
-                    return Err(Closed(reason.into(), stream));
+                    return Err(Closed {
+                        reason: reason.into(),
+                        stream,
+                    });
                 }
             },
             (PLAIN, Some(_)) => {
-                return Err(Closed(Rejection::TlsMissing.into(), Some(Box::new(stream))));
+                return Err(Closed::rejected(Rejection::TlsMissing, Box::new(stream)));
             }
             (TLS, None) => {
-                return Err(Closed(
-                    Rejection::TlsUnexpected.into(),
-                    Some(Box::new(stream)),
-                ));
+                return Err(Closed::rejected(Rejection::TlsUnexpected, Box::new(stream)));
             }
             (b'A'..=b'Z', _) => return Err(Rejection::OtherProtocol("HTTP").into()),
             _ => return Err(Rejection::OtherProtocol("something else").into()),
@@ -193,13 +228,14 @@ impl Listener {
             && let Err(reason) = tls.check_name(certificate, node)
         {
             let stream = stream.into_inner().into_stream();
-            return Err(Closed(reason.into(), Some(stream)));
+            return Err(Closed::rejected(reason, stream));
         }
         Ok(Opened {
             stream,
             node,
             reads_rejections: false,
             generation,
+            renewal_requested_at: None,
         })
     }
 
@@ -213,17 +249,19 @@ impl Listener {
         connection.identify(PeerIdentity {
             node,
             run: None,
-            silence_limit: self.own.silence_limit * IDLE_LIMITS,
+            silence_limit: self.own.silence_limit * LEGACY_IDLE_TIMEOUT_FACTOR,
         });
         let Some((port, payload)) = self.next(&mut opened.stream, connection).await? else {
             return Ok(());
         };
-        let heartbeat = frame::read_heartbeat(port, &payload);
-        let is_heartbeat = heartbeat.is_some();
-        opened.reads_rejections = matches!(heartbeat, Some(Err(_) | Ok(Some(_))));
-        let introduction = match heartbeat.transpose()?.flatten() {
-            Some(Control::Introduction(introduction)) => Some(introduction),
-            Some(Control::Addresses(_)) | None => None,
+        // The first frame shows which features the peer's release supports.
+        let kind = frame::classify(port, &payload);
+        // Only a release that sends control messages, valid or not, can decode a rejection.
+        opened.reads_rejections = !matches!(kind, Ok(FrameKind::Message | FrameKind::Heartbeat));
+        let (sends_heartbeats, introduction) = match kind? {
+            FrameKind::Message => (false, None),
+            FrameKind::Heartbeat | FrameKind::Control(Control::Addresses(_)) => (true, None),
+            FrameKind::Control(Control::Introduction(introduction)) => (true, Some(introduction)),
         };
         self.own.admit(node, introduction.as_ref())?;
         if let Some(introduction) = introduction {
@@ -238,7 +276,7 @@ impl Listener {
         }
         if let Some(outbox) = self.peers.outbox(node) {
             outbox.record_contact();
-            outbox.set_ignores_heartbeats(!is_heartbeat);
+            outbox.set_ignores_heartbeats(!sends_heartbeats);
         }
         self.read(opened, (port, payload), connection).await
     }
@@ -257,17 +295,18 @@ impl Listener {
         let peer = PeerIdentity {
             node: opened.node,
             run: Some(introduction.run),
-            silence_limit: theirs.clamp(limit, limit * IDLE_LIMITS) * SILENT_LIMITS,
+            silence_limit: theirs.clamp(limit, limit * LEGACY_IDLE_TIMEOUT_FACTOR)
+                * IDLE_TIMEOUT_FACTOR,
         };
         let arrived = self.clock.now();
         while let Some(holder) = connection.claim(self.clock.now(), peer) {
-            if holder.last_read > arrived + limit / 8 {
+            if holder.last_read > arrived + limit / IN_FLIGHT_DIVISOR {
                 let node = opened.node;
                 let holder = holder.from;
                 return Err(Rejection::IdInUse { node, holder }.into());
             }
             opened.stream.get_mut().respond(response::WAITING).await;
-            self.clock.sleep(limit / 16).await;
+            self.clock.sleep(limit / CLAIM_POLLS_PER_LIMIT).await;
         }
         Ok(())
     }
@@ -281,32 +320,40 @@ impl Listener {
     ) -> Result<(), ConnectionError> {
         let from = opened.node;
         let mut next = Some(first);
-        let mut renewing = None;
         while let Some((port, payload)) = next {
-            match frame::read_heartbeat(port, &payload) {
-                None => self.ports.deliver(port, Message { from, payload }),
-                Some(control) => {
-                    if let Some(Control::Addresses(known)) = control? {
-                        known.iter().for_each(|known| self.peers.learn(known));
+            match frame::classify(port, &payload)? {
+                FrameKind::Message => self.ports.deliver(port, Message { from, payload }),
+                FrameKind::Heartbeat | FrameKind::Control(Control::Introduction(_)) => {
+                    self.respond_to_heartbeat(opened).await?;
+                }
+                FrameKind::Control(Control::Addresses(addresses)) => {
+                    for address in &addresses {
+                        self.peers.learn(address);
                     }
-                    let now = self.clock.now();
-                    let renew = self.generation() != opened.generation;
-                    if renew && now.since(*renewing.get_or_insert(now)) > self.own.silence_limit {
-                        return Err(io::Error::other(
-                            "the peer did not reconnect after a certificate change",
-                        )
-                        .into());
-                    }
-                    let response = if renew {
-                        response::RENEW
-                    } else {
-                        response::ALIVE
-                    };
-                    opened.stream.get_mut().respond(response).await;
+                    self.respond_to_heartbeat(opened).await?;
                 }
             }
             next = self.next(&mut opened.stream, connection).await?;
         }
+        Ok(())
+    }
+
+    /// Responds to a heartbeat. After a certificate change the response requests a new connection,
+    /// and this fails if the peer keeps the old one for longer than the silence limit.
+    async fn respond_to_heartbeat(&self, opened: &mut Opened) -> io::Result<()> {
+        let now = self.clock.now();
+        let response = if self.generation() == opened.generation {
+            response::ALIVE
+        } else {
+            let requested_at = *opened.renewal_requested_at.get_or_insert(now);
+            if now.since(requested_at) > self.own.silence_limit {
+                return Err(io::Error::other(
+                    "the peer did not reconnect after a certificate change",
+                ));
+            }
+            response::RENEW
+        };
+        opened.stream.get_mut().respond(response).await;
         Ok(())
     }
 
@@ -323,10 +370,10 @@ impl Listener {
         if len < LONG_MESSAGE {
             return Ok(Some((port, frame::read_payload(stream, len).await?)));
         }
-        connection.long_message(Some(self.clock.now()));
-        let limit = self.own.silence_limit * MESSAGE_LIMITS;
+        connection.begin_long_message(self.clock.now());
+        let limit = self.own.silence_limit * MESSAGE_TIMEOUT_FACTOR;
         let payload = timeout(&self.clock, limit, frame::read_payload(stream, len)).await;
-        connection.long_message(None);
+        connection.end_long_message();
         let payload = payload.map_err(|_| Rejection::Stalled(len))??;
         Ok(Some((port, payload)))
     }

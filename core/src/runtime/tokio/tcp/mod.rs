@@ -10,7 +10,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `network.rs`, `link.rs` | the configuration, and the tasks of one node |
+//! | `network.rs`, `limits.rs`, `link.rs` | the configuration, and the tasks of one node |
 //! | `frame.rs`, `control.rs`, `response.rs` | the wire format: messages, control messages and responses |
 //! | `identity.rs`, `rejection.rs` | peer admission and rejection reasons |
 //! | `address.rs`, `peers.rs` | peer addresses |
@@ -26,6 +26,7 @@ mod dialer;
 mod frame;
 mod identity;
 mod incoming;
+mod limits;
 mod link;
 mod listener;
 mod network;

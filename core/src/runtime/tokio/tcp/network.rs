@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 
 use super::address::{Address, AddressError};
+use super::limits::Limits;
 use crate::label::Label;
 use crate::runtime::NodeId;
 #[cfg(feature = "tls")]
@@ -44,6 +45,7 @@ pub struct TcpNetwork {
     pub(super) cluster: Option<Label>,
     pub(super) advertised: Option<Address>,
     pub(super) security: Security,
+    pub(super) limits: Limits,
 }
 
 impl TcpNetwork {
@@ -72,6 +74,7 @@ impl TcpNetwork {
             cluster: None,
             advertised: None,
             security: Security::Unset,
+            limits: Limits::default(),
         })
     }
 

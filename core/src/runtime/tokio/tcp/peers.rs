@@ -192,7 +192,9 @@ impl Peers {
     /// Re-establishes all outbound connections.
     pub(super) fn renew(&self) {
         let state = self.state.lock();
-        state.peers.values().for_each(|peer| peer.outbox.renew());
+        for peer in state.peers.values() {
+            peer.outbox.renew();
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::control::VERSIONS;
+use super::control::{VERSION_MAX, VERSION_MIN};
 use crate::runtime::{NodeId, Timestamp};
 use crate::sync::Mutex;
 
@@ -25,7 +25,7 @@ pub(super) enum Rejection {
     #[error(
         "the connecting node speaks versions {0} to {1} of the protocol, the listening one {min} \
          to {max}: upgrade the older one, through an intermediate release if \
-         necessary", min = VERSIONS.0, max = VERSIONS.1
+         necessary", min = VERSION_MIN, max = VERSION_MAX
     )]
     OtherVersion(u16, u16),
     #[error("the connecting node sent a malformed control message")]

@@ -106,7 +106,7 @@ impl From<WireRefusal> for Failure {
 }
 
 impl Class {
-    fn of(self, text: &str) -> Failure {
+    fn into_failure(self, text: &str) -> Failure {
         let not_taken = || WireError::NotTaken {
             reason: text.to_owned(),
         };
@@ -185,7 +185,7 @@ pub(super) fn is_auth_disabled(error: &Error) -> bool {
 /// Classifies the reason for which a member canceled a watch.
 pub(super) fn classify_cancellation(reason: &str) -> Failure {
     match class(reason) {
-        Some(class) => class.of(reason),
+        Some(class) => class.into_failure(reason),
         None if reason.is_empty() => lost("the member canceled the watch".to_owned()),
         None => refused(reason),
     }
@@ -198,7 +198,7 @@ fn of_status(status: &Status) -> Failure {
         return Failure::Error(WireError::NotTaken { reason });
     }
     if let Some(class) = class(text) {
-        return class.of(text);
+        return class.into_failure(text);
     }
     match status.code() {
         Code::InvalidArgument

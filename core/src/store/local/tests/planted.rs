@@ -32,27 +32,32 @@ enum Bug {
     KeepsRevokedKeys,
 }
 
+/// An engine that forwards to `inner`, except where `bug` applies.
 #[derive(Debug)]
-struct FaultyEngine(Bug, Arc<dyn Engine>);
+struct FaultyEngine {
+    bug: Bug,
+    inner: Arc<dyn Engine>,
+}
+
+fn faulty(bug: Bug, inner: Arc<dyn Engine>) -> Arc<dyn Engine> {
+    Arc::new(FaultyEngine { bug, inner })
+}
 
 impl Interceptor for FaultyEngine {
     fn inner(&self) -> &dyn Engine {
-        &*self.1
+        &*self.inner
     }
 
     fn read(&self, mut read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
-        if self.0 == Bug::StaleReads && read.revision.is_none() {
+        if self.bug == Bug::StaleReads && read.revision.is_none() {
             return Box::pin(async move {
-                let now = self
-                    .1
-                    .read(Read::new(KeyRange::key("x")), limit)
-                    .await?
-                    .revision;
-                read.revision = Some(Revision(now.0.saturating_sub(1)).max(Revision::FIRST));
-                self.1.read(read, limit).await
+                let probe = Read::new(KeyRange::key("x"));
+                let Revision(current) = self.inner.read(probe, limit).await?.revision;
+                read.revision = Some(Revision(current.saturating_sub(1)).max(Revision::FIRST));
+                self.inner.read(read, limit).await
             });
         }
-        self.1.read(read, limit)
+        self.inner.read(read, limit)
     }
 
     fn transact(
@@ -60,19 +65,19 @@ impl Interceptor for FaultyEngine {
         mut transaction: Transaction,
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
-        if self.0 == Bug::IgnoresCompares {
+        if self.bug == Bug::IgnoresCompares {
             transaction.compares.clear();
         }
-        if self.0 == Bug::LosesPuts && transaction.success.len() > 1 {
+        if self.bug == Bug::LosesPuts && transaction.success.len() > 1 {
             transaction.success.pop();
         }
-        if self.0 == Bug::RepeatsWrites {
+        if self.bug == Bug::RepeatsWrites {
             return Box::pin(async move {
-                self.1.transact(transaction.clone(), limit).await?;
-                self.1.transact(transaction, limit).await
+                self.inner.transact(transaction.clone(), limit).await?;
+                self.inner.transact(transaction, limit).await
             });
         }
-        self.1.transact(transaction, limit)
+        self.inner.transact(transaction, limit)
     }
 
     fn grant(
@@ -81,22 +86,22 @@ impl Interceptor for FaultyEngine {
         ttl: Duration,
         limit: Duration,
     ) -> Pending<'_, Granted, LeaseError> {
-        if self.0 == Bug::ShortensGrants {
+        if self.bug == Bug::ShortensGrants {
             return Box::pin(async move {
-                let granted = self.1.grant(lease, ttl / 2, limit).await?;
+                let granted = self.inner.grant(lease, ttl / 2, limit).await?;
                 Ok(Granted { ttl, ..granted })
             });
         }
-        self.1.grant(lease, ttl, limit)
+        self.inner.grant(lease, ttl, limit)
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
-            if self.0 == Bug::NeverRenews {
-                return self.1.lease(lease, limit).await.map(|info| info.ttl);
+            if self.bug == Bug::NeverRenews {
+                return self.inner.lease(lease, limit).await.map(|info| info.ttl);
             }
-            let renewed = self.1.keep_alive(lease, limit).await;
-            if self.0 == Bug::RenewsAnything {
+            let renewed = self.inner.keep_alive(lease, limit).await;
+            if self.bug == Bug::RenewsAnything {
                 return Ok(renewed.unwrap_or(TTL));
             }
             renewed
@@ -104,33 +109,30 @@ impl Interceptor for FaultyEngine {
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
-        if self.0 == Bug::KeepsRevokedKeys {
+        if self.bug == Bug::KeepsRevokedKeys {
             return Box::pin(async move {
-                let info = self.1.lease(lease, limit).await?;
-                let found = info
-                    .keys
-                    .iter()
-                    .map(|key| self.1.transact(detach(key), limit));
-                for detach in found {
-                    detach.await.expect("a key can be put without its lease");
+                let info = self.inner.lease(lease, limit).await?;
+                for key in &info.keys {
+                    let detached = self.inner.transact(detach(key), limit).await;
+                    detached.expect("a key can be put without its lease");
                 }
-                self.1.revoke(lease, limit).await
+                self.inner.revoke(lease, limit).await
             });
         }
-        self.1.revoke(lease, limit)
+        self.inner.revoke(lease, limit)
     }
 
     fn watch(&self, mut from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
-            if self.0 == Bug::WatchesEverything {
+            if self.bug == Bug::WatchesEverything {
                 from.range = KeyRange::all();
             }
-            if self.0 == Bug::BeginsTooLate {
+            if self.bug == Bug::BeginsTooLate {
                 from.revision = from.revision.map(Revision::next);
             }
-            let watch = self.1.watch(from, limit).await?;
+            let watch = self.inner.watch(from, limit).await?;
             Ok(Watch::new(FaultyWatch {
-                bug: self.0,
+                bug: self.bug,
                 watch,
                 delivered: 0,
                 duplicate: None,
@@ -139,14 +141,14 @@ impl Interceptor for FaultyEngine {
     }
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
-        if self.0 == Bug::IgnoresCompaction {
+        if self.bug == Bug::IgnoresCompaction {
             return Box::pin(std::future::ready(Ok(())));
         }
-        self.1.compact(revision, limit)
+        self.inner.compact(revision, limit)
     }
 }
 
-/// Puts a key once more, without a lease.
+/// Returns a transaction that overwrites a key without a lease.
 fn detach(key: &Key) -> Transaction {
     Transaction::of([Operation::put(key, "left")])
 }
@@ -184,59 +186,146 @@ impl WatchSource for FaultyWatch {
     }
 }
 
-/// Returns the cases that the bug breaks, under one interleaving.
-fn broken_by(wrap: Wrap) -> Vec<&'static str> {
-    let mut broken = Vec::new();
+/// Returns the contract cases that fail on the wrapped engine, under one interleaving.
+fn failing_cases(wrap: Wrap) -> Vec<&'static str> {
+    let mut failed = Vec::new();
     for case in cases::<Fixture<TestRuntime>>() {
         let verdict = run(1, |node| async {
             case.run(Arc::new(Fixture::wrapped(node, wrap).await)).await
         });
         if verdict.is_err() {
-            broken.push(case.id());
+            failed.push(case.id());
         }
     }
-    broken
+    failed
 }
 
-macro_rules! detects {
-    ($($name:ident: $bug:ident breaks $($case:literal),+;)*) => {$(
-        #[test]
-        fn $name() {
-            let broken = broken_by(|engine| Arc::new(FaultyEngine(Bug::$bug, engine)));
-            for case in [$($case),+] {
-                assert!(broken.contains(&case), "{case} passed; failed: {broken:?}");
-            }
-        }
-    )*};
+/// Asserts that each of the `expected` cases fails on the wrapped engine.
+#[track_caller]
+fn assert_detected(wrap: Wrap, expected: &[&str]) {
+    let failed = failing_cases(wrap);
+    for case in expected {
+        assert!(failed.contains(case), "{case} passed; failed: {failed:?}");
+    }
 }
 
-detects! {
-    ignored_comparisons_are_detected: IgnoresCompares breaks
-        "contention.one_wins", "contention.g21_conflict", "contention.g21_increments";
-    lost_operation_is_detected: LosesPuts breaks "transactions.one_revision";
-    repeated_write_is_detected: RepeatsWrites breaks "keys.revisions";
-    stale_read_is_detected: StaleReads breaks
-        "contention.order", "keys.put";
-    renewal_of_a_missing_lease_is_detected: RenewsAnything breaks
-        "leases.e21_unknown", "leases.e26_over", "expiry.e26_race", "expiry.e21_gone";
-    ignored_renewal_is_detected: NeverRenews breaks
-        "expiry.e20_renewed", "expiry.e22_slow_holder";
-    early_expiry_is_detected: ShortensGrants breaks "expiry.e20_time";
-    skipped_change_is_detected: SkipsChanges breaks "watches.now", "watches.past";
-    duplicated_change_is_detected: DoublesChanges breaks "watches.now", "watches.past";
-    ignored_watch_range_is_detected: WatchesEverything breaks "watches.range";
-    late_watch_start_is_detected: BeginsTooLate breaks
-        "watches.past", "watches.future", "watches.reading";
-    ignored_compaction_is_detected: IgnoresCompaction breaks
-        "history.reads", "history.watches", "history.twice";
-    revocation_that_keeps_keys_is_detected: KeepsRevokedKeys breaks
-        "leases.e27_revoked", "leases.detached", "expiry.e30_closed";
+#[test]
+fn ignored_comparisons_are_detected() {
+    assert_detected(
+        |engine| faulty(Bug::IgnoresCompares, engine),
+        &[
+            "contention.one_wins",
+            "contention.g21_conflict",
+            "contention.g21_increments",
+        ],
+    );
+}
+
+#[test]
+fn lost_operation_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::LosesPuts, engine),
+        &["transactions.one_revision"],
+    );
+}
+
+#[test]
+fn repeated_write_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::RepeatsWrites, engine),
+        &["keys.revisions"],
+    );
+}
+
+#[test]
+fn stale_read_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::StaleReads, engine),
+        &["contention.order", "keys.put"],
+    );
+}
+
+#[test]
+fn renewal_of_a_missing_lease_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::RenewsAnything, engine),
+        &[
+            "leases.e21_unknown",
+            "leases.e26_over",
+            "expiry.e26_race",
+            "expiry.e21_gone",
+        ],
+    );
+}
+
+#[test]
+fn ignored_renewal_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::NeverRenews, engine),
+        &["expiry.e20_renewed", "expiry.e22_slow_holder"],
+    );
+}
+
+#[test]
+fn early_expiry_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::ShortensGrants, engine),
+        &["expiry.e20_time"],
+    );
+}
+
+#[test]
+fn skipped_change_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::SkipsChanges, engine),
+        &["watches.now", "watches.past"],
+    );
+}
+
+#[test]
+fn duplicated_change_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::DoublesChanges, engine),
+        &["watches.now", "watches.past"],
+    );
+}
+
+#[test]
+fn ignored_watch_range_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::WatchesEverything, engine),
+        &["watches.range"],
+    );
+}
+
+#[test]
+fn late_watch_start_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::BeginsTooLate, engine),
+        &["watches.past", "watches.future", "watches.reading"],
+    );
+}
+
+#[test]
+fn ignored_compaction_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::IgnoresCompaction, engine),
+        &["history.reads", "history.watches", "history.twice"],
+    );
+}
+
+#[test]
+fn revocation_that_keeps_keys_is_detected() {
+    assert_detected(
+        |engine| faulty(Bug::KeepsRevokedKeys, engine),
+        &["leases.e27_revoked", "leases.detached", "expiry.e30_closed"],
+    );
 }
 
 #[test]
 fn cases_that_do_not_reach_the_bug_pass() {
     // `LosesPuts` does not affect single-step cases, so the wrapper itself is correct.
-    let broken = broken_by(|engine| Arc::new(FaultyEngine(Bug::LosesPuts, engine)));
-    assert!(!broken.contains(&"keys.put"), "{broken:?}");
-    assert!(!broken.contains(&"watches.now"), "{broken:?}");
+    let failed = failing_cases(|engine| faulty(Bug::LosesPuts, engine));
+    assert!(!failed.contains(&"keys.put"), "{failed:?}");
+    assert!(!failed.contains(&"watches.now"), "{failed:?}");
 }

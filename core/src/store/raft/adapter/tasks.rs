@@ -189,14 +189,19 @@ mod tests {
         assert!(Pin::new(runner).poll(&mut context).is_pending());
     }
 
-    /// Completes when it is polled for the second time; counts its polls, and keeps its
-    /// waker.
-    fn twice(polls: &Arc<AtomicUsize>, waker: &Arc<Mutex<Option<Waker>>>) -> Work {
-        let polls = polls.clone();
-        let kept = waker.clone();
+    /// Records the polls and the latest waker of a task.
+    #[derive(Default)]
+    struct Probe {
+        polls: AtomicUsize,
+        waker: Mutex<Option<Waker>>,
+    }
+
+    /// Returns a task that completes when it is polled for the second time.
+    fn twice(probe: &Arc<Probe>) -> Work {
+        let probe = probe.clone();
         Box::pin(std::future::poll_fn(move |context| {
-            *kept.lock() = Some(context.waker().clone());
-            match polls.fetch_add(1, Ordering::Relaxed) {
+            *probe.waker.lock() = Some(context.waker().clone());
+            match probe.polls.fetch_add(1, Ordering::Relaxed) {
                 0 => Poll::Pending,
                 _ => Poll::Ready(()),
             }
@@ -207,17 +212,17 @@ mod tests {
     fn task_is_polled_only_when_woken() {
         let tasks = Tasks::new();
         let mut runner = tasks.run();
-        let [one, other] = [(); 2].map(|()| (Arc::default(), Arc::default()));
-        tasks.start(twice(&one.0, &one.1));
-        tasks.start(twice(&other.0, &other.1));
+        let [one, other] = [Arc::default(), Arc::default()];
+        tasks.start(twice(&one));
+        tasks.start(twice(&other));
         poll(&mut runner);
         poll(&mut runner);
-        let waker = other.1.lock().clone().unwrap();
+        let waker = other.waker.lock().clone().unwrap();
         waker.wake_by_ref();
         waker.wake_by_ref();
         poll(&mut runner);
-        assert_eq!(one.0.load(Ordering::Relaxed), 1);
-        assert_eq!(other.0.load(Ordering::Relaxed), 2);
+        assert_eq!(one.polls.load(Ordering::Relaxed), 1);
+        assert_eq!(other.polls.load(Ordering::Relaxed), 2);
         // Waking a completed task has no effect.
         waker.wake();
         poll(&mut runner);
@@ -228,13 +233,12 @@ mod tests {
     fn task_started_by_another_task_runs() {
         let tasks = Tasks::new();
         let mut runner = tasks.run();
-        let polls = Arc::default();
-        let waker = Arc::default();
+        let probe = Arc::default();
         let started = tasks.clone();
-        let next = twice(&polls, &waker);
+        let next = twice(&probe);
         tasks.start(Box::pin(async move { started.start(next) }));
         poll(&mut runner);
-        assert_eq!(polls.load(Ordering::Relaxed), 1);
+        assert_eq!(probe.polls.load(Ordering::Relaxed), 1);
     }
 
     #[test]

@@ -308,7 +308,7 @@ fn start(
 fn restartable(runtime: AnyRuntime, options: RaftOptions) -> (Arc<dyn DynRaftEngine>, Body) {
     let engine = Arc::new(RaftEngine::new(runtime, options));
     let served = engine.clone();
-    let restarts = Restartable::of(&engine.readiness);
+    let restarts = Restartable::new(&engine.readiness);
     let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
         restarts.begin();
         Box::pin(process::run(context, process::CloseOnDrop(served.clone())))

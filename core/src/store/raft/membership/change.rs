@@ -271,11 +271,14 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
             (metrics.membership_config.clone(), metrics.vote)
         };
         let is_joint = changing_to(latest.membership()).is_some();
-        let Some(entry) = latest.log_id().filter(|_| is_joint && replica.is_leader()) else {
-            if metrics.changed().await.is_err() {
-                return ExitReason::Normal;
+        let entry = match *latest.log_id() {
+            Some(entry) if is_joint && replica.is_leader() => entry,
+            Some(_) | None => {
+                if metrics.changed().await.is_err() {
+                    return ExitReason::Normal;
+                }
+                continue;
             }
-            continue;
         };
         // Normally the call that began the change completes it.
         if entry.leader_id == vote.leader_id && waited_for.replace(entry) != Some(entry) {

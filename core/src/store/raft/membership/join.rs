@@ -55,7 +55,8 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         }
         if !has_warned
             && runtime.now().since(started_at) >= election * WARN_AFTER
-            && let Some(Problem::Join(problem)) = health::problem(&replica).filter(|_| !had_data)
+            && let Some(Problem::Join(problem)) = health::problem(&replica)
+            && !had_data
         {
             has_warned = true;
             replica.node.failure(problem).report(Severity::Warning);
@@ -69,7 +70,7 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
     }
 }
 
-/// Asks a member whether this node has been removed, and returns `true` if the leader confirms it.
+/// Queries a member, and returns `true` if the leader confirms that this node has been removed.
 /// Successive values of `turn` select different members.
 pub(super) async fn confirm_removal(replica: &Replica, turn: usize) -> bool {
     let mut status = request_join(replica, next_target(replica, turn)).await;
@@ -82,7 +83,8 @@ pub(super) async fn confirm_removal(replica: &Replica, turn: usize) -> bool {
 /// Records whether this node was removed, and reports a removal.
 fn set_removed(replica: &Replica, removed: bool) {
     if replica.shared.set_removed(removed)
-        && let Some(cluster) = replica.identity.get().cluster().filter(|_| removed)
+        && removed
+        && let Some(cluster) = replica.identity.get().cluster()
     {
         let node = NodeId(replica.id());
         let removed = JoinProblem::Removed { node, cluster };

@@ -112,7 +112,7 @@ pub(crate) fn problem(replica: &Replica) -> Option<Problem> {
     let affiliation = replica.identity.get();
     if let Some(halt) = halted {
         Some(Problem::Halted(halt))
-    } else if let Some(cluster) = affiliation.cluster().filter(|_| removed) {
+    } else if removed && let Some(cluster) = affiliation.cluster() {
         Some(Problem::Join(JoinProblem::Removed { node, cluster }))
     } else if let Some(progress) = replica.incoming.progress() {
         Some(Problem::Receiving {
@@ -171,9 +171,8 @@ pub(crate) async fn check_append(
     }
     replica.peers.marks.set_degraded(metadata.is_degraded);
     let last = replica.log.last().map(|log_id| log_id.index);
-    if let Some(acknowledged) = metadata
-        .acknowledged
-        .filter(|_| metadata.acknowledged > last)
+    if metadata.acknowledged > last
+        && let Some(acknowledged) = metadata.acknowledged
     {
         abandon_data(replica, Loss::Acknowledged(acknowledged)).await;
         return None;

@@ -50,7 +50,9 @@ impl Checkpoints {
         let grants = state.machine.grants();
         let leases = state.clock.as_mut().map(|clock| clock.checkpoint(now));
         let leases = leases.unwrap_or_default();
-        self.next = self.next.filter(|_| !leases.is_empty());
+        if leases.is_empty() {
+            self.next = None;
+        }
         let queued = leases.chunks(CHECKPOINT_LEN_MAX).filter_map(|leases| {
             let checkpoint = Control::Checkpoint {
                 term,
@@ -62,6 +64,17 @@ impl Checkpoints {
         });
         self.queued = queued.collect();
     }
+}
+
+/// The part that this node has in the expiry of leases.
+#[derive(Clone, Copy)]
+enum Role {
+    /// Not the leader.
+    Follower,
+    /// The leader, but [`begin`] has not succeeded yet.
+    NewLeader,
+    /// The leader, which is counting the TTLs.
+    Leader { next_checkpoint: Option<Timestamp> },
 }
 
 /// The reason for a wake-up.
@@ -107,11 +120,14 @@ pub(crate) async fn run(replica: Arc<Replica>, delay: Duration) -> ExitReason {
                 .await
                 .map_or(Wake::Stopped, |()| Wake::Changed)
         };
-        let timer = wait(
-            &replica,
-            active.as_ref().map(|active| active.next),
-            term.is_some(),
-        );
+        let role = match &active {
+            Some(checkpoints) => Role::Leader {
+                next_checkpoint: checkpoints.next,
+            },
+            None if is_leader => Role::NewLeader,
+            None => Role::Follower,
+        };
+        let timer = wait(&replica, role);
         match first(changed, timer).await {
             Wake::Stopped => return ExitReason::Normal,
             Wake::Changed => {}
@@ -144,16 +160,14 @@ async fn begin(replica: &Replica, term: u64, delay: Duration) -> bool {
     true
 }
 
-/// Waits until leases are due or `begin` should be retried. `active` holds the time of the next
-/// checkpoints once `begin` has succeeded.
-async fn wait(replica: &Replica, active: Option<Option<Timestamp>>, is_leader: bool) -> Wake {
+/// Waits until leases or checkpoints are due, or [`begin`] should be retried.
+async fn wait(replica: &Replica, role: Role) -> Wake {
     let runtime = replica.runtime();
-    let Some(checkpoint) = active else {
-        if is_leader {
-            // The retry delay has already elapsed.
-            return Wake::Changed;
-        }
-        return std::future::pending().await;
+    let checkpoint = match role {
+        Role::Follower => return std::future::pending().await,
+        // The retry delay has already elapsed.
+        Role::NewLeader => return Wake::Changed,
+        Role::Leader { next_checkpoint } => next_checkpoint,
     };
     let mut timer = None;
     std::future::poll_fn(|task| {

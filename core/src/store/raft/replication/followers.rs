@@ -50,7 +50,9 @@ impl Followers {
     pub(crate) fn responded(&self, vote: Vote, node: u32, sent: Timestamp, index: Option<u64>) {
         self.with(vote, node, |follower| {
             follower.last_sent = follower.last_sent.max(Some(sent));
-            if let Some(index) = index.filter(|_| index > follower.acknowledged) {
+            if index > follower.acknowledged
+                && let Some(index) = index
+            {
                 follower.acknowledged = Some(index);
                 follower.needs = follower.needs.map(|(needs, _)| (needs.max(index), sent));
             }

@@ -281,9 +281,12 @@ impl Peer {
             | RequestError::Closed { .. } => None,
         };
         let failure = self.peers.node.failure(error);
-        match severity.filter(|_| !std::mem::replace(&mut self.is_reported, true)) {
-            Some(severity) => failure.report(severity),
-            None => drop(failure.into_error()),
+        match severity {
+            Some(severity) if !self.is_reported => {
+                self.is_reported = true;
+                failure.report(severity);
+            }
+            Some(_) | None => drop(failure.into_error()),
         }
         outcome
     }

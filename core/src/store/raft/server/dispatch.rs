@@ -161,9 +161,10 @@ impl Replica {
         let term = self.log.vote().map(|vote| vote.leader_id.term);
         let mut state = self.shared.lock();
         // The deadlines of an earlier term lack the renewals and checkpoints since.
-        let is_current = term == Some(state.clock_term);
-        let clock = state.clock.as_mut().filter(|_| is_current);
-        clock.map(f).ok_or(RpcError::NotLeader(None))
+        if term != Some(state.clock_term) {
+            return Err(RpcError::NotLeader(None));
+        }
+        state.clock.as_mut().map(f).ok_or(RpcError::NotLeader(None))
     }
 
     /// Renews a lease. If it has a checkpoint, the next leader must not continue from that, so
@@ -182,8 +183,8 @@ impl Replica {
             drop(queued.outcome().await?);
             let is_same_term = self.log.vote() == vote;
             let mut state = self.shared.lock();
-            let clock = state.clock.as_mut().filter(|_| is_same_term);
-            if !clock.is_some_and(|clock| clock.checkpoint_removed(lease)) {
+            let clock = state.clock.as_mut();
+            if !is_same_term || !clock.is_some_and(|clock| clock.checkpoint_removed(lease)) {
                 return Err(RpcError::NotLeader(None));
             }
         }

@@ -10,17 +10,25 @@ use crate::store::raft::storage::Files;
 /// The number of recent hashes that are kept, for a leader's hash that arrives late.
 const KEPT: usize = 256;
 
-/// The state hashes of a node, each with the index of the last applied entry.
+/// The hash of the state after the entry at `index` was applied.
+#[derive(Debug, Clone, Copy)]
+struct StateHash {
+    index: u64,
+    hash: u64,
+}
+
+/// The recent state hashes of a node.
 #[derive(Debug, Default)]
 pub(crate) struct StateHashes {
-    recent: VecDeque<(u64, u64)>,
+    recent: VecDeque<StateHash>,
     /// A hash of the leader at an index that this node has not applied yet.
-    expected: Option<(u64, u64)>,
+    expected: Option<StateHash>,
 }
 
 impl StateHashes {
+    /// Returns the last applied index and its hash, in the form that is sent to followers.
     pub(crate) fn latest(&self) -> Option<(u64, u64)> {
-        self.recent.back().copied()
+        self.recent.back().map(|own| (own.index, own.hash))
     }
 
     /// Records this node's hash. Returns `false` if the leader's differs.
@@ -28,20 +36,22 @@ impl StateHashes {
         if self.recent.len() == KEPT {
             self.recent.pop_front();
         }
-        self.recent.push_back((index, hash));
-        let expected = self.expected.take_if(|(at, _)| *at <= index);
-        expected.is_none_or(|(at, expected)| at != index || expected == hash)
+        self.recent.push_back(StateHash { index, hash });
+        let expected = self.expected.take_if(|expected| expected.index <= index);
+        expected.is_none_or(|expected| expected.index != index || expected.hash == hash)
     }
 
     /// Records the leader's hash. Returns `false` if this node's differs.
     pub(crate) fn compare(&mut self, index: u64, hash: u64) -> bool {
-        if self.latest().is_none_or(|(latest, _)| latest < index) {
+        if self.recent.back().is_none_or(|own| own.index < index) {
             // Replacing it would keep a lagging follower from ever reaching it.
-            self.expected.get_or_insert((index, hash));
+            self.expected.get_or_insert(StateHash { index, hash });
             return true;
         }
-        let own = self.recent.binary_search_by_key(&index, |(at, _)| *at);
-        own.ok().is_none_or(|own| self.recent[own].1 == hash)
+        match self.recent.binary_search_by_key(&index, |own| own.index) {
+            Ok(position) => self.recent[position].hash == hash,
+            Err(_) => true,
+        }
     }
 }
 

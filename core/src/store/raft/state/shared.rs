@@ -100,7 +100,9 @@ impl ReplicaState {
         now: Timestamp,
     ) -> Vec<Waker> {
         let mut woken = Vec::new();
-        if let Some(clock) = self.clock.as_mut().filter(|_| !leases.is_empty()) {
+        if !leases.is_empty()
+            && let Some(clock) = &mut self.clock
+        {
             clock.apply_changes(leases, now);
             woken.extend(self.expiry_waker.take());
         }
@@ -148,7 +150,9 @@ impl SharedState {
             let (reply, leases) = batch.apply(at, &mut state.machine);
             (reply, state.changed(at, before, &leases, now))
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         reply
     }
 
@@ -166,14 +170,18 @@ impl SharedState {
             let woken = state.changed(at, before.revision(), leases, now);
             (before, woken)
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         discard(before, Weight(u64::MAX));
     }
 
     /// Stops serving.
     pub(crate) fn halt(&self, halt: Halt) {
         let woken = self.lock().halt(halt);
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
     }
 
     /// Applies an entry without proposals.
@@ -185,7 +193,9 @@ impl SharedState {
             }
             state.advance(at)
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         Reply(Vec::new())
     }
 
@@ -203,7 +213,9 @@ impl SharedState {
             woken.extend(state.expiry_waker.take());
             (before, woken)
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         let weight = Weight(before.snapshot_len() as u64);
         discard(before, weight);
     }
@@ -218,7 +230,9 @@ impl SharedState {
             woken.extend(state.wake_applied());
             woken
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
     }
 
     /// Records whether this node was removed from the cluster, which terminates its
@@ -231,7 +245,9 @@ impl SharedState {
             }
             state.watchers.wake_all()
         };
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         true
     }
 

@@ -308,7 +308,9 @@ mod tests {
         record::encode(&mark(u64::MAX), &mut largest);
         assert!(largest.len() <= MARK_LEN_MAX);
         let mut whole = Vec::new();
-        (1..=9).for_each(|writes| record::encode(&mark(writes), &mut whole));
+        for writes in 1..=9 {
+            record::encode(&mark(writes), &mut whole);
+        }
         let last = whole.len() / 9 * 8;
         for at in 0..whole.len() {
             let mut flipped = whole.clone();

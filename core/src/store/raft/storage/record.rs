@@ -164,8 +164,10 @@ impl LogContent {
         for record in records.into_iter().flatten() {
             record.encode(&mut bytes);
         }
-        for stored in self.entries.values().filter(|_| complete) {
-            Record::Entry(stored.entry.clone()).encode(&mut bytes);
+        if complete {
+            for stored in self.entries.values() {
+                Record::Entry(stored.entry.clone()).encode(&mut bytes);
+            }
         }
         self.end_write(&mut bytes);
         bytes

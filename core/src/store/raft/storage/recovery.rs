@@ -85,10 +85,14 @@ fn check_log(
 ) -> Result<Option<Vote>, Loss> {
     let index = |log_id: Option<LogId>| log_id.map(|log_id| log_id.index);
     let needed = index(log.purged).max(mark.and_then(|(mark, _)| mark.snapshot));
-    if let Some(needed) = needed.filter(|_| needed > index(snapshot)) {
+    if needed > index(snapshot)
+        && let Some(needed) = needed
+    {
         return Err(Loss::Snapshot(needed));
     }
-    if let Some(missing) = log.missing.filter(|_| log.missing > index(log.purged)) {
+    if log.missing > index(log.purged)
+        && let Some(missing) = log.missing
+    {
         return Err(Loss::Entries(missing));
     }
     let vote = Some(log.vote.unwrap_or_default());
@@ -148,9 +152,10 @@ pub(crate) async fn load(
     // Without a mark, only the other files show that there should be a vote.
     let is_member = affiliation.map_or(last.is_some(), Affiliation::is_established);
     let has_voted = is_member && mark.is_none();
-    let verdict = match damaged_snapshot.or(damaged_identity.filter(|_| mark.is_none())) {
-        Some(loss) => Err(loss),
-        None => check_log(content, log.tail, mark, last),
+    let verdict = match (damaged_snapshot, damaged_identity) {
+        (Some(loss), _) => Err(loss),
+        (None, Some(loss)) if mark.is_none() => Err(loss),
+        (None, _) => check_log(content, log.tail, mark, last),
     };
     let loss = match verdict {
         Ok(_) if has_voted && content.vote.is_none() => Loss::Log,

@@ -131,7 +131,7 @@ impl Transport {
         peer: NodeId,
         bytes: &[u8],
     ) -> Result<MessageId, RequestError> {
-        let id = MessageId::of(bytes);
+        let id = MessageId::for_message(bytes);
         let request = |chunk: Range<usize>| Request::Chunk(id, chunk.start, bytes[chunk].into());
         let arrived = |_, response| {
             let Response::Chunk(arrived) = response else {

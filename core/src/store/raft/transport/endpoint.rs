@@ -190,7 +190,11 @@ impl Transport {
                 mismatch = Some(PeerMismatch::OtherCluster { node, theirs, ours });
             }
         }
-        mismatch.filter(|_| !is_majority(voters, &rest))
+        if is_majority(voters, &rest) {
+            None
+        } else {
+            mismatch
+        }
     }
 
     /// Reports a mismatch, unless it repeats the last one for that peer.

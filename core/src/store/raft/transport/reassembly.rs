@@ -14,7 +14,7 @@ use crate::store::Value;
 const BYTES_MAX: usize = 1 << 24;
 
 impl MessageId {
-    pub(crate) fn of(bytes: &[u8]) -> Self {
+    pub(crate) fn for_message(bytes: &[u8]) -> Self {
         Self {
             hash: xxh3_128(bytes),
             len: bytes.len(),
@@ -53,30 +53,38 @@ impl Partial {
 
     /// Returns the message if all of it has arrived.
     pub(crate) fn whole(&self, id: MessageId) -> Option<Arc<Vec<u8>>> {
-        (MessageId::of(&self.start) == id).then(|| self.start.clone())
+        (MessageId::for_message(&self.start) == id).then(|| self.start.clone())
     }
+}
+
+#[derive(Default)]
+struct Buffer {
+    partial: Partial,
+    last_used: Timestamp,
 }
 
 /// Large messages by peer. A complete one is kept for a while, because requests are retried.
 #[derive(Default)]
-pub(crate) struct MessageBuffers(SortedMap<(NodeId, MessageId), (Partial, Timestamp)>);
+pub(crate) struct MessageBuffers(SortedMap<(NodeId, MessageId), Buffer>);
 
 impl MessageBuffers {
     /// Returns a message, creating it if necessary.
     fn open(&mut self, key: (NodeId, MessageId), now: Timestamp) -> &mut Partial {
+        let (_, id) = key;
         if !self.0.contains_key(&key) {
             let lens = self.0.keys().map(|(_, id)| id.len);
-            let mut total = lens.fold(key.1.len, usize::saturating_add);
+            let mut total = lens.fold(id.len, usize::saturating_add);
             while total > BYTES_MAX
-                && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, (_, used))| *used)
+                && let Some((&(peer, oldest), _)) =
+                    self.0.iter().min_by_key(|(_, buffer)| buffer.last_used)
             {
-                self.0.remove(&oldest);
-                total = total.saturating_sub(oldest.1.len);
+                self.0.remove(&(peer, oldest));
+                total = total.saturating_sub(oldest.len);
             }
         }
-        let (partial, used) = self.0.entry(key).or_default();
-        *used = now;
-        partial
+        let buffer = self.0.entry(key).or_default();
+        buffer.last_used = now;
+        &mut buffer.partial
     }
 
     /// Adds a chunk of a request; see [`Partial::add`]. Returns `None` if the chunk ends beyond
@@ -88,18 +96,22 @@ impl MessageBuffers {
         chunk: Value,
         now: Timestamp,
     ) -> Option<usize> {
-        let fits = offset.saturating_add(chunk.len()) <= key.1.len;
-        fits.then(|| self.open(key, now).add(offset, chunk))
+        let (_, id) = key;
+        if offset.saturating_add(chunk.len()) > id.len {
+            return None;
+        }
+        Some(self.open(key, now).add(offset, chunk))
     }
 
     /// Returns a request if all of it has arrived.
     pub(crate) fn whole(&self, key: (NodeId, MessageId)) -> Option<Arc<Vec<u8>>> {
-        self.0.get(&key)?.0.whole(key.1)
+        let (_, id) = key;
+        self.0.get(&key)?.partial.whole(id)
     }
 
     /// Stores a response for `peer` to fetch.
     pub(crate) fn offer(&mut self, peer: NodeId, bytes: Vec<u8>, now: Timestamp) -> MessageId {
-        let id = MessageId::of(&bytes);
+        let id = MessageId::for_message(&bytes);
         self.open((peer, id), now).start = Arc::new(bytes);
         id
     }
@@ -112,14 +124,14 @@ impl MessageBuffers {
         len: usize,
         now: Timestamp,
     ) -> Option<Value> {
-        let (partial, used) = self.0.get_mut(&key)?;
-        *used = now;
-        Some(partial.start.get(offset..)?.get(..len)?.into())
+        let buffer = self.0.get_mut(&key)?;
+        buffer.last_used = now;
+        Some(buffer.partial.start.get(offset..)?.get(..len)?.into())
     }
 
     /// Drops the messages that were last used before `since`.
     pub(crate) fn expire(&mut self, since: Timestamp) {
-        self.0.retain(|_, (_, used)| *used >= since);
+        self.0.retain(|_, buffer| buffer.last_used >= since);
     }
 }
 
@@ -130,7 +142,7 @@ mod tests {
     #[test]
     fn message_is_reassembled_from_reordered_and_overlapping_chunks() {
         let message: Vec<u8> = (0..100).collect();
-        let id = MessageId::of(&message);
+        let id = MessageId::for_message(&message);
         let mut partial = Partial::default();
         for (chunk, expected) in [(60..100, 0), (0..20, 20), (30..70, 20), (0..10, 20)] {
             assert_eq!(partial.add(chunk.start, message[chunk].into()), expected);
@@ -154,7 +166,7 @@ mod tests {
     #[test]
     fn chunk_beyond_the_end_of_its_message_is_rejected() {
         let mut buffers = MessageBuffers::default();
-        let key = (NodeId(1), MessageId::of(b"ab"));
+        let key = (NodeId(1), MessageId::for_message(b"ab"));
         let mut add = |offset| buffers.add(key, offset, "a".into(), Timestamp(1));
         assert_eq!(
             [0, 1, 2, usize::MAX].map(&mut add),

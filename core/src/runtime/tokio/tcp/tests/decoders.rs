@@ -80,7 +80,7 @@ fn corrupted_frames_are_decoded_in_bounded_memory() {
             return false;
         };
         assert!(payload.len() <= given && payload.capacity() <= (1 << 14) + 2 * given);
-        frame::read_heartbeat(port, &payload).is_none_or(|control| control.is_ok())
+        frame::classify(port, &payload).is_ok()
     });
 }
 

@@ -25,7 +25,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tracing::Level;
 
-use super::connections::CONNECTIONS_MAX;
+use super::limits::Limits;
 use super::{TcpNetwork, frame};
 use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::tokio::tests::contract::bind_again;
@@ -37,6 +37,14 @@ const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST
 const PORT: Port = Port(7);
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
+
+/// Limits that a test reaches quickly.
+const LIMITS: Limits = Limits {
+    connections_max: 16,
+    long_messages_max: 4,
+    hello_timeout: Duration::from_secs(1),
+    reload_interval: Duration::from_millis(100),
+};
 
 impl Log {
     /// Returns the number of lines that contain all of `parts`.
@@ -62,7 +70,8 @@ fn logged(program: impl AsyncFnOnce(&Log)) {
     });
 }
 
-fn build(node: NodeId, network: TcpNetwork) -> TokioRuntime {
+fn build(node: NodeId, mut network: TcpNetwork) -> TokioRuntime {
+    network.limits = LIMITS;
     let builder = TokioRuntime::builder(node).tcp_network(network);
     builder.build().unwrap()
 }
@@ -175,7 +184,7 @@ fn silent_connections_are_evicted_and_closed() {
         let two = build(TWO, two);
         let mut inbox = two.bind(PORT, 64).unwrap();
         let mut vanished = Vec::new();
-        for node in 0..CONNECTIONS_MAX {
+        for node in 0..LIMITS.connections_max {
             let mut stream = TcpStream::connect(address).await.unwrap();
             let mut bytes = frame::hello(NodeId(100 + node as u32));
             frame::write(&mut bytes, PORT, b"last words");

@@ -1,8 +1,7 @@
 //! Invalid peers are rejected with a reason on both sides, without affecting other peers.
 
 use super::*;
-use crate::runtime::tokio::tcp::connections::LONG_MESSAGES_MAX;
-use crate::runtime::tokio::tcp::control::VERSIONS;
+use crate::runtime::tokio::tcp::control::VERSION_MAX;
 
 /// Long enough to avoid false timeouts on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,7 +81,7 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
     };
     let mut own_id = frame::hello(ONE);
     frame::write(&mut own_id, PORT, b"from another n1");
-    let versions = (VERSIONS.1 + 1, VERSIONS.1 + 2);
+    let versions = (VERSION_MAX + 1, VERSION_MAX + 2);
     vec![
         (Vec::new(), "no data was received"),
         (b"stdfs".to_vec(), "the handshake timed out"),
@@ -127,7 +126,9 @@ fn invalid_input_is_rejected_and_logged_once() {
         // A peer that never reads does not affect the others either.
         let mut deaf = TcpStream::connect(cluster.address).await.unwrap();
         let mut bytes = frame::hello(NodeId(9));
-        (0..10_000).for_each(|_| frame::write_heartbeat(&mut bytes));
+        for _ in 0..10_000 {
+            frame::write_heartbeat(&mut bytes);
+        }
         deaf.write_all(&bytes).await.unwrap();
         cluster.step().await;
         cluster.check().await;
@@ -244,7 +245,7 @@ fn concurrent_large_messages_are_bounded() {
         let slow = slow_nodes(address).await;
         let ended = async {
             let mut open = slow;
-            while open.len() > LONG_MESSAGES_MAX {
+            while open.len() > LIMITS.long_messages_max {
                 one.sleep(Duration::from_millis(5)).await;
                 // Connections that are still open have nothing to read.
                 open.retain(|stream| match stream.try_read(&mut [0]) {

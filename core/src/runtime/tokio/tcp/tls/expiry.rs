@@ -28,7 +28,10 @@ pub(super) struct Expiry {
 
 impl Expiry {
     /// Returns the schedule for a valid chain of `len` certificates that `verify` checks.
-    pub(super) fn of(len: usize, verify: impl Fn(UnixTime) -> Result<(), Error>) -> Self {
+    pub(super) fn from_verifier(
+        len: usize,
+        verify: impl Fn(UnixTime) -> Result<(), Error>,
+    ) -> Self {
         // rustls exposes a validity period only in errors, for one certificate at a time.
         let nearest_valid = |mut time: u64| {
             for _ in 0..len {

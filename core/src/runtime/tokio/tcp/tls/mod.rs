@@ -263,7 +263,7 @@ fn load(
     verify(now)
         .and_then(|()| servers.verify_server_cert(own, intermediates, &name, &[], now))
         .map_err(|error| unusable(&files.certificate, describe(&error)))?;
-    let expiry = Expiry::of(chain.len(), verify);
+    let expiry = Expiry::from_verifier(chain.len(), verify);
 
     let of_key = |error: Error| unusable(&files.key, describe(&error));
     let mut server = ServerConfig::builder_with_provider(provider.clone())
