@@ -12,9 +12,8 @@ invariants! {
     NO_UNINTENDED_PANIC = "no_unintended_panic": "no process panics unintentionally";
 }
 
-/// Every intentional panic message contains one of these strings. Only `whole_system` uses the
-/// last two.
-const INTENDED: [&str; 3] = ["injected panic", "told to panic", "told not to start"];
+/// Every intentional panic message contains this string.
+const INTENDED: &str = "injected panic";
 
 /// Returns a scenario builder with the standard checkers and a check for unintended panics.
 pub(crate) fn builder(name: &'static str, description: &'static str) -> ScenarioBuilder {
@@ -59,7 +58,7 @@ impl Checker for UnintendedPanics {
         if let TraceEvent::Core(Event::Process(event)) = &record.event
             && let ProcessEvent::Exited { process, reason } = event
             && let ExitReason::Panic(text) = reason
-            && !INTENDED.iter().any(|words| text.contains(words))
+            && !text.contains(INTENDED)
         {
             findings.violated(NO_UNINTENDED_PANIC, format!("{process} panicked: {text}"));
         }

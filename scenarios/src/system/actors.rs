@@ -268,11 +268,11 @@ impl Wallet {
             }
             Order::Fail => {
                 misbehave(context);
-                return Err("the wallet was told to fail".into());
+                return Err("injected failure of the wallet".into());
             }
             Order::Panic => {
                 misbehave(context);
-                panic!("the wallet was told to panic");
+                panic!("injected panic of the wallet");
             }
         }
         Ok(())
@@ -314,7 +314,7 @@ impl Wallet {
                 Step::Grow(len) => self.padding = padding(len),
                 Step::Passivate => context.stop(),
                 Step::FailOn(node) if node != context.runtime().node() => {}
-                Step::Fail | Step::FailOn(_) => return Err("the wallet was told to fail".into()),
+                Step::Fail | Step::FailOn(_) => return Err("injected failure of the wallet".into()),
             }
         }
         Ok(())

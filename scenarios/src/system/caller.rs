@@ -114,7 +114,7 @@ async fn perform(context: Context, system: System, settings: Settings, call: Cal
                         node.kill(process);
                         Poll::Pending
                     }
-                    Cancellation::Panic => panic!("the caller was told to panic"),
+                    Cancellation::Panic => panic!("injected panic of the caller"),
                 },
                 (_, polled) => polled,
             }

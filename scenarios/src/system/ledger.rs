@@ -50,6 +50,8 @@ pub(super) struct Ledger {
     /// The incarnations that run the second release, and those that have begun to stop.
     pub(super) upgraded: SortedSet<Member>,
     pub(super) stopping: SortedSet<Member>,
+    /// The incarnation whose start has failed, until it has stopped what it had started.
+    pub(super) rolling_back: Option<Member>,
     /// Whether the workload has ended.
     pub(super) has_ended: bool,
 }
@@ -76,7 +78,8 @@ impl Ledger {
     }
 
     pub(super) fn is_stopping(&self, runtime: &SimRuntime) -> bool {
-        self.stopping.contains(&member(runtime))
+        let member = member(runtime);
+        self.stopping.contains(&member) || self.rolling_back == Some(member)
     }
 }
 

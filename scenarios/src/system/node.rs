@@ -10,7 +10,7 @@ use steadfast::{Context, System, SystemBuilder};
 use steadfast_sim::{Plan, SimRuntime, TestError};
 
 use super::caller::AMPLE;
-use super::ledger::{Ledger, simulator};
+use super::ledger::{Ledger, ledger, member, simulator};
 use super::notes::{Excuse, Note, Program, Topic};
 use super::scripts::Clerk;
 use super::settings::{Engine, Settings};
@@ -50,7 +50,8 @@ fn failing_worker(delay: Duration) -> ChildSpec {
         runtime.note(Note::Misbehaves(Program::Process(context.id())));
         context.sleep(delay).await;
         runtime.note(Note::StartFails(runtime.node()));
-        Err::<(), _>("the worker was told not to start")
+        ledger(&context).lock().rolling_back = Some(member(runtime));
+        Err::<(), _>("injected failure of the start")
     };
     ChildSpec::worker("failing", body).acknowledged(AMPLE)
 }
@@ -77,6 +78,9 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, TestError
         }
         let processes = node.process_count();
         let started = SystemBuilder::start_on(builder, node).await;
+        if must_fail {
+            ledger.lock().rolling_back = None;
+        }
         let left = node.process_count().saturating_sub(processes);
         if started.is_err() && left > 0 {
             let detail = format!("{left} of its processes still run");

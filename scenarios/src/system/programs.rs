@@ -144,9 +144,9 @@ pub(super) fn behave(context: Context, shape: Shape) -> BoxFuture<'static, Resul
         match shape.ending {
             Ending::Returns => Ok(()),
             Ending::Fails | Ending::FailsWhenStopped => {
-                Err(format!("{process} was told to fail").into())
+                Err(format!("injected failure of {process}").into())
             }
-            Ending::Panics => panic!("{process} was told to panic"),
+            Ending::Panics => panic!("injected panic of {process}"),
             Ending::Hangs | Ending::IgnoresStop | Ending::PanicsWhenDropped => pending().await,
         }
     })
@@ -367,7 +367,7 @@ pub(super) async fn account(
             Request::Work(time) => context.sleep(time).await,
             Request::Fail => {
                 update_account(&context, &name, |account| account.balance = account.opening);
-                return Err("the account was told to fail".into());
+                return Err("injected failure of the account".into());
             }
             Request::Reminder | Request::Misbehave(_) => {}
         }

@@ -16,8 +16,8 @@ use super::hosted::{Boot, Workload};
 use super::systems::{handle_failure, stop_limit, stop_processes};
 use crate::check::CONVERGENCE_CHECK;
 use crate::plan::{Key, SimulationModel};
-use crate::run::invariants;
 use crate::record::StallBound;
+use crate::run::invariants;
 use crate::run::panic::catch;
 use crate::run::runtime::ownership::{LINGER, Suspects, describe_waits, inspect_all};
 use crate::run::runtime::{
