@@ -20,7 +20,7 @@ use super::disturbances::RECOVERY;
 use super::ledger::Ledger;
 use super::node::NODE_STARTS;
 use super::notes::{Excuse, Note, Topic};
-use super::plan::BUSY_UNTIL;
+use super::plan::{BUSY_UNTIL, backlog_lead};
 use super::programs::{ACCOUNTS, NAMES, echo_name};
 use super::scripts::Script;
 use super::settings::{Deployment, Engine, Settings};
@@ -91,6 +91,9 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
     futures_util::future::join(make_planned_calls(&world), operate).await;
     last_round(&world, &mut rng).await;
     survive_a_power_failure(&world).await;
+    if rng.chance(0.3) {
+        leave_a_backlog(&world, &mut rng).await;
+    }
     world.shared_state::<Mutex<Ledger>>().lock().has_ended = true;
     Ok(())
 }
@@ -329,6 +332,24 @@ async fn survive_a_power_failure(world: &World) {
             world.note(Excuse::Nothing.complaint(CHANGE_IN_EFFECT, &topic, detail));
         }
     }
+}
+
+/// Keeps actors busy during the stop of all nodes, with which the run ends.
+async fn leave_a_backlog(world: &World, rng: &mut Rng) {
+    let nodes = members(world);
+    for node in &nodes {
+        let call = Call {
+            action: operations::BACKLOG.into(),
+            seed: rng.between(0, u32::MAX.into()),
+            nodes: nodes.clone(),
+            is_in_last_round: true,
+            may_hurry: false,
+        };
+        if let Some(system) = system(world, *node) {
+            caller::start(world, &system, call);
+        }
+    }
+    world.sleep(backlog_lead(world.plan())).await;
 }
 
 /// Checks that all nodes see the same healthy children, and no other names than the services'.

@@ -2,13 +2,14 @@
 //!
 //! The workload notes when a [`Topic`], such as a call, begins. If something then goes wrong, it
 //! notes a complaint with the [`Excuse`] that it needs. An incident needs a recent fault, or a
-//! misbehaving program.
+//! misbehaving program. For an error, that fault must not be a graceful stop.
 
 use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::event::{Event, FailureEvent};
+use steadfast::failure::Severity;
 use steadfast::runtime::audit::Evidence;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{Record, TraceEvent};
@@ -106,6 +107,16 @@ impl Excuses {
         }
     }
 
+    /// Returns whether a disturbance explains an incident. A graceful stop explains only warnings.
+    fn is_incident_excused(&self, now: u64, severity: Severity) -> bool {
+        let is_disturbed = if severity == Severity::Warning {
+            self.disturbances.are_recent(now)
+        } else {
+            self.disturbances.include_accident(now)
+        };
+        is_disturbed || now < self.hurried_until
+    }
+
     /// Forgets the last incident if a misbehaving program explains it.
     fn explain_incident(&mut self) {
         let involved_at = self.misbehaviour.involved_at;
@@ -134,9 +145,8 @@ impl Checker for Excuses {
             self.observe_note(now, note, findings);
         } else if let TraceEvent::Core(event) = &record.event {
             self.misbehaviour.observe(now, event);
-            if let Event::Failure(FailureEvent::Incident { what, .. }) = event
-                && now >= self.hurried_until
-                && !self.disturbances.are_recent(now)
+            if let Event::Failure(FailureEvent::Incident { what, severity, .. }) = event
+                && !self.is_incident_excused(now, *severity)
             {
                 self.unexplained = Some((now, what.clone()));
             }

@@ -60,6 +60,7 @@ pub(super) fn generate(plan: &mut Plan) {
         plan.operations.push(operation);
     }
     add_backlogs(plan);
+    add_deletions(plan);
     plan.operations
         .compact_sort_by_key(|operation| operation.at);
     if Settings::generate(plan).engine != Engine::Memory && rng.chance(0.3) {
@@ -136,10 +137,15 @@ fn add_restarts(plan: &mut Plan, rng: &mut Rng) {
         }));
 }
 
+/// Returns the time within which an actor starts and accepts a backlog.
+pub(super) fn backlog_lead(plan: &Plan) -> Duration {
+    Duration::from_millis(100) + plan.topology.delay_max * 8
+}
+
 /// Gives actors a backlog shortly before some graceful stops.
 fn add_backlogs(plan: &mut Plan) {
     let mut rng = Rng::new(plan.seed, "backlogs");
-    let lead = Duration::from_millis(100) + plan.topology.delay_max * 8;
+    let lead = backlog_lead(plan);
     for episode in &plan.episodes {
         let Start::At(stop_at) = episode.start else {
             continue;
@@ -157,6 +163,27 @@ fn add_backlogs(plan: &mut Plan) {
                 at: stop_at.saturating_sub(lead),
                 node,
                 action: operations::BACKLOG.into(),
+                value: rng.between(0, u32::MAX.into()),
+            });
+        }
+    }
+}
+
+/// Creates and deletes objects while writes arrive late, which must not bring them back.
+fn add_deletions(plan: &mut Plan) {
+    let mut rng = Rng::new(plan.seed, "deletions");
+    for episode in &plan.episodes {
+        let (Start::At(at), Some(duration)) = (&episode.start, episode.duration) else {
+            continue;
+        };
+        if episode.fault != ExtendedFault::StoreErrors.into() || rng.chance(0.5) {
+            continue;
+        }
+        for _ in 0..8 {
+            plan.operations.push(Operation {
+                at: rng.time(*at, *at + duration),
+                node: NodeId(rng.between(1, plan.topology.nodes.into()) as u32),
+                action: rng.one_of(&operations::DELETIONS).into(),
                 value: rng.between(0, u32::MAX.into()),
             });
         }

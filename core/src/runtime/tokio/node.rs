@@ -21,8 +21,8 @@ use crate::event::Event;
 use crate::label::Label;
 use crate::runtime::{
     BindError, BoxFuture, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation,
-    Network, NodeId, Observer, OneLine, Port, SendError, Spawner, Storage, StorageError,
-    StorageOperation, TaskEnd, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
+    Network, NodeId, Observer, Port, SendError, Spawner, Storage, StorageError, StorageOperation,
+    TaskEnd, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
 };
 use crate::sync::Mutex;
 

@@ -27,6 +27,9 @@ pub(super) const FILL_THE_STORE: &str = "scripted.fill_the_store";
 /// The operation that keeps an actor busy before a graceful stop.
 pub(super) const BACKLOG: &str = "scripted.backlog";
 
+/// The operations that create an object, and check that it stays deleted.
+pub(super) const DELETIONS: [&str; 2] = ["actor.delete", "cluster.short_lived_child"];
+
 /// The operations that act as faults. The standard checkers verify less after them.
 pub(super) const REVOCATIONS: [&str; 2] = ["cluster.revoke_lease", "coordination.revoke_session"];
 

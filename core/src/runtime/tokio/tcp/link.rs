@@ -24,7 +24,7 @@ use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::log;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{
-    Clock, Incarnation, Message, NodeId, OneLine, Port, SendError, TaskHandle, supervised_task,
+    Clock, Incarnation, Message, NodeId, Port, SendError, TaskHandle, supervised_task,
 };
 use crate::sync::Mutex;
 
