@@ -4,6 +4,7 @@
 //! notes a complaint with the [`Excuse`] that it needs. An incident needs a recent fault, or a
 //! misbehaving program. For an error, that fault must not be a graceful stop.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use steadfast::Label;
@@ -15,7 +16,7 @@ use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{Record, TraceEvent};
 
 use super::disturbances::Disturbances;
-use super::misbehaviour::{Misbehaviour, path_of};
+use super::misbehaviour::{Misbehaviour, NEXT_POLL_NANOS, path_of};
 use super::notes::{Excuse, Note, Topic};
 use super::suspects::Suspects;
 
@@ -34,8 +35,8 @@ pub(super) struct Excuses {
     suspects: Suspects,
     began: SortedMap<Topic, u64>,
     hurried_until: u64,
-    /// An incident and its time. A misbehaving program may still be involved in that instant.
-    unexplained: Option<(u64, Label)>,
+    /// An incident, and the times at which a misbehaving program would explain it.
+    unexplained: Option<(RangeInclusive<u64>, Label)>,
 }
 
 impl Excuses {
@@ -120,7 +121,8 @@ impl Excuses {
     /// Forgets the last incident if a misbehaving program explains it.
     fn explain_incident(&mut self) {
         let involved_at = self.misbehaviour.involved_at;
-        self.unexplained.take_if(|(at, _)| Some(*at) == involved_at);
+        self.unexplained
+            .take_if(|(times, _)| involved_at.is_some_and(|at| times.contains(&at)));
     }
 }
 
@@ -135,7 +137,7 @@ impl Checker for Excuses {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;
-        if let Some((_, what)) = self.unexplained.take_if(|(at, _)| *at < now) {
+        if let Some((_, what)) = self.unexplained.take_if(|(times, _)| *times.end() < now) {
             let detail = format!("{what}; no fault explains this");
             findings.violated(INCIDENT_EXPLAINED, detail);
         }
@@ -148,7 +150,10 @@ impl Checker for Excuses {
             if let Event::Failure(FailureEvent::Incident { what, severity, .. }) = event
                 && !self.is_incident_excused(now, *severity)
             {
-                self.unexplained = Some((now, what.clone()));
+                // A stop reports that it kills a program before the program exits.
+                let is_stopping = self.disturbances.are_recent(now);
+                let until = now + if is_stopping { NEXT_POLL_NANOS } else { 0 };
+                self.unexplained = Some((now..=until, what.clone()));
             }
             self.explain_incident();
         }

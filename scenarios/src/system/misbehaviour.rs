@@ -14,7 +14,7 @@ use steadfast::runtime::audit::{Evidence, FailureEvidence};
 use super::notes::Program;
 
 /// The time within which a parent learns that its child was killed, which leaves no evidence.
-const NEXT_POLL_NANOS: u64 = 100_000;
+pub(super) const NEXT_POLL_NANOS: u64 = 100_000;
 
 /// Returns the path of the instances of a cluster child.
 pub(super) fn path_of(child: &RegistryKey) -> Label {
