@@ -3,9 +3,13 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+/// A capacity that most encodings fit into without a reallocation.
+const TYPICAL_LEN: usize = 128;
+
 /// Encodes a value.
 pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("encoding a value cannot fail")
+    let bytes = Vec::with_capacity(TYPICAL_LEN);
+    postcard::to_extend(message, bytes).expect("encoding a value cannot fail")
 }
 
 /// Decodes a value. Returns `None` if it is malformed.

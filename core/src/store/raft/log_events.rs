@@ -121,7 +121,7 @@ fn position(log_id: LogId) -> LogPosition {
 
 /// Converts an entry to its representation in events.
 pub(crate) fn log_entry(entry: &Entry) -> LogEntry {
-    let bytes = postcard::to_allocvec(&entry.payload).expect("encoding an entry cannot fail");
+    let bytes = super::codec::encode(&entry.payload);
     let voters = match &entry.payload {
         EntryPayload::Membership(members) => {
             let sets = members.get_joint_config().iter();

@@ -1,4 +1,6 @@
 //! Request handlers, for requests from other nodes and from clients on this node.
+//!
+//! The futures of rare requests are boxed, because each request moves the largest one that is not.
 
 use std::time::Duration;
 
@@ -65,7 +67,7 @@ impl Replica {
                         .raft
                         .with_raft_state(move |state| vote >= *state.vote_ref());
                     if follows.await.ok()? {
-                        self.ok_or_report(self.identity.set(theirs).await)?;
+                        self.ok_or_report(Box::pin(self.identity.set(theirs)).await)?;
                     }
                 }
                 self.serve(request).await
@@ -73,7 +75,7 @@ impl Replica {
             Relation::Settled(theirs) => {
                 {
                     let _change = self.identity.begin_change()?;
-                    self.ok_or_report(self.identity.set(theirs).await)?;
+                    self.ok_or_report(Box::pin(self.identity.set(theirs)).await)?;
                 }
                 self.serve(request).await
             }
@@ -81,7 +83,7 @@ impl Replica {
                 if theirs.is_established()
                     && let Some(_change) = self.identity.begin_change()
                 {
-                    self.ok_or_report(self.identity.join().await)?;
+                    self.ok_or_report(Box::pin(self.identity.join()).await)?;
                 }
                 None
             }
@@ -101,12 +103,12 @@ impl Replica {
                 if let Some(leader) = replaced {
                     transfer::release_leader(self, &rpc, leader);
                 }
-                Response::Vote(raft.vote(rpc).await.ok()?)
+                Response::Vote(Box::pin(raft.vote(rpc)).await.ok()?)
             }
-            Request::TimeoutNow(leader) => transfer::timeout_now(self, leader).await?,
+            Request::TimeoutNow(leader) => Box::pin(transfer::timeout_now(self, leader)).await?,
             Request::Snapshot(rpc) => {
                 self.leadership.observe(rpc.vote, self.runtime().now());
-                Response::Snapshot(match raft.install_snapshot(rpc).await {
+                Response::Snapshot(match Box::pin(raft.install_snapshot(rpc)).await {
                     Ok(response) => Ok(response),
                     Err(RaftError::APIError(error)) => Err(error.try_into().ok()?),
                     Err(RaftError::Fatal(_)) => return None,
@@ -118,18 +120,18 @@ impl Replica {
             }
             Request::Propose(proposal) => Response::Proposed(self.propose(proposal).await),
             Request::ReadIndex => Response::ReadIndex(self.read_index().await),
-            Request::KeepAlive(lease) => Response::KeptAlive(self.renew(lease).await),
-            Request::Lease(lease) => Response::Lease(self.lease(lease).await),
+            Request::KeepAlive(lease) => Response::KeptAlive(Box::pin(self.renew(lease)).await),
+            Request::Lease(lease) => Response::Lease(Box::pin(self.lease(lease)).await),
             Request::PreVote(last) => {
                 let voter = Voter {
                     is_leader: self.is_leader() && !self.is_silent(),
-                    since_leader: self.time_since_leader().await?,
+                    since_leader: Box::pin(self.time_since_leader()).await?,
                     last: self.last(),
                 };
                 Response::PreVote(voter.would_vote(self.timeouts.lease, last))
             }
             Request::Remove(node) => {
-                Response::Removed(self.enter(admission::remove(self, node)).await)
+                Response::Removed(Box::pin(self.enter(admission::remove(self, node))).await)
             }
             // Handled in `handle_peer_request`, because the sender may not belong to a cluster yet.
             Request::InitialVoters | Request::Restore(..) | Request::Join(_) => return None,

@@ -152,12 +152,7 @@ impl Disk {
     }
 
     fn file(&mut self, name: &FileName) -> &mut File {
-        if !self.files.contains_key(name) {
-            self.files.insert(name.clone(), File::default());
-        }
-        self.files
-            .get_mut(name)
-            .expect("the file was inserted above")
+        self.files.entry(name.clone()).or_default()
     }
 }
 
