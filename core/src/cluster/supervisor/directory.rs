@@ -20,11 +20,11 @@ use crate::process::{Context, ExitReason, Node};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _};
 use crate::store::{Change, KeyRange, Read, ReadError, Revision, Store, Unavailable, WatchError};
-use crate::sync::{Either, Mutex, Notify, Semaphore, either, first, join};
+use crate::sync::{Mutex, Notify, Semaphore, first, join};
 use crate::types::{Key, Member};
 
 /// The number of records per read.
-const PAGE: usize = 512;
+pub(super) const PAGE: usize = 512;
 /// The number of children up to which each state of the view is attested.
 const ATTESTED_MAX: usize = 64;
 /// The number of states that are read at a time, far below a store's limit on requests in flight.
@@ -52,8 +52,6 @@ pub(crate) struct Directory {
     pub(super) view: Mutex<View>,
     /// Notified when the view changes.
     pub(super) changed: Notify,
-    /// Notified when [`View::needs_reload`] is set.
-    reload_requested: Notify,
     pub(super) activations: Activations,
     /// Bounds the reads of actors' states.
     pub(crate) loads: Semaphore,
@@ -71,7 +69,6 @@ impl Directory {
             child_types: types.collect(),
             view: Mutex::default(),
             changed: Notify::default(),
-            reload_requested: Notify::default(),
             activations: Activations::default(),
             loads: Semaphore::new(LOADS_MAX),
             confirmations: Semaphore::new(LOADS_MAX),
@@ -93,12 +90,6 @@ impl Directory {
     /// Waits until the view satisfies a condition.
     pub(super) async fn until(&self, mut condition: impl FnMut(&View) -> bool) {
         self.changed.until(|| condition(&self.view.lock())).await;
-    }
-
-    /// Has the view read again from the store, which does not depend on this node's replica.
-    pub(super) fn request_reload(&self) {
-        self.view.lock().needs_reload = true;
-        self.reload_requested.notify_all();
     }
 
     /// Returns the node of a child. Given a waker, it creates a child that does not exist, and
@@ -244,7 +235,6 @@ impl Directory {
             runtime.sometimes("steadfast.cluster.view_is_reloaded", !before.is_empty());
             view.hosts = Hosts::default();
             view.is_suspended = false;
-            view.needs_reload = false;
             view.revision = Some(revision);
             if let Some(changed) = &mut view.changed {
                 changed.hosts = true;
@@ -270,26 +260,12 @@ impl Directory {
         std::future::pending().await
     }
 
-    /// Loads the view if `next` is `None`, and then follows the store until a reload is requested.
-    async fn synchronize(&self, next: &mut Option<Revision>) -> Result<(), DirectoryError> {
-        let needs_reload = || self.view.lock().needs_reload;
+    /// Applies the store's changes from `next` on, after loading the view if that is `None`.
+    async fn watch(&self, next: &mut Option<Revision>) -> Result<Infallible, DirectoryError> {
         let from = match *next {
-            Some(revision) if !needs_reload() => revision,
-            Some(_) | None => *next.insert(self.load().await?.next()),
+            Some(revision) => revision,
+            None => *next.insert(Revision(self.load().await?.0 + 1)),
         };
-        let requested = self.reload_requested.until(needs_reload);
-        match either(self.watch(from, next), requested).await {
-            Either::Left(Err(error)) => Err(error.into()),
-            Either::Right(()) => Ok(()),
-        }
-    }
-
-    /// Applies the store's changes from a revision on, and keeps the following one in `next`.
-    async fn watch(
-        &self,
-        from: Revision,
-        next: &mut Option<Revision>,
-    ) -> Result<Infallible, WatchError> {
         let all = KeyRange::prefix(record::ROOT);
         let mut watch = self.store().watch_from(all, from).await?;
         loop {
@@ -331,9 +307,7 @@ async fn follow(context: &Context, directory: &Directory) -> Infallible {
     let mut next = None;
     let mut reported = None;
     loop {
-        let Err(error) = directory.synchronize(&mut next).await else {
-            continue;
-        };
+        let Err(error) = directory.watch(&mut next).await;
         if let DirectoryError::Watch(WatchError::Unavailable(Unavailable::Failed { .. })) = error {
             directory.view.lock().is_cut_off = true;
             directory.changed.notify_all();

@@ -13,6 +13,7 @@ use super::moves::{Moves, WAVE_LEN};
 use super::placement;
 use super::plan::{self, Conditions, Step, Termination};
 use super::record::{HostRecord, Phase, Record, lost_key};
+use super::strays::{Owned, Search};
 use super::tenure::HostSettings;
 use super::view::{PendingChanges, StoredRecord};
 use super::writes::{Writes, Written};
@@ -23,7 +24,7 @@ use crate::coordination::Session;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal, StopExtension};
 use crate::runtime::{BoxFuture, Clock as _, NodeId, Observer as _, Timestamp, panic_text};
-use crate::store::{Operation, Reserve, Revision, Transaction};
+use crate::store::{Operation, Reserve, Revision, TransactError, Transaction};
 use crate::telemetry::ChildChange;
 use crate::types::Key;
 
@@ -43,8 +44,8 @@ const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
 /// The least time for which a stopping node waits for the store to confirm a handover.
 const ABANDON_MIN: Duration = Duration::from_secs(5);
-/// The time after which a leaving host reloads a view that does not show its writes.
-const RELOAD_AFTER: Duration = Duration::from_millis(200);
+/// The time after which a leaving host whose view does not show its writes searches the store.
+const SEARCH_AFTER: Duration = Duration::from_millis(200);
 /// The times for which a host that has handed over waits for its view, and retries its writes.
 const LAST_VIEW_LIMIT: Duration = Duration::from_millis(500);
 const LAST_WRITES_LIMIT: Duration = Duration::from_millis(1_500);
@@ -61,6 +62,8 @@ enum HostError {
     Handover(usize),
     #[error("the placement of {0} panicked or selected an unavailable node: {1}")]
     Placement(Key, String),
+    #[error("cannot search for this node's children; any unknown ones move when its lease ends")]
+    Search(#[source] TransactError),
 }
 
 /// The reason why a host hands over all its children.
@@ -81,6 +84,9 @@ pub(super) struct Host<'a> {
     instances: Instances<'a>,
     moves: Moves,
     writes: Writes,
+    search: Search,
+    /// The children that the search has found without an instance, until they are released.
+    strays: Owned,
     /// Whether the view has reached this host's own key.
     is_visible: bool,
     is_isolated: bool,
@@ -132,6 +138,8 @@ impl<'a> Host<'a> {
             instances: Instances::new(settings),
             moves: Moves::default(),
             writes: Writes::new(settings.directory.store().clone(), session.id()),
+            search: Search::default(),
+            strays: Owned::new(),
             is_visible: false,
             is_isolated: false,
             is_lagging: false,
@@ -257,6 +265,7 @@ impl<'a> Host<'a> {
         for _ in 0..runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN) {
             if self.can_plan()
                 && let Some(key) = self.due.pop_first()
+                && !self.release_stray(&key)
             {
                 self.reconcile(now, &key);
             }
@@ -271,7 +280,8 @@ impl<'a> Host<'a> {
         if lagging_since.is_some_and(|since| now >= since + self.settings.session_ttl) {
             self.leave(Cause::Lagging);
         }
-        let reload_at = self.reload_lagging_view(now, lagging_since);
+        let search_at = self.start_search(now, lagging_since);
+        self.poll_search(task);
         self.complete_round();
         let end_at = self.end_at(now).min(self.abandon_at);
         if now >= end_at {
@@ -279,7 +289,7 @@ impl<'a> Host<'a> {
         }
         let next_timer = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
         let deadline = next_timer.min(self.moves.deadline()).min(self.rebalance_at);
-        let deadline = deadline.min(self.contact_at).min(reload_at).min(end_at);
+        let deadline = deadline.min(self.contact_at).min(search_at).min(end_at);
         if self.timer.poll(runtime, deadline, task).is_ready()
             || self.can_plan() && !self.due.is_empty()
         {
@@ -288,20 +298,55 @@ impl<'a> Host<'a> {
         Poll::Pending
     }
 
-    /// Reloads the view of a leaving host if its watch lags. Children may have been assigned to the
-    /// host just before it withdrew, and only it can release them. Returns the next time to check.
-    fn reload_lagging_view(&self, now: Timestamp, lagging_since: Option<Timestamp>) -> Timestamp {
-        let Some(since) = lagging_since else {
+    /// Starts the search for strays if it is due, and otherwise returns the time at which it may be.
+    fn start_search(&mut self, now: Timestamp, lagging_since: Option<Timestamp>) -> Timestamp {
+        let (Search::NotStarted, Some(since)) = (&self.search, lagging_since) else {
             return Timestamp::MAX;
         };
         if self.leaving.is_none() || self.is_withdrawn() {
             return Timestamp::MAX;
         }
-        if now < since + RELOAD_AFTER {
-            return since + RELOAD_AFTER;
+        if now < since + SEARCH_AFTER {
+            return since + SEARCH_AFTER;
         }
-        self.settings.directory.request_reload();
+        let store = self.settings.directory.store().clone();
+        self.search = Search::start(store, self.record.clone(), self.session.id());
         Timestamp::MAX
+    }
+
+    fn poll_search(&mut self, task: &mut std::task::Context<'_>) {
+        match self.search.poll(task) {
+            None => {}
+            Some(Ok(mut owned)) => {
+                owned.retain(|key, _| !self.instances.by_key.contains_key(key));
+                let runtime = self.context.runtime();
+                runtime.sometimes("steadfast.cluster.stray_child_is_found", !owned.is_empty());
+                self.due.extend(owned.keys().cloned());
+                self.strays = owned;
+            }
+            Some(Err(error)) => self.report(HostError::Search(error), Severity::Warning),
+        }
+    }
+
+    /// Releases a child that only the search has shown. Returns `false` if it is no such child.
+    fn release_stray(&mut self, key: &Key) -> bool {
+        let Some(stray) = self.strays.get(key) else {
+            return false;
+        };
+        let view = self.settings.directory.view.lock();
+        let seen = view.children.get(key).map(|seen| seen.modified);
+        drop(view);
+        if seen >= Some(stray.modified) || self.instances.by_key.contains_key(key) {
+            self.strays.remove(key);
+            return false;
+        }
+        if !self.writes.is_pending(key, stray.modified, true) {
+            let mut record = stray.record.clone();
+            record.owner = None;
+            record.extension.is_recalled = false;
+            self.writes.write(key, stray.modified, Some(&record), false);
+        }
+        true
     }
 
     /// Returns the reason why a child hands over.
@@ -360,7 +405,7 @@ impl<'a> Host<'a> {
             return Timestamp::MAX;
         }
         let since = *self.handed_over_at.get_or_insert(now);
-        if self.is_lagging && self.is_withdrawn() {
+        if self.is_lagging && (matches!(self.search, Search::Ended) || self.is_withdrawn()) {
             now
         } else if !self.writes.are_all_seen() {
             since + LAST_VIEW_LIMIT
@@ -393,6 +438,7 @@ impl<'a> Host<'a> {
         let is_idle = self.due.is_empty() && self.writes.is_idle() || !self.is_visible;
         let mut instances = self.instances.by_key.values();
         is_idle
+            && !matches!(self.search, Search::Running(_))
             && !self.has_leftovers()
             && !self.instances.is_any_running()
             && instances.all(|instance| instance.is_settled)
@@ -458,6 +504,14 @@ impl<'a> Host<'a> {
     /// Applies the result of a write, so that a handover does not depend on the view.
     fn written(&mut self, now: Timestamp, key: &Key, written: Written) {
         let own = self.session.id();
+        if let Some(stray) = self.strays.get_mut(key)
+            && let Written::Conflict(found) = &written
+        {
+            match found {
+                Some(found) if found.record.owner == Some(own) => *stray = found.clone(),
+                Some(_) | None => drop(self.strays.remove(key)),
+            }
+        }
         let Some(instance) = self.instances.by_key.get_mut(key) else {
             return;
         };

@@ -17,7 +17,7 @@ use crate::types::Key;
 const VERSION: u8 = 1;
 pub(super) const ROOT: &str = "steadfast-cluster/";
 /// The prefix of `TYPE/NAME`, whose value is a [`Record`].
-const CHILDREN: &str = "steadfast-cluster/children/";
+pub(super) const CHILDREN: &str = "steadfast-cluster/children/";
 /// The prefix of a lease ID, whose value is a [`HostRecord`].
 pub(super) const HOSTS: &str = "steadfast-cluster/hosts/";
 /// The prefix of the ID of a drained node. The value is empty.

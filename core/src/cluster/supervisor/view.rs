@@ -82,8 +82,6 @@ pub(super) struct View {
     pub(super) is_suspended: bool,
     /// Whether the watch has failed for a lasting reason since the last change.
     pub(super) is_cut_off: bool,
-    /// Whether the host cannot wait for the watch to catch up.
-    pub(super) needs_reload: bool,
     /// The last revision that was applied, unless the view is not loaded.
     pub(super) revision: Option<Revision>,
     /// `None` while this node is not a host.
