@@ -35,8 +35,8 @@ pub(super) struct Excuses {
     suspects: Suspects,
     began: SortedMap<Topic, u64>,
     hurried_until: u64,
-    /// An incident, and the times at which a misbehaving program would explain it.
-    unexplained: Option<(RangeInclusive<u64>, Label)>,
+    /// Incidents, each with the times at which a misbehaving program would explain it.
+    unexplained: Vec<(RangeInclusive<u64>, Label)>,
 }
 
 impl Excuses {
@@ -118,11 +118,22 @@ impl Excuses {
         is_disturbed || now < self.hurried_until
     }
 
-    /// Forgets the last incident if a misbehaving program explains it.
-    fn explain_incident(&mut self) {
+    /// Reports an incident that can no longer be explained at `time`.
+    fn report_incidents_before(&self, time: u64, findings: &mut Findings) {
+        let mut incidents = self.unexplained.iter();
+        if let Some((_, what)) = incidents.find(|(times, _)| *times.end() < time) {
+            findings.violated(
+                INCIDENT_EXPLAINED,
+                format!("{what}; no fault explains this"),
+            );
+        }
+    }
+
+    /// Forgets the incidents that a misbehaving program explains.
+    fn explain_incidents(&mut self) {
         let involved_at = self.misbehaviour.involved_at;
         self.unexplained
-            .take_if(|(times, _)| involved_at.is_some_and(|at| times.contains(&at)));
+            .retain(|(times, _)| involved_at.is_none_or(|at| !times.contains(&at)));
     }
 }
 
@@ -137,10 +148,7 @@ impl Checker for Excuses {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let now = record.time;
-        if let Some((_, what)) = self.unexplained.take_if(|(times, _)| *times.end() < now) {
-            let detail = format!("{what}; no fault explains this");
-            findings.violated(INCIDENT_EXPLAINED, detail);
-        }
+        self.report_incidents_before(now, findings);
         let note = Note::of(record);
         self.disturbances.observe(record, note.as_ref());
         if let Some(note) = note {
@@ -153,16 +161,20 @@ impl Checker for Excuses {
                 // A stop reports that it kills a program before the program exits.
                 let is_stopping = self.disturbances.are_recent(now);
                 let until = now + if is_stopping { NEXT_POLL_NANOS } else { 0 };
-                self.unexplained = Some((now..=until, what.clone()));
+                self.unexplained.push((now..=until, what.clone()));
             }
-            self.explain_incident();
+            self.explain_incidents();
         }
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        self.report_incidents_before(u64::MAX, findings);
     }
 
     fn audit(&mut self, time: u64, evidence: &Evidence) {
         self.suspects.audit(time, evidence);
         self.misbehaviour.audit(time, evidence);
-        self.explain_incident();
+        self.explain_incidents();
     }
 }
 
