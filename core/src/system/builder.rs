@@ -348,6 +348,13 @@ impl SystemBuilder {
         self.messaging().store_unless_configured().infer_store()
     }
 
+    /// Returns `true` if the node runs cluster actors. For the simulator's rolling upgrades.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn __has_actors(&self) -> bool {
+        !self.actor_types.is_empty()
+    }
+
     /// Continues a distributed trace in the actors of other nodes. `export` returns up to 512 bytes
     /// that identify the span of a call, such as a W3C `traceparent`. On the actor's node, `import`
     /// makes that text the parent of the handler's span.

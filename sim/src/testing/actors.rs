@@ -12,6 +12,7 @@ use steadfast::runtime::NodeId;
 use steadfast::{Label, System, SystemError};
 
 use super::clients::{Client, Clients, NotDone};
+use super::upgrade::{Probe, set_probe};
 use crate::check::linearizability::Model;
 use crate::fault::{ExtendedFaultKind, Fault, FaultKind, Swarm};
 use crate::history::{Invocation, Value, Vocabulary};
@@ -59,9 +60,13 @@ pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
         actor: PhantomData,
     };
     let message = model.message.clone();
-    let clients = Clients::new(model, async |client| {
-        client.system().await;
-        Ok(client)
+    let probe = probe::<A>(message.clone());
+    let clients = Clients::new(model, move |client: Client| {
+        set_probe(client.world(), probe.clone());
+        async move {
+            client.system().await;
+            Ok(client)
+        }
     });
     // The call times out first, because its error may prove that it had no effect.
     let clients = clients.timeout(CALL_LIMIT + Duration::from_secs(1));
@@ -87,6 +92,17 @@ pub(super) fn clients<A: ClusterActor<Reply: fmt::Debug>>(
                 Err(error) => Err(error.into()),
             }
         }
+    })
+}
+
+/// Returns a probe that calls an actor which is not part of the history.
+fn probe<A: ClusterActor>(message: Arc<dyn Fn(u64) -> A::Message + Send + Sync>) -> Probe {
+    Arc::new(move |system, number| {
+        let message = message(number);
+        Box::pin(async move {
+            system.actor::<A>("probe")?.call(message).await?;
+            Ok(())
+        })
     })
 }
 

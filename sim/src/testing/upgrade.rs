@@ -3,12 +3,12 @@
 //! Each deployment is an operation of the plan, so a capsule stores it and shrinking removes it. A
 //! node runs the release of its last deployment from its next start, whatever causes that.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::cluster::{ChildError, ChildLocation};
+use steadfast::cluster::{ChildError, ChildLocation, Cluster};
 use steadfast::collections::{CompactSort, SortedMap};
-use steadfast::runtime::{NodeId, Observer as _};
+use steadfast::runtime::{BoxFuture, NodeId, Observer as _};
 use steadfast::store::{KeyRange, Read, Store};
 use steadfast::{System, SystemBuilder};
 
@@ -19,6 +19,7 @@ use crate::plan::{Key, Operation, Plan};
 use crate::run::runtime::SimRuntime;
 use crate::run::runtime::ownership::Site;
 use crate::run::{ScenarioBuilder, TestError, World};
+use crate::sync::Mutex;
 
 /// The actions of deployments. They cannot be mistaken for those of clients.
 const UPGRADE: &str = "@upgrade";
@@ -29,6 +30,9 @@ const DOWNTIME_MAX: Duration = Duration::from_secs(1);
 
 /// The timeout of one attempt to check the stored states.
 const CHECK_LIMIT: Duration = Duration::from_secs(5);
+
+/// A part of the error of a `CheckpointStore` that does not implement `list`.
+const LACKS_LIST: &str = "lacks `list`";
 
 /// The range of the keys of actors' states.
 const STATES: &str = "steadfast-actors/";
@@ -41,9 +45,23 @@ pub(super) struct Upgrade {
     is_final: bool,
 }
 
-/// Whether each node's last start used the new release.
+/// Calls an actor of the new release with the message for a number.
+pub(super) type Probe =
+    Arc<dyn Fn(System, u64) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync>;
+
+/// The state of a run's releases.
 #[derive(Default)]
-struct Upgraded(Mutex<SortedMap<NodeId, bool>>);
+struct Releases {
+    /// Whether each node's last start used the new release.
+    is_upgraded: SortedMap<NodeId, bool>,
+    old_has_actors: bool,
+    probe: Option<Probe>,
+}
+
+/// Makes the final check of an upgrade require a successful call.
+pub(super) fn set_probe(world: &World, probe: Probe) {
+    world.shared_state::<Mutex<Releases>>().lock().probe = Some(probe);
+}
 
 impl Upgrade {
     /// Panics if `method` would replace the releases.
@@ -120,14 +138,19 @@ async fn check_states(world: World) -> Result<(), TestError> {
     if nodes.iter().any(has_other_release) {
         return Ok(());
     }
+    let mut last_error = "no node responds".to_owned();
     let check = async {
+        let mut attempt = 0;
         loop {
             for node in &nodes {
                 let system = world.within(CHECK_LIMIT, world.system(*node)).await;
                 let Some(system) = system else { continue };
-                let found = find_problem(&world, &system, is_upgraded);
-                if let Some(Ok(problem)) = world.within(CHECK_LIMIT, found).await {
-                    return problem;
+                attempt += 1;
+                let found = check_on(&world, system, is_upgraded, attempt);
+                match world.within(CHECK_LIMIT, found).await {
+                    Some(Ok(problem)) => return problem,
+                    Some(Err(error)) => last_error = error.to_string(),
+                    None => {}
                 }
             }
             world.sleep(World::POLL_INTERVAL).await;
@@ -143,8 +166,8 @@ async fn check_states(world: World) -> Result<(), TestError> {
             return Ok(());
         }
         let error = format!(
-            "after the deployments, no node could read the stored states within {limit:?}: half of \
-             plan.limits.liveness"
+            "after the deployments, no node could serve the actors within {limit:?} (half of \
+             plan.limits.liveness): {last_error}"
         );
         return Err(error.into());
     };
@@ -171,20 +194,44 @@ fn may_lose_the_store(plan: &Plan) -> bool {
     })
 }
 
+/// Makes one attempt to check the release. An error may be temporary, unlike a problem.
+async fn check_on(
+    world: &World,
+    system: System,
+    is_upgraded: bool,
+    attempt: u64,
+) -> Result<Option<String>, TestError> {
+    let problem = find_problem(world, &system, is_upgraded).await?;
+    let probe = world.shared_state::<Mutex<Releases>>().lock().probe.clone();
+    if problem.is_none()
+        && is_upgraded
+        && let Some(probe) = probe
+    {
+        probe(system, attempt).await?;
+    }
+    Ok(problem)
+}
+
 /// Describes a stored actor or child that this node cannot serve.
 async fn find_problem(
     world: &World,
     system: &System,
     is_upgraded: bool,
 ) -> Result<Option<String>, TestError> {
-    let (Ok(cluster), Ok(store)) = (system.cluster(), system.store()) else {
-        return Ok(None);
+    let Ok(store) = system.store() else {
+        let had_actors = world
+            .shared_state::<Mutex<Releases>>()
+            .lock()
+            .old_has_actors;
+        let problem = "the nodes have no store, so the states of the old actors are stranded";
+        return Ok((is_upgraded && had_actors).then(|| problem.to_owned()));
     };
-    let known = cluster.__actor_types();
+    let cluster = system.cluster().ok();
+    let known = cluster.map(Cluster::__actor_types).unwrap_or_default();
     for actor_type in &known {
-        let report = match cluster.check_states(actor_type, CHECK_LIMIT).await {
-            // Its database cannot list the states.
-            Err(ChildError::States(_)) => continue,
+        let checked = system.cluster()?.check_states(actor_type, CHECK_LIMIT);
+        let report = match checked.await {
+            Err(ChildError::States(problem)) if problem.contains(LACKS_LIST) => continue,
             report => report?,
         };
         if let Some((key, cause)) = report.problems.first() {
@@ -210,8 +257,8 @@ async fn find_problem(
         }
         start = format!("{STATES}{name}0");
     }
-    let mut children = cluster.children().into_iter();
-    Ok(children.find_map(|child| {
+    let children = cluster.map(Cluster::children).unwrap_or_default();
+    Ok(children.into_iter().find_map(|child| {
         let problem = child
             .problem
             .filter(|_| !known.contains(&child.child_type))?;
@@ -243,9 +290,8 @@ fn starts_upgraded(node: NodeId) -> bool {
     runtime.sometimes("a node starts with the new release", is_upgraded);
     let release = if is_upgraded { "new" } else { "old" };
     runtime.note(format!("{node} starts with the {release} release"));
-    let upgraded = runtime.shared_state::<Upgraded>();
-    let mut upgraded = upgraded.0.lock().unwrap_or_else(PoisonError::into_inner);
-    upgraded.insert(node, is_upgraded);
+    let releases = runtime.shared_state::<Mutex<Releases>>();
+    releases.lock().is_upgraded.insert(node, is_upgraded);
     is_upgraded
 }
 
@@ -296,10 +342,14 @@ impl Test {
             let nodes = SimRuntime::current().map(|runtime| runtime.0.shared.plan.topology.nodes);
             let builder = builder.nodes(1..=nodes.unwrap_or(1));
             if starts_upgraded(node) {
-                new(builder)
-            } else {
-                old(builder)
+                return new(builder);
             }
+            let builder = old(builder);
+            if let Some(runtime) = SimRuntime::current() {
+                let releases = runtime.shared_state::<Mutex<Releases>>();
+                releases.lock().old_has_actors |= builder.__has_actors();
+            }
+            builder
         });
         self.upgrade.is_requested = true;
         self
@@ -318,8 +368,7 @@ impl World {
     /// [rolling upgrade](Test::rolling_upgrade).
     #[must_use]
     pub fn is_upgraded(&self, node: NodeId) -> bool {
-        let upgraded = self.shared_state::<Upgraded>();
-        let upgraded = upgraded.0.lock().unwrap_or_else(PoisonError::into_inner);
-        upgraded.get(&node) == Some(&true)
+        let releases = self.shared_state::<Mutex<Releases>>();
+        releases.lock().is_upgraded.get(&node) == Some(&true)
     }
 }

@@ -81,13 +81,14 @@ fn release_that_cannot_be_rolled_back_fails_in_an_odd_seed() {
     assert!(report.contains("state version 2 to 1"), "{report}");
 }
 
+async fn store_a_state(world: World) -> Result<(), TestError> {
+    let system = world.system(NodeId(1)).await;
+    system.actor::<Counter<2>>("a")?.call(()).await?;
+    Ok(())
+}
+
 #[test]
 fn stranded_state_fails_although_no_call_needs_it() {
-    let store_a_state = async |world: World| {
-        let system = world.system(NodeId(1)).await;
-        system.actor::<Counter<2>>("a")?.call(()).await?;
-        Ok(())
-    };
     let upgrade_to = |new: fn(SystemBuilder) -> SystemBuilder| {
         let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
         let test = test.rolling_upgrade(SystemBuilder::actors::<Counter<2>>, new);
@@ -95,10 +96,12 @@ fn stranded_state_fails_although_no_call_needs_it() {
     };
     let report = failure(|| upgrade_to(SystemBuilder::actors::<Counter<1>>).run(store_a_state));
     assert!(report.contains("counter/a cannot be read"), "{report}");
-    let retire = |builder: SystemBuilder| builder.messaging().store();
+    let retire = SystemBuilder::store;
     let report = failure(|| upgrade_to(retire).run(store_a_state));
     assert!(report.contains("no node runs the actor type"), "{report}");
     upgrade_to(retire).allow_site("counter").run(store_a_state);
+    let report = failure(|| upgrade_to(|builder| builder).run(store_a_state));
+    assert!(report.contains("the nodes have no store"), "{report}");
 }
 
 /// A database that never responds.
@@ -125,7 +128,60 @@ fn release_that_cannot_reach_its_states_fails() {
         new.actors_with(ActorType::<Counter<1>>::new().checkpoints(Unresponsive))
     });
     let report = failure(|| test.faults(|_| Vec::new()).run(async |_| Ok(())));
-    assert!(report.contains("could read the stored states"), "{report}");
+    assert!(report.contains("could serve the actors"), "{report}");
+}
+
+/// A database without rows or `list`.
+struct Empty;
+
+impl CheckpointStore for Empty {
+    async fn load(&self, _: &str, _: FencingToken) -> ActorResult<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
+    async fn save(&self, _: &[Checkpoint]) -> ActorResult {
+        Ok(())
+    }
+}
+
+#[test]
+fn release_that_forgets_its_database_fails() {
+    let with_database = |builder: SystemBuilder| {
+        builder.actors_with(ActorType::<Counter<2>>::new().checkpoints(Empty))
+    };
+    let upgrade_to = |new: fn(SystemBuilder) -> SystemBuilder| {
+        let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
+        test.rolling_upgrade(with_database, new)
+            .faults(|_| Vec::new())
+    };
+    upgrade_to(with_database).run(store_a_state);
+    let report = failure(|| upgrade_to(SystemBuilder::actors::<Counter<2>>).run(store_a_state));
+    assert!(report.contains("which this node lacks"), "{report}");
+}
+
+/// A release of the counter that loads its state, but handles no message.
+#[derive(Default, Serialize, Deserialize)]
+struct Broken(u64);
+
+impl Actor for Broken {
+    type Message = ();
+    type Reply = u64;
+
+    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult<u64> {
+        Err("a setting is missing".into())
+    }
+}
+
+impl ClusterActor for Broken {
+    const NAME: &str = "broken";
+}
+
+#[test]
+fn release_whose_actor_always_fails_is_caught() {
+    let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
+    let test = test.rolling_upgrade(SystemBuilder::messaging, SystemBuilder::actors::<Broken>);
+    let report = failure(|| test.faults(|_| Vec::new()).run_actor::<Broken>(|_| ()));
+    assert!(report.contains("could serve the actors"), "{report}");
 }
 
 #[test]
