@@ -509,7 +509,14 @@ impl SystemBuilder {
             .fold(self.tree, SupervisorSpec::child);
         let tree = tree.listener(Arc::new(system.clone()));
         let application = Supervisor::start(node, APPLICATION, tree).await;
-        application.map_err(|error| SystemError::start("application", error))?;
+        if let Err(error) = application {
+            // The children that have started may need each other while they hand over.
+            if let Ok(cluster) = system.cluster() {
+                cluster.close().await;
+                cluster.close_again().await;
+            }
+            return Err(SystemError::start("application", error));
+        }
         system.log_start(node.runtime().now().since(started_at));
         Ok(system)
     }
