@@ -156,8 +156,16 @@ impl Disturbances {
         }
     }
 
-    /// Returns a node that has yet to recover from a restart.
-    pub(super) fn restarting_node(&self) -> Option<NodeId> {
+    /// Returns a node that has yet to recover from a restart, unless an event has triggered a fault
+    /// so late that it may still delay the node.
+    pub(super) fn restarting_node(&self, now: u64) -> Option<NodeId> {
+        let has_late_fault = self.latest.iter().any(|(cause, disturbance)| {
+            matches!(cause, Cause::Episode(_))
+                && disturbance.lasted_until(before(now, RECOVERY / 2))
+        });
+        if has_late_fault {
+            return None;
+        }
         let mut nodes = self.is_up.keys().copied();
         nodes.find(|node| {
             let restart = self.latest.get(&Cause::Restart(*node));

@@ -76,7 +76,7 @@ impl Excuses {
         if let Note::Begins(topic) = note {
             // Otherwise, such a node would excuse every later error.
             if topic == Topic::LastRound
-                && let Some(node) = self.disturbances.restarting_node()
+                && let Some(node) = self.disturbances.restarting_node(now)
             {
                 let detail = format!("{node} does not serve its names after its restart");
                 findings.violated_by(super::driver::NODE_RECOVERS, detail, [Subject::Node(node)]);
