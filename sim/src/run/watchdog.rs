@@ -159,7 +159,7 @@ fn run_in_isolation(
         Separation::Process => isolate(watchdog.limit, || {
             if watchdog.is_silent {
                 // If this fails, the output is only repeated.
-                let _ = discard_output();
+                discard_output().unwrap_or_default();
             }
             work()
         })?,
@@ -218,7 +218,7 @@ pub(crate) fn diagnose_hang(
 ) -> Result<Vec<String>, IsolationError> {
     busy_tasks(watchdog.limit, || {
         // The first run has printed the same output.
-        let _ = discard_output();
+        discard_output().unwrap_or_default();
         run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
     })
 }
