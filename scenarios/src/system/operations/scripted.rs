@@ -5,13 +5,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use steadfast::actor::{ActorRef, ClusterActor as _};
 use steadfast::cluster::Cluster;
-use steadfast::runtime::timeout;
+use steadfast::runtime::{Clock as _, timeout};
 
 use super::Outcome;
 use crate::common::Rng;
 use crate::common::invariants;
 use crate::system::actors::{Order, Wallet};
-use crate::system::caller::Caller;
+use crate::system::caller::{CALL_MAX, Caller};
 use crate::system::history::STATE_INTACT;
 use crate::system::notes::{Excuse, Note};
 use crate::system::scripts::{Bounds, STATE_LEN_MAX, Script, Step};
@@ -170,7 +170,13 @@ pub(super) async fn fill_the_store(caller: &mut Caller) -> Outcome {
     let large = (0..caller.rng.between(fitting / 2, fitting * 2)).map(|_| len);
     // Ever smaller states take the room that remains.
     let smaller = (2..32).map(|step| len >> (step / 2));
+    // The retries of the saves that do not fit slow down each further activation.
+    let runtime = caller.context.runtime();
+    let fill_until = runtime.now() + CALL_MAX / 3;
     for (number, len) in large.chain(smaller).enumerate() {
+        if runtime.now() >= fill_until {
+            break;
+        }
         let key = format!("large-{number}");
         let address = caller.system.actor::<Wallet>(&key)?;
         caller.note(Note::OperatorActs);
