@@ -145,7 +145,12 @@ impl Disturbances {
             self.is_up.insert(node, true);
         } else if let NodeEvent::Stopping { .. } | NodeEvent::Crashed { .. } = event {
             self.is_up.insert(node, false);
-            self.begin(Cause::Restart(node), Disturbance::new(vec![node], false));
+            // A crash may keep a node down for longer than its episode, as during a stop.
+            let is_accident = matches!(event, NodeEvent::Crashed { .. });
+            self.begin(
+                Cause::Restart(node),
+                Disturbance::new(vec![node], is_accident),
+            );
         }
         // Stops that leave another store without a quorum are as bad as a crash.
         let up = self.is_up.values().filter(|is_up| **is_up).count();
