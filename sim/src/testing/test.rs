@@ -709,9 +709,10 @@ impl Test {
                 None => driving,
             }
         };
-        self.scenario = self
-            .scenario
-            .ends_with_drive(has_programs || self.ends_early);
+        let ends_early = has_programs || self.ends_early;
+        #[cfg(not(steadfast_minimal))]
+        let ends_early = ends_early && !self.upgrade.needs_whole_duration();
+        self.scenario = self.scenario.ends_with_drive(ends_early);
         let Some(clients) = self.clients.take() else {
             self.scenario = self.scenario.drive(drive);
             return self;

@@ -72,6 +72,11 @@ impl Upgrade {
         );
     }
 
+    /// Returns whether the test must last until its deployments, even if its clients end earlier.
+    pub(super) const fn needs_whole_duration(self) -> bool {
+        self.is_requested
+    }
+
     /// Adds the check of the stored states.
     pub(super) fn check_in(self, scenario: ScenarioBuilder) -> ScenarioBuilder {
         if self.is_requested {
@@ -138,18 +143,35 @@ async fn check_states(world: World) -> Result<(), TestError> {
     if nodes.iter().any(has_other_release) {
         return Ok(());
     }
+    let releases = world.shared_state::<Mutex<Releases>>();
+    let probe = releases.lock().probe.clone();
     let mut last_error = "no node responds".to_owned();
+    let mut has_failed_call = false;
     let check = async {
-        let mut attempt = 0;
+        let mut number = 0;
         loop {
             for node in &nodes {
                 let system = world.within(CHECK_LIMIT, world.system(*node)).await;
                 let Some(system) = system else { continue };
-                attempt += 1;
-                let found = check_on(&world, system, is_upgraded, attempt);
-                match world.within(CHECK_LIMIT, found).await {
-                    Some(Ok(problem)) => return problem,
-                    Some(Err(error)) => last_error = error.to_string(),
+                let found = find_problem(&world, &system, is_upgraded);
+                let problem = match world.within(CHECK_LIMIT, found).await {
+                    Some(Ok(problem)) => problem,
+                    Some(Err(error)) => {
+                        last_error = error.to_string();
+                        continue;
+                    }
+                    None => continue,
+                };
+                let (None, true, Some(probe)) = (&problem, is_upgraded, &probe) else {
+                    return problem;
+                };
+                number += 1;
+                match world.within(CHECK_LIMIT, probe(system, number)).await {
+                    Some(Ok(())) => return None,
+                    Some(Err(error)) => {
+                        last_error = error.to_string();
+                        has_failed_call = true;
+                    }
                     None => {}
                 }
             }
@@ -162,7 +184,7 @@ async fn check_states(world: World) -> Result<(), TestError> {
         runtime.sometimes("the stored states are checked", checked.is_some());
     }
     let Some(problem) = checked else {
-        if may_lose_the_store(world.plan()) {
+        if !has_failed_call && may_lose_the_store(world.plan()) {
             return Ok(());
         }
         let error = format!(
@@ -192,24 +214,6 @@ fn may_lose_the_store(plan: &Plan) -> bool {
             || episode.fault == Fault::Crash { wipe_disk: true }
             || matches!(episode.fault.extended(), Some(ExtendedFault::Corrupt(_)))
     })
-}
-
-/// Makes one attempt to check the release. An error may be temporary, unlike a problem.
-async fn check_on(
-    world: &World,
-    system: System,
-    is_upgraded: bool,
-    attempt: u64,
-) -> Result<Option<String>, TestError> {
-    let problem = find_problem(world, &system, is_upgraded).await?;
-    let probe = world.shared_state::<Mutex<Releases>>().lock().probe.clone();
-    if problem.is_none()
-        && is_upgraded
-        && let Some(probe) = probe
-    {
-        probe(system, attempt).await?;
-    }
-    Ok(problem)
 }
 
 /// Describes a stored actor or child that this node cannot serve.

@@ -13,6 +13,7 @@ use steadfast::coordination::FencingToken;
 use steadfast::runtime::NodeId;
 
 use super::failure;
+use crate::fault::{Episode, Fault, Target};
 use crate::testing::{Test, this_test};
 use crate::{TestError, World};
 
@@ -97,7 +98,7 @@ fn stranded_state_fails_although_no_call_needs_it() {
     let report = failure(|| upgrade_to(SystemBuilder::actors::<Counter<1>>).run(store_a_state));
     assert!(report.contains("counter/a cannot be read"), "{report}");
     let retire = SystemBuilder::store;
-    let report = failure(|| upgrade_to(retire).run(store_a_state));
+    let report = failure(|| upgrade_to(retire).end_early().run(store_a_state));
     assert!(report.contains("no node runs the actor type"), "{report}");
     upgrade_to(retire).allow_site("counter").run(store_a_state);
     let report = failure(|| upgrade_to(|builder| builder).run(store_a_state));
@@ -180,7 +181,11 @@ impl ClusterActor for Broken {
 fn release_whose_actor_always_fails_is_caught() {
     let test = this_test().nodes(1).seeds(0..1).shrink(Duration::ZERO);
     let test = test.rolling_upgrade(SystemBuilder::messaging, SystemBuilder::actors::<Broken>);
-    let report = failure(|| test.faults(|_| Vec::new()).run_actor::<Broken>(|_| ()));
+    // A fault that outlasts the test excuses a store that does not respond, but no failed call.
+    let fault = Fault::ClockOffset { offset_ms: 1 };
+    let time = Duration::ZERO..Duration::from_secs(70);
+    let test = test.faults(move |_| vec![Episode::during(fault, Target::All, time.clone())]);
+    let report = failure(|| test.run_actor::<Broken>(|_| ()));
     assert!(report.contains("could serve the actors"), "{report}");
 }
 
