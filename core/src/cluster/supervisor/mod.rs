@@ -19,7 +19,7 @@
 //! | `suspension.rs` | the handover of all children before the store loses its quorum |
 //! | `plan.rs`, `placement.rs` | the pure decisions about one child, and about its node |
 //! | `tenure.rs` | the process of a host, and its successive leases |
-//! | `host.rs`, `instances.rs`, `moves.rs`, `writes.rs`, `strays.rs` | a host under one lease |
+//! | `host.rs`, `instances.rs`, `moves.rs`, `writes.rs`, `unseen.rs` | a host under one lease |
 //!
 //! Every host computes the same placement from its view, so each rebalances or drains by handing
 //! over its own children, at a bounded rate. Children are located through that view, not through
@@ -41,9 +41,9 @@ mod record;
 mod repair;
 mod requests;
 mod states;
-mod strays;
 mod suspension;
 mod tenure;
+mod unseen;
 mod view;
 mod writes;
 
