@@ -105,6 +105,16 @@ impl KeyRange {
             }
     }
 
+    /// Returns the part of the range after `key`, which must be in it.
+    pub(crate) fn after(&self, key: &Key) -> Self {
+        let start: Key = [key.as_bytes(), &[0]].concat().into();
+        let end = match &self.end {
+            End::Same => End::Before(start.clone()),
+            end @ (End::Before(_) | End::Open) => end.clone(),
+        };
+        Self { start, end }
+    }
+
     /// Returns the bounds for an ordered map lookup, or `None` if the range is empty.
     pub(crate) fn bounds(&self) -> Option<(Bound<&Key>, Bound<&Key>)> {
         let start = Bound::Included(&self.start);

@@ -14,7 +14,7 @@ use super::placement;
 use super::plan::{self, Conditions, Step, Termination};
 use super::record::{HostRecord, Phase, Record, lost_key};
 use super::tenure::HostSettings;
-use super::unseen::{Owned, Search};
+use super::unseen::Unseen;
 use super::view::{PendingChanges, StoredRecord};
 use super::writes::{Writes, Written};
 use crate::cluster::deadline::Timer;
@@ -44,8 +44,6 @@ const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 const UNREACHABLE_MIN: Duration = Duration::from_secs(5);
 /// The least time for which a stopping node waits for the store to confirm a handover.
 const ABANDON_MIN: Duration = Duration::from_secs(5);
-/// The time after which a leaving host whose view does not show its writes searches the store.
-const SEARCH_AFTER: Duration = Duration::from_millis(200);
 /// The times for which a host that has handed over waits for its view, and retries its writes.
 const LAST_VIEW_LIMIT: Duration = Duration::from_millis(500);
 const LAST_WRITES_LIMIT: Duration = Duration::from_millis(1_500);
@@ -84,9 +82,7 @@ pub(super) struct Host<'a> {
     instances: Instances<'a>,
     moves: Moves,
     writes: Writes,
-    search: Search,
-    /// The children that the search has found without an instance, until they are released.
-    strays: Owned,
+    unseen: Unseen,
     /// Whether the view has reached this host's own key.
     is_visible: bool,
     is_isolated: bool,
@@ -138,8 +134,7 @@ impl<'a> Host<'a> {
             instances: Instances::new(settings),
             moves: Moves::default(),
             writes: Writes::new(settings.directory.store().clone(), session.id()),
-            search: Search::default(),
-            strays: Owned::new(),
+            unseen: Unseen::new(session.id()),
             is_visible: false,
             is_isolated: false,
             is_lagging: false,
@@ -265,7 +260,7 @@ impl<'a> Host<'a> {
         for _ in 0..runtime.threshold("cluster.host.turn", CHILDREN_PER_TURN) {
             if self.can_plan()
                 && let Some(key) = self.due.pop_first()
-                && !self.release_stray(&key)
+                && !self.release_unseen(&key)
             {
                 self.reconcile(now, &key);
             }
@@ -298,54 +293,48 @@ impl<'a> Host<'a> {
         Poll::Pending
     }
 
-    /// Starts the search for strays if it is due, and otherwise returns the time at which it may be.
+    /// Starts the search for unseen children if it is due, or else returns the time at which it is.
     fn start_search(&mut self, now: Timestamp, lagging_since: Option<Timestamp>) -> Timestamp {
-        let (Search::NotStarted, Some(since)) = (&self.search, lagging_since) else {
+        let Some(search_at) = lagging_since.and_then(|since| self.unseen.search_at(since)) else {
             return Timestamp::MAX;
         };
         if self.leaving.is_none() || self.is_withdrawn() {
             return Timestamp::MAX;
         }
-        if now < since + SEARCH_AFTER {
-            return since + SEARCH_AFTER;
+        if now < search_at {
+            return search_at;
         }
         let store = self.settings.directory.store().clone();
-        self.search = Search::start(store, self.record.clone(), self.session.id());
+        self.unseen.search(store, self.record.clone());
         Timestamp::MAX
     }
 
     fn poll_search(&mut self, task: &mut std::task::Context<'_>) {
-        match self.search.poll(task) {
+        let has_instance = |key: &Key| self.instances.by_key.contains_key(key);
+        match self.unseen.poll(task, has_instance) {
             None => {}
-            Some(Ok(mut owned)) => {
-                owned.retain(|key, _| !self.instances.by_key.contains_key(key));
+            Some(Ok(found)) => {
                 let runtime = self.context.runtime();
-                runtime.sometimes("steadfast.cluster.stray_child_is_found", !owned.is_empty());
-                self.due.extend(owned.keys().cloned());
-                self.strays = owned;
+                runtime.sometimes("steadfast.cluster.unseen_child_is_found", !found.is_empty());
+                self.due.extend(found);
             }
             Some(Err(error)) => self.report(HostError::Search(error), Severity::Warning),
         }
     }
 
     /// Releases a child that only the search has shown. Returns `false` if it is no such child.
-    fn release_stray(&mut self, key: &Key) -> bool {
-        let Some(stray) = self.strays.get(key) else {
+    fn release_unseen(&mut self, key: &Key) -> bool {
+        let Some(found) = self.unseen.revision(key) else {
             return false;
         };
         let view = self.settings.directory.view.lock();
         let seen = view.children.get(key).map(|seen| seen.modified);
         drop(view);
-        if seen >= Some(stray.modified) || self.instances.by_key.contains_key(key) {
-            self.strays.remove(key);
+        if seen >= Some(found) || self.instances.by_key.contains_key(key) {
+            self.unseen.forget(key);
             return false;
         }
-        if !self.writes.is_pending(key, stray.modified, true) {
-            let mut record = stray.record.clone();
-            record.owner = None;
-            record.extension.is_recalled = false;
-            self.writes.write(key, stray.modified, Some(&record), false);
-        }
+        self.unseen.release(key, &mut self.writes);
         true
     }
 
@@ -405,7 +394,7 @@ impl<'a> Host<'a> {
             return Timestamp::MAX;
         }
         let since = *self.handed_over_at.get_or_insert(now);
-        if self.is_lagging && (matches!(self.search, Search::Ended) || self.is_withdrawn()) {
+        if self.is_lagging && (self.unseen.has_searched() || self.is_withdrawn()) {
             now
         } else if !self.writes.are_all_seen() {
             since + LAST_VIEW_LIMIT
@@ -438,7 +427,7 @@ impl<'a> Host<'a> {
         let is_idle = self.due.is_empty() && self.writes.is_idle() || !self.is_visible;
         let mut instances = self.instances.by_key.values();
         is_idle
-            && !matches!(self.search, Search::Running(_))
+            && !self.unseen.is_pending()
             && !self.has_leftovers()
             && !self.instances.is_any_running()
             && instances.all(|instance| instance.is_settled)
@@ -504,14 +493,7 @@ impl<'a> Host<'a> {
     /// Applies the result of a write, so that a handover does not depend on the view.
     fn written(&mut self, now: Timestamp, key: &Key, written: Written) {
         let own = self.session.id();
-        if let Some(stray) = self.strays.get_mut(key)
-            && let Written::Conflict(found) = &written
-        {
-            match found {
-                Some(found) if found.record.owner == Some(own) => *stray = found.clone(),
-                Some(_) | None => drop(self.strays.remove(key)),
-            }
-        }
+        self.unseen.written(key, &written);
         let Some(instance) = self.instances.by_key.get_mut(key) else {
             return;
         };

@@ -4,44 +4,122 @@
 //! never advance, as on a node that was removed from the store.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use super::directory::PAGE;
 use super::record::{self, HostRecord};
 use super::view::StoredRecord;
+use super::writes::{Writes, Written};
 use crate::collections::SortedMap;
-use crate::runtime::BoxFuture;
+use crate::runtime::{BoxFuture, Timestamp};
 use crate::store::{
-    KeyRange, LeaseId, Operation, Read, Reserve, Store, TransactError, Transaction,
+    KeyRange, LeaseId, Operation, Read, Reserve, Revision, Store, TransactError, Transaction,
 };
 use crate::types::Key;
 
-pub(super) type Owned = SortedMap<Key, StoredRecord>;
+/// The time after which a leaving host whose view does not show its writes searches the store.
+const SEARCH_AFTER: Duration = Duration::from_millis(200);
+
+type Owned = SortedMap<Key, StoredRecord>;
 
 /// A host searches at most once.
-#[derive(Default)]
-pub(super) enum Search {
-    #[default]
+enum Search {
     NotStarted,
     Running(BoxFuture<'static, Result<Owned, TransactError>>),
     Ended,
 }
 
-impl Search {
-    /// Starts a search for a host whose record accepts no children.
-    pub(super) fn start(store: Store, host: HostRecord, lease: LeaseId) -> Self {
-        Self::Running(Box::pin(find_owned(store, host, lease)))
+/// The children that a host owns according to the store, but not according to its view.
+pub(super) struct Unseen {
+    lease: LeaseId,
+    search: Search,
+    /// The children that the search has found, until their release is confirmed.
+    owned: Owned,
+}
+
+impl Unseen {
+    pub(super) const fn new(lease: LeaseId) -> Self {
+        Self {
+            lease,
+            search: Search::NotStarted,
+            owned: Owned::new(),
+        }
     }
 
-    /// Returns the result once, when the search ends.
-    pub(super) fn poll(&mut self, task: &mut Context<'_>) -> Option<Result<Owned, TransactError>> {
-        let Self::Running(search) = self else {
+    /// Returns the time at which a view that has lagged since `since` calls for the search, or
+    /// `None` if that has started.
+    pub(super) fn search_at(&self, since: Timestamp) -> Option<Timestamp> {
+        matches!(self.search, Search::NotStarted).then(|| since + SEARCH_AFTER)
+    }
+
+    /// Starts the search for a host whose record accepts no children.
+    pub(super) fn search(&mut self, store: Store, host: HostRecord) {
+        self.search = Search::Running(Box::pin(find_owned(store, host, self.lease)));
+    }
+
+    pub(super) const fn has_searched(&self) -> bool {
+        matches!(self.search, Search::Ended)
+    }
+
+    /// Returns `true` while the search runs, or a child that it has found is not released.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(self.search, Search::Running(_)) || !self.owned.is_empty()
+    }
+
+    /// Returns the children that the search has found, once, when it ends.
+    pub(super) fn poll(
+        &mut self,
+        task: &mut Context<'_>,
+        has_instance: impl Fn(&Key) -> bool,
+    ) -> Option<Result<Vec<Key>, TransactError>> {
+        let Search::Running(search) = &mut self.search else {
             return None;
         };
         let Poll::Ready(result) = search.as_mut().poll(task) else {
             return None;
         };
-        *self = Self::Ended;
-        Some(result)
+        self.search = Search::Ended;
+        Some(result.map(|owned| {
+            self.owned = owned;
+            self.owned.retain(|key, _| !has_instance(key));
+            self.owned.keys().cloned().collect()
+        }))
+    }
+
+    /// Returns the revision of a child's record, if the child is yet to be released.
+    pub(super) fn revision(&self, key: &Key) -> Option<Revision> {
+        self.owned.get(key).map(|stored| stored.modified)
+    }
+
+    /// Leaves a child to the host, whose view now shows it.
+    pub(super) fn forget(&mut self, key: &Key) {
+        self.owned.remove(key);
+    }
+
+    /// Writes the release of a child, unless that is in flight.
+    pub(super) fn release(&self, key: &Key, writes: &mut Writes) {
+        if let Some(stored) = self.owned.get(key)
+            && !writes.is_pending(key, stored.modified, false)
+        {
+            let mut record = stored.record.clone();
+            record.owner = None;
+            record.extension.is_recalled = false;
+            writes.write(key, stored.modified, Some(&record), false);
+        }
+    }
+
+    /// Applies the result of a write. The host retries the release of a child that it still owns.
+    pub(super) fn written(&mut self, key: &Key, written: &Written) {
+        let Some(stored) = self.owned.get_mut(key) else {
+            return;
+        };
+        match written {
+            Written::Conflict(Some(found)) if found.record.owner == Some(self.lease) => {
+                *stored = found.clone();
+            }
+            Written::Conflict(_) | Written::Confirmed { .. } => self.forget(key),
+            Written::Failed => {}
+        }
     }
 }
 
@@ -73,9 +151,9 @@ async fn find_owned(
                 owned.insert(key, stored);
             }
         }
-        let (true, Some(last), Some(end)) = (page.more, page.entries.last(), all.end()) else {
+        let (true, Some(last)) = (page.more, page.entries.last()) else {
             return Ok(owned);
         };
-        range = KeyRange::between([last.key.as_bytes(), &[0]].concat(), end);
+        range = all.after(&last.key);
     }
 }

@@ -1,5 +1,7 @@
 //! Whole nodes on tokio, as programs start them.
 
+mod lagging;
+
 use std::future::pending;
 use std::net::TcpListener;
 use std::sync::Arc;

@@ -1,0 +1,139 @@
+//! A host that leaves while its view of the store does not advance.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
+use crate::process::Node;
+use crate::store::interceptor::Interceptor;
+use crate::store::{
+    Changes, Compare, Engine, LocalOptions, LocalStore, Operation, Pending, Revision,
+    TransactError, Transacted, Transaction, Watch, WatchError, WatchFrom, WatchSource,
+};
+use crate::system::System;
+use crate::testing::run;
+
+const SEEN: &str = "steadfast-cluster/children/brief/seen";
+const UNSEEN: &str = "steadfast-cluster/children/brief/unseen";
+
+/// An actor that stops when it receives `true`.
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Brief;
+
+impl Actor for Brief {
+    type Message = bool;
+    type Reply = ();
+
+    async fn handle(&mut self, stops: bool, context: &mut ActorContext<Self>) -> ActorResult {
+        if stops {
+            context.stop();
+        }
+        Ok(())
+    }
+}
+
+impl ClusterActor for Brief {
+    const NAME: &str = "brief";
+}
+
+/// An engine whose watches can be frozen, and in which the first writes of [`UNSEEN`] conflict.
+#[derive(Debug)]
+struct Lagging {
+    inner: Arc<dyn Engine>,
+    is_frozen: Arc<AtomicBool>,
+    conflicts: AtomicU32,
+}
+
+impl Interceptor for Lagging {
+    fn inner(&self) -> &dyn Engine {
+        &*self.inner
+    }
+
+    fn transact(
+        &self,
+        mut transaction: Transaction,
+        limit: Duration,
+    ) -> Pending<'_, Transacted, TransactError> {
+        let reads_unseen = transaction.failure.contains(&Operation::read(UNSEEN));
+        if reads_unseen && self.conflicts.load(Ordering::Relaxed) > 0 {
+            self.conflicts.fetch_sub(1, Ordering::Relaxed);
+            let fails = Compare::missing(UNSEEN);
+            transaction.compares.push(fails);
+        }
+        self.inner.transact(transaction, limit)
+    }
+
+    fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
+        Box::pin(async move {
+            let watch = self.inner.watch(from, limit).await?;
+            Ok(Watch::new(Freezable(watch, self.is_frozen.clone())))
+        })
+    }
+}
+
+struct Freezable(Watch, Arc<AtomicBool>);
+
+impl WatchSource for Freezable {
+    fn poll_next(&mut self, task: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
+        if self.1.load(Ordering::Relaxed) {
+            return Poll::Pending;
+        }
+        std::pin::pin!(self.0.next()).poll(task)
+    }
+
+    fn position(&self) -> Revision {
+        self.0.position()
+    }
+}
+
+/// Assigns a child to a host whose view is frozen, and calls `leave`. Returns whether the host has
+/// released the child.
+fn is_released(conflicts: u32, leave: impl AsyncFnOnce(&System)) -> bool {
+    run(0, async |node| {
+        // The store has a node of its own, so that it outlives the system.
+        let other = Node::new(node.runtime().clone());
+        let store = LocalStore::start(&other, "store", LocalOptions::default()).unwrap();
+        let is_frozen = Arc::new(AtomicBool::new(false));
+        let lagging = store.clone().wrapped(|inner| {
+            Arc::new(Lagging {
+                inner,
+                is_frozen: is_frozen.clone(),
+                conflicts: AtomicU32::new(conflicts),
+            })
+        });
+        let builder = System::builder().store_from(move |_| lagging.clone());
+        let system = builder.actors::<Brief>().start_on(&node).await.unwrap();
+        let actor = system.actor::<Brief>("seen").unwrap();
+        actor.call(false).await.unwrap();
+
+        is_frozen.store(true, Ordering::Relaxed);
+        let assigned = store.get(SEEN).await.unwrap().unwrap().value;
+        store.put(UNSEEN, assigned.clone()).await.unwrap();
+        leave(&system).await;
+
+        store.get(UNSEEN).await.unwrap().unwrap().value != assigned
+    })
+}
+
+#[test]
+fn stopping_host_releases_a_child_that_its_view_does_not_show() {
+    for conflicts in [0, 3] {
+        let stop = async |system: &System| assert!(system.stop().await);
+        assert!(is_released(conflicts, stop), "{conflicts} conflicts");
+    }
+}
+
+#[test]
+fn lagging_host_releases_a_child_that_its_view_does_not_show() {
+    for conflicts in [0, 3] {
+        // The host detects the lag when its view does not show the exit of the actor.
+        let lag = async |system: &System| {
+            let actor = system.actor::<Brief>("seen").unwrap();
+            actor.call(true).await.unwrap();
+            system.sleep(system.config().session_ttl * 2).await;
+        };
+        assert!(is_released(conflicts, lag), "{conflicts} conflicts");
+    }
+}
