@@ -16,7 +16,7 @@ use super::control::{Control, Start};
 use super::current::current;
 use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::signal::MonitorRef;
-use super::stop::Stop;
+use super::stop::{Stop, StopHook};
 use super::table::{Descendant, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
 use crate::collections::SortedSet;
@@ -626,6 +626,14 @@ impl Node {
             self.0.stopped.store(true, Ordering::Release);
             orderly
         })
+    }
+
+    /// Stops one top-level process as a stop of the node would, but leaves the node usable.
+    pub(crate) async fn roll_back(&self, root: ProcessId, hook: &dyn StopHook, limit: Duration) {
+        let _rollback = self.0.stop.begin_rollback(limit);
+        hook.before_stop(root, limit).await;
+        self.0.stop.set_final();
+        self.stop_root(root, limit).await;
     }
 
     /// Stops a top-level process. Kills it and returns `false` if it exceeds `limit`, unless a

@@ -27,6 +27,8 @@ pub(crate) trait StopHook: Send + Sync {
 #[derive(Default)]
 struct State {
     limit: Option<Duration>,
+    /// Whether the node itself stops, as opposed to a system whose start has failed.
+    is_permanent: bool,
     losses: Losses,
     is_final: bool,
     hook: Option<Weak<dyn StopHook>>,
@@ -49,7 +51,16 @@ impl Stop {
         let mut state = self.0.lock();
         state.was_extended &= state.limit.is_some();
         state.limit = Some(limit);
+        state.is_permanent = true;
         state.hook.as_ref()?.upgrade()
+    }
+
+    /// Begins a stop that ends when the guard is dropped, unless the node stops meanwhile.
+    pub(super) fn begin_rollback(&self, limit: Duration) -> Rollback<'_> {
+        let mut state = self.0.lock();
+        state.was_extended &= state.limit.is_some();
+        state.limit.get_or_insert(limit);
+        Rollback(self)
     }
 
     /// Returns the timeout of each step, if the stop has begun.
@@ -88,6 +99,20 @@ impl Stop {
     pub(super) fn is_extended(&self) -> bool {
         let mut state = self.0.lock();
         std::mem::take(&mut state.was_extended) || state.extensions > 0
+    }
+}
+
+/// A guard that ends the stop of a system whose start has failed.
+pub(super) struct Rollback<'a>(&'a Stop);
+
+impl Drop for Rollback<'_> {
+    fn drop(&mut self) {
+        let mut state = self.0.0.lock();
+        if !state.is_permanent {
+            state.limit = None;
+            state.losses = Losses::default();
+            state.is_final = false;
+        }
     }
 }
 

@@ -1,10 +1,12 @@
 //! The builder that configures and starts a node.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::fmt;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +27,8 @@ use crate::runtime::{BoxFuture, Clock as _, Identity as _, Runtime};
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use crate::store::ClusterId;
 use crate::store::Store;
-use crate::supervision::{ChildSpec, Supervisor, SupervisorSpec};
+use crate::supervision::{ChildSpec, StartError, Supervisor, SupervisorSpec};
+use crate::sync::{Either, either, join};
 use crate::telemetry::spans::Propagator;
 use crate::types::{Keys, NodeId, Strategy};
 
@@ -410,7 +413,9 @@ impl SystemBuilder {
     ///
     /// Dropping the future kills the components already started.
     pub async fn start_on<R: Runtime>(self, node: &Node<R>) -> Result<System, SystemError> {
-        self.start_components(node.erased()).await
+        let never = std::future::pending::<Infallible>();
+        let Either::Right(system) = self.start_until(node.erased(), never).await?;
+        Ok(system)
     }
 
     /// Bootstraps a cluster in this node's data directory, which must be empty, and returns
@@ -443,37 +448,53 @@ impl SystemBuilder {
         super::offline::bootstrap(&self.config, Some(backup.as_ref())).await
     }
 
-    pub(super) fn start_components(
-        self,
+    /// Starts the node, or returns the output of `interrupt` if that completes first.
+    ///
+    /// Cluster children may run before the application has started. From then on, an interrupted
+    /// node stops gracefully. An interrupt does not cut short the rollback of a failed start.
+    pub(super) fn start_until<'a, T: Send + 'a>(
+        mut self,
         node: Node,
-    ) -> BoxFuture<'static, Result<System, SystemError>> {
+        interrupt: impl Future<Output = T> + Send + 'a,
+    ) -> BoxFuture<'a, Result<Either<T, System>, SystemError>> {
         Box::pin(async move {
+            let started_at = node.runtime().now();
             let limit = self.config.stop_limit;
+            let mut interrupt = pin!(interrupt);
             let mut guard = StartGuard {
                 node: node.clone(),
                 supervisor: None,
             };
-            let result = self.start_each(&node, &mut guard).await;
-            if let (Err(_), Some(supervisor)) = (&result, &guard.supervisor) {
-                // The node may already run children, whose handover can exceed the limit.
-                node.stop_root(supervisor.id(), limit).await;
-            }
+            let components = Box::pin(self.start_components(&node, &mut guard));
+            let result = match either(interrupt.as_mut(), components).await {
+                Either::Left(output) => return Ok(Either::Left(output)),
+                Either::Right(Ok(system)) => self.start_application(system, interrupt).await,
+                Either::Right(Err(error)) => {
+                    if let Some(supervisor) = &guard.supervisor {
+                        node.stop_root(supervisor.id(), limit).await;
+                    }
+                    Err(error)
+                }
+            };
             guard.supervisor = None;
+            if let Ok(Either::Right(system)) = &result {
+                system.log_start(node.runtime().now().since(started_at));
+            }
             result
         })
     }
 
-    async fn start_each(
-        mut self,
+    /// Starts the components that run none of the application's code.
+    async fn start_components(
+        &mut self,
         node: &Node,
         guard: &mut StartGuard,
     ) -> Result<System, SystemError> {
-        let started_at = node.runtime().now();
         let cluster = self.cluster(node.runtime().node());
         for add in &self.actor_types {
             add(self.messaging.get_or_insert_default());
         }
-        if let Some(propagator) = self.propagator {
+        if let Some(propagator) = self.propagator.take() {
             node.reporter().tracer.propagator.get_or_init(|| propagator);
         }
         self.config.validate_components()?;
@@ -481,7 +502,7 @@ impl SystemBuilder {
         if self.store_choice == StoreChoice::Kept && self.store.is_none() {
             store_checks::refuse_unused_raft_data(node, &self.config).await?;
         }
-        let store = self.store.map(|make| make(node));
+        let store = self.store.take().map(|make| make(node));
         let components = Components::start(node, &self.config, &cluster, store, guard).await?;
         if let Some(coordinator) = &components.coordinator {
             let store = coordinator.store();
@@ -499,26 +520,42 @@ impl SystemBuilder {
             let coordinator = components.coordinator.clone();
             Cluster::new(node, spec, registry, coordinator)
         });
-        let system = System::new(node.clone(), self.config, components, cluster);
-        if let Some(spec) = self.messaging {
-            system.start_cluster(spec).await?;
+        let config = self.config.clone();
+        Ok(System::new(node.clone(), config, components, cluster))
+    }
+
+    /// Starts the cluster supervisor and the application. Stops the system unless it returns it.
+    async fn start_application<T>(
+        self,
+        system: System,
+        interrupt: impl Future<Output = T>,
+    ) -> Result<Either<T, System>, SystemError> {
+        if let Some(spec) = self.messaging
+            && let Err(error) = system.start_cluster(spec).await
+        {
+            system.roll_back().await;
+            return Err(error);
         }
         let tree = self
             .children
             .into_iter()
             .fold(self.tree, SupervisorSpec::child);
         let tree = tree.listener(Arc::new(system.clone()));
-        let application = Supervisor::start(node, APPLICATION, tree).await;
-        if let Err(error) = application {
-            // The children that have started may need each other while they hand over.
-            if let Ok(cluster) = system.cluster() {
-                cluster.close().await;
-                cluster.close_again().await;
+        let node = system.node().clone();
+        let mut application = pin!(Supervisor::start(&node, APPLICATION, tree));
+        match either(application.as_mut(), interrupt).await {
+            Either::Left(Ok(_)) => Ok(Either::Right(system)),
+            Either::Left(Err(error)) => {
+                system.roll_back().await;
+                Err(SystemError::start("application", error))
             }
-            return Err(SystemError::start("application", error));
+            Either::Right(output) => match join(application, system.try_stop()).await {
+                (Ok(_) | Err(StartError::Exited(ExitReason::Shutdown(None))), stopped) => {
+                    stopped.map(|()| Either::Left(output))
+                }
+                (Err(error), _) => Err(SystemError::start("application", error)),
+            },
         }
-        system.log_start(node.runtime().now().since(started_at));
-        Ok(system)
     }
 
     fn validate_messaging(&self) -> Result<(), SystemError> {

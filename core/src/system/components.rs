@@ -63,6 +63,7 @@ impl Components {
         guard.supervisor = Some(supervisor.clone());
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
+        node.set_extension(Arc::<Sources>::downgrade(&sources));
         store_checks::report_unexpanded_paths(node, config);
         let mut components = Self {
             supervisor,

@@ -289,6 +289,15 @@ impl System {
         )
     }
 
+    /// Returns the Raft store of a node whose system may still be starting. For the simulator.
+    #[cfg(feature = "raft")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __raft_of<R: Runtime>(node: &Node<R>) -> Option<RaftStore> {
+        let sources = node.erased().extension::<crate::status::Sources>()?;
+        sources.raft.get().cloned()
+    }
+
     /// Removes a node from the replicated store's cluster. It may be this node, or the
     /// leader, which first transfers leadership. Succeeds if the node is not a member.
     /// Times out after [`SystemConfig::start_limit`].
@@ -395,6 +404,14 @@ impl System {
     /// cluster child had accepted is handled, and no process failed or was killed while it stopped.
     pub async fn stop(&self) -> bool {
         self.try_stop().await.is_ok()
+    }
+
+    /// Stops a system whose start has failed, in the same steps as [`stop`](Self::stop). The node
+    /// stays usable.
+    pub(super) async fn roll_back(&self) {
+        let root = self.0.components.supervisor.id();
+        let limit = self.0.config.stop_limit;
+        self.0.node.roll_back(root, &*self.0, limit).await;
     }
 
     /// Like [`stop`](Self::stop), but returns what was lost.

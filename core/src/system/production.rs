@@ -11,7 +11,7 @@ use super::tls::TlsSettings;
 use crate::process::Node;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::{AddressError, TcpNetwork, TokioRuntime, termination_requested};
-use crate::sync::{Either, either};
+use crate::sync::{Either, either, first};
 
 impl SystemBuilder {
     /// Enables mutual TLS on connections to the other nodes of the cluster. Requires the
@@ -34,7 +34,7 @@ impl SystemBuilder {
     /// Dropping the future kills the components already started.
     pub async fn start(self) -> Result<System, SystemError> {
         let node = node(&self.config).await?;
-        let started = self.start_components(node.clone()).await;
+        let started = self.start_on(&node).await;
         if started.is_err() {
             close(&node).await;
         }
@@ -42,7 +42,8 @@ impl SystemBuilder {
     }
 
     /// Starts the node and runs it until the program receives Ctrl-C or SIGTERM, or the
-    /// application's supervision tree exits. Then shuts the node down gracefully.
+    /// application's supervision tree exits. Then shuts the node down gracefully, even if its
+    /// application is still starting.
     ///
     /// # Errors
     ///
@@ -51,27 +52,32 @@ impl SystemBuilder {
     /// [`StateLost`](SystemError::StateLost) or [`UncleanStop`](SystemError::UncleanStop) if
     /// [`System::stop`] would return `false`.
     pub async fn run(self) -> Result<(), SystemError> {
-        let mut termination = pin!(termination_requested());
-        let Some(system) = unless_terminated(termination.as_mut(), self.start()).await? else {
-            return Ok(());
-        };
-        let system = system?;
-        let ended = unless_terminated(termination, system.ended()).await;
-        let stopped = system.try_stop().await;
-        ended?.unwrap_or(Ok(()))?;
-        stopped
+        self.run_until(termination_requested()).await
     }
-}
 
-/// Returns the output of `work`, or `None` if a termination signal arrives first.
-async fn unless_terminated<T>(
-    termination: impl Future<Output = io::Result<()>>,
-    work: impl Future<Output = T>,
-) -> Result<Option<T>, SystemError> {
-    match either(termination, pin!(work)).await {
-        Either::Left(Ok(())) => Ok(None),
-        Either::Left(Err(error)) => Err(SystemError::start("signal handler", error)),
-        Either::Right(output) => Ok(Some(output)),
+    pub(super) async fn run_until(
+        self,
+        termination: impl Future<Output = io::Result<()>> + Send,
+    ) -> Result<(), SystemError> {
+        let mut termination = pin!(async {
+            let requested = termination.await;
+            requested.map_err(|error| SystemError::start("signal handler", error))
+        });
+        let node = match either(termination.as_mut(), node(&self.config)).await {
+            Either::Left(requested) => return requested,
+            Either::Right(node) => node?,
+        };
+        let system = match self.start_until(node.clone(), termination.as_mut()).await {
+            Ok(Either::Right(system)) => system,
+            Ok(Either::Left(requested)) => return requested,
+            Err(error) => {
+                close(&node).await;
+                return Err(error);
+            }
+        };
+        let ended = first(termination, system.ended()).await;
+        let stopped = system.try_stop().await;
+        ended.and(stopped)
     }
 }
 

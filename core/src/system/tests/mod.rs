@@ -1,5 +1,6 @@
 //! Whole nodes on tokio, as programs start them.
 
+mod interrupted;
 mod lagging;
 
 use std::future::pending;

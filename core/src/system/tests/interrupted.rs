@@ -1,0 +1,159 @@
+//! Starts that fail or are interrupted while the node already runs cluster children.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use super::{LIMIT, Ping, pong};
+use crate::actor::{Actor, ActorContext, ActorResult};
+use crate::cluster::Child;
+use crate::process::{Context, ExitReason};
+use crate::supervision::ChildSpec;
+use crate::sync::Notify;
+use crate::system::{System, SystemBuilder, SystemError};
+use crate::testing::run;
+
+/// The state that a test shares with the processes of its node.
+#[derive(Default)]
+struct Shared {
+    is_terminated: AtomicBool,
+    changed: Notify,
+    has_handed_over: AtomicBool,
+}
+
+impl Shared {
+    fn terminate(&self) {
+        self.is_terminated.store(true, Ordering::Relaxed);
+        self.changed.notify_all();
+    }
+
+    async fn termination(&self) -> std::io::Result<()> {
+        let is_terminated = || self.is_terminated.load(Ordering::Relaxed);
+        self.changed.until(is_terminated).await;
+        Ok(())
+    }
+
+    /// Returns a node with a singleton whose handover takes a while, and sends the signal.
+    fn builder(self: &Arc<Self>) -> SystemBuilder {
+        let shared = self.clone();
+        System::builder().singleton("pong", move |context: Context, child: Child<Ping, ()>| {
+            let shared = shared.clone();
+            async move {
+                let system = context.system()?;
+                pong(context, child).await?;
+                shared.terminate();
+                system.sleep(Duration::from_millis(10)).await;
+                shared.has_handed_over.store(true, Ordering::Relaxed);
+                Ok::<_, ExitReason>(())
+            }
+        })
+    }
+}
+
+async fn ping(system: &System) -> ActorResult {
+    let address = system.cluster()?.singleton("pong");
+    Ok(address.call(LIMIT, Ping).await?)
+}
+
+/// Returns a worker that runs `body` once the singleton runs, and never becomes ready.
+fn starting_worker<F>(body: impl Fn(System) -> F + Clone + Send + Sync + 'static) -> ChildSpec
+where
+    F: Future<Output = ActorResult> + Send,
+{
+    let worker = move |context: Context| {
+        let body = body.clone();
+        async move {
+            let system = context.system()?;
+            ping(&system).await?;
+            body(system).await
+        }
+    };
+    ChildSpec::worker("starting", worker).acknowledged(LIMIT)
+}
+
+#[tokio::test]
+async fn signal_during_the_start_of_the_application_lets_children_hand_over() {
+    let shared = Arc::new(Shared::default());
+    let signal = shared.clone();
+    let worker = starting_worker(move |_| {
+        signal.terminate();
+        pending()
+    });
+
+    let builder = shared.builder().child(worker);
+    builder.run_until(shared.termination()).await.unwrap();
+
+    assert!(shared.has_handed_over.load(Ordering::Relaxed));
+}
+
+#[tokio::test]
+async fn signal_during_a_rollback_hides_no_error_and_kills_no_child() {
+    let shared = Arc::new(Shared::default());
+    let worker = starting_worker(|_| async { Err("no tea".into()) });
+
+    let builder = shared.builder().child(worker);
+    let error = builder.run_until(shared.termination()).await.unwrap_err();
+
+    assert!(format!("{error:?}").contains("no tea"), "{error:?}");
+    assert!(shared.has_handed_over.load(Ordering::Relaxed));
+}
+
+#[tokio::test]
+async fn failure_of_the_application_after_the_signal_is_returned() {
+    let shared = Arc::new(Shared::default());
+    let signal = shared.clone();
+    let worker = starting_worker(move |_| {
+        signal.terminate();
+        async { Err("no tea".into()) }
+    });
+
+    let builder = shared.builder().child(worker);
+    let error = builder.run_until(shared.termination()).await.unwrap_err();
+
+    assert!(format!("{error:?}").contains("no tea"), "{error:?}");
+}
+
+/// An actor that calls the singleton when it stops, and records a response.
+struct Caller(Arc<AtomicBool>);
+
+impl Actor for Caller {
+    type Message = ();
+    type Reply = ();
+
+    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult {
+        Ok(())
+    }
+
+    async fn stop(&mut self, context: &mut ActorContext<Self>) -> ActorResult {
+        ping(&context.system()?).await?;
+        self.0.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+#[test]
+fn failed_start_stops_spawned_actors_before_the_cluster_and_leaves_the_node_usable() {
+    run(0, async |node| {
+        let has_response = Arc::new(AtomicBool::new(false));
+        let recorded = has_response.clone();
+        let worker = starting_worker(move |system| {
+            let recorded = recorded.clone();
+            async move {
+                let caller = system.spawn(move || Caller(recorded.clone())).await?;
+                caller.call(()).await?;
+                Err("no tea".into())
+            }
+        });
+        let builder = System::builder().singleton("pong", pong);
+
+        let failed = builder.clone().child(worker).start_on(&node).await;
+        assert!(matches!(failed, Err(SystemError::Start { .. })));
+        assert!(has_response.load(Ordering::Relaxed));
+
+        let system = builder.start_on(&node).await.unwrap();
+        assert_eq!(node.stopping().limit(), None);
+        ping(&system).await.unwrap();
+        assert!(system.stop().await);
+    });
+}
