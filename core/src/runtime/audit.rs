@@ -168,7 +168,8 @@ pub enum ClusterEvidence {
         from: Member,
         /// The store revision of the view.
         revision: u64,
-        /// Whether the view was read from the store, and does not follow from the previous one.
+        /// Whether the view does not follow from the previous one, because it was read from the
+        /// store or the views between them were omitted.
         is_loaded: bool,
         /// Each child and host, with the revision of a child's record.
         contents: Vec<(Label, u64)>,

@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use steadfast::System;
 use steadfast::collections::SortedMap;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::RaftStore;
@@ -100,14 +101,14 @@ impl<T: Clone + Send + 'static> Handles<T> {
 /// first snapshot. The quorum is a bare majority, so it needs every vote.
 fn lacks_voters(world: &World) -> bool {
     let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
-    let stores = stores.0.lock();
-    let quorum = world.core();
-    let status = || {
-        quorum
-            .iter()
-            .filter_map(|node| stores.get(node)?.1.status())
+    let status_of = |node| match stores.latest(node) {
+        Some(store) => store.status(),
+        None => System::__raft_of(&world.node(node)?)?.status(),
     };
-    status().any(|status| status.cluster.is_some())
-        && status()
-            .any(|status| status.cluster.is_none() && status.last_index <= status.snapshot_index)
+    let quorum = Vec::from_iter(world.core().into_iter().filter_map(status_of));
+    let has_cluster = quorum.iter().any(|status| status.cluster.is_some());
+    let has_empty_node = quorum
+        .iter()
+        .any(|status| status.cluster.is_none() && status.last_index <= status.snapshot_index);
+    has_cluster && has_empty_node
 }

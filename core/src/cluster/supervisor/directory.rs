@@ -188,9 +188,10 @@ impl Directory {
     /// Changes the view atomically, and reports the children that cannot run.
     fn update(&self, is_load: bool, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
         let mut view = self.view.lock();
+        let was_omitted = view.children.len() > ATTESTED_MAX;
         let put = change(&mut view);
         view.is_cut_off = false;
-        self.attest_view(&view, is_load);
+        self.attest_view(&view, is_load || was_omitted);
         let host = view.take_host_waker();
         drop(view);
         host.into_iter().for_each(Waker::wake);
@@ -223,11 +224,10 @@ impl Directory {
         let mut entries = Vec::new();
         loop {
             entries.append(&mut page.entries);
-            let (true, Some(last), Some(end)) = (page.more, entries.last(), all.end()) else {
+            let (true, Some(last)) = (page.more, entries.last()) else {
                 break;
             };
-            let rest = KeyRange::between([last.key.as_bytes(), &[0]].concat(), end);
-            let read = Read::new(rest).at(revision).limit(page_len);
+            let read = Read::new(all.after(&last.key)).at(revision).limit(page_len);
             page = self.store().read(read).await?;
         }
         self.update(true, |view| {
