@@ -6,6 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::definition::ActorResult;
+use crate::cluster::ChildError;
 use crate::cluster::truncated;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, panic_text, timeout};
@@ -128,12 +129,7 @@ pub trait CheckpointStore: Send + Sync + 'static {
         _after: &str,
         _limit: usize,
     ) -> impl Future<Output = ActorResult<Vec<Checkpoint>>> + Send {
-        async {
-            Err(
-                "the `CheckpointStore` lacks `list`, so states can be moved to it, but not checked"
-                    .into(),
-            )
-        }
+        async { Err(ChildError::ListUnsupported.into()) }
     }
 }
 

@@ -61,8 +61,17 @@ pub(super) async fn page(
     limit: usize,
 ) -> Result<Vec<Item>, ChildError> {
     if let Some(database) = database {
-        let rows = guarded(directory.runtime(), database.list(after, limit)).await;
+        let list = async {
+            match database.list(after, limit).await {
+                Err(error) if error.downcast_ref() == Some(&ChildError::ListUnsupported) => {
+                    Ok(None)
+                }
+                rows => rows.map(Some),
+            }
+        };
+        let rows = guarded(directory.runtime(), Box::pin(list)).await;
         let rows = rows.map_err(ChildError::States)?;
+        let rows = rows.ok_or(ChildError::ListUnsupported)?;
         if rows.iter().any(|row| *row.key == *after) {
             let problem = "`CheckpointStore::list` must return only the keys that follow `after`";
             return Err(ChildError::States(problem.into()));

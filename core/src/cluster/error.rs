@@ -187,6 +187,10 @@ pub enum ChildError {
     /// The states of a type of actors cannot be listed or converted.
     #[error("cannot visit the actors' states: {0}")]
     States(Label),
+    /// The states of a type of actors are in a database that does not implement
+    /// [`list`](crate::actor::CheckpointStore::list).
+    #[error("the `CheckpointStore` lacks `list`, so states can be moved to it, but not checked")]
+    ListUnsupported,
 }
 
 impl_into_exit_reason!(RemoteError, ChildError);

@@ -434,8 +434,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns [`ChildError::States`] if this node does not run the type, or its database cannot
-    /// [list](crate::actor::CheckpointStore::list) the states.
+    /// Returns [`ChildError::States`] if this node does not run the type, or its database fails,
+    /// and [`ChildError::ListUnsupported`] if that cannot list the states.
     pub async fn check_states(
         &self,
         actor_type: impl Into<Label>,

@@ -133,6 +133,7 @@ impl From<ChildError> for Failure {
             | ChildError::NoOtherNode(_)
             | ChildError::HandoverFailed(_)
             | ChildError::States(_)
+            | ChildError::ListUnsupported
             | ChildError::Undrained(_) => FailureKind::Failed,
         };
         kind.of(&error)

@@ -3,6 +3,7 @@
 //! Each deployment is an operation of the plan, so a capsule stores it and shrinking removes it. A
 //! node runs the release of its last deployment from its next start, whatever causes that.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,9 +31,6 @@ const DOWNTIME_MAX: Duration = Duration::from_secs(1);
 
 /// The timeout of one attempt to check the stored states.
 const CHECK_LIMIT: Duration = Duration::from_secs(5);
-
-/// A part of the error of a `CheckpointStore` that does not implement `list`.
-const LACKS_LIST: &str = "lacks `list`";
 
 /// The range of the keys of actors' states.
 const STATES: &str = "steadfast-actors/";
@@ -143,53 +141,26 @@ async fn check_states(world: World) -> Result<(), TestError> {
     if nodes.iter().any(has_other_release) {
         return Ok(());
     }
-    let releases = world.shared_state::<Mutex<Releases>>();
-    let probe = releases.lock().probe.clone();
-    let mut last_error = "no node responds".to_owned();
-    let mut has_failed_call = false;
-    let check = async {
-        let mut number = 0;
-        loop {
-            for node in &nodes {
-                let system = world.within(CHECK_LIMIT, world.system(*node)).await;
-                let Some(system) = system else { continue };
-                let found = find_problem(&world, &system, is_upgraded);
-                let problem = match world.within(CHECK_LIMIT, found).await {
-                    Some(Ok(problem)) => problem,
-                    Some(Err(error)) => {
-                        last_error = error.to_string();
-                        continue;
-                    }
-                    None => continue,
-                };
-                let (None, true, Some(probe)) = (&problem, is_upgraded, &probe) else {
-                    return problem;
-                };
-                number += 1;
-                match world.within(CHECK_LIMIT, probe(system, number)).await {
-                    Some(Ok(())) => return None,
-                    Some(Err(error)) => {
-                        last_error = error.to_string();
-                        has_failed_call = true;
-                    }
-                    None => {}
-                }
-            }
-            world.sleep(World::POLL_INTERVAL).await;
-        }
+    let mut check = StateCheck {
+        world: &world,
+        is_upgraded,
+        probes: 0,
+        last_error: "no node responds".to_owned(),
+        has_failed_call: false,
     };
     let limit = world.plan().limits.liveness / 2;
-    let checked = world.within(limit, check).await;
+    let checked = world.within(limit, check.run(&nodes)).await;
     if let Some(runtime) = SimRuntime::current() {
         runtime.sometimes("the stored states are checked", checked.is_some());
     }
     let Some(problem) = checked else {
-        if !has_failed_call && may_lose_the_store(world.plan()) {
+        if !check.has_failed_call && may_lose_the_store(world.plan()) {
             return Ok(());
         }
         let error = format!(
             "after the deployments, no node could serve the actors within {limit:?} (half of \
-             plan.limits.liveness): {last_error}"
+             plan.limits.liveness): {}",
+            check.last_error
         );
         return Err(error.into());
     };
@@ -200,6 +171,66 @@ async fn check_states(world: World) -> Result<(), TestError> {
             "after the rollback, {problem}\nif a rollback is not supported, add `.without_rollback()`"
         )
         .into()),
+    }
+}
+
+/// The attempts to check the stored states.
+struct StateCheck<'a> {
+    world: &'a World,
+    is_upgraded: bool,
+    /// The number of calls to the new release.
+    probes: u64,
+    last_error: String,
+    has_failed_call: bool,
+}
+
+impl StateCheck<'_> {
+    /// Tries the nodes in turn until one completes the check. Returns the problem that it finds.
+    async fn run(&mut self, nodes: &[NodeId]) -> Option<String> {
+        loop {
+            for node in nodes {
+                if let ControlFlow::Break(problem) = self.attempt(*node).await {
+                    return problem;
+                }
+            }
+            self.world.sleep(World::POLL_INTERVAL).await;
+        }
+    }
+
+    async fn attempt(&mut self, node: NodeId) -> ControlFlow<Option<String>> {
+        let world = self.world;
+        let Some(system) = world.within(CHECK_LIMIT, world.system(node)).await else {
+            return ControlFlow::Continue(());
+        };
+        let found = find_problem(world, &system, self.is_upgraded);
+        match world.within(CHECK_LIMIT, found).await {
+            Some(Ok(None)) if self.is_upgraded => self.probe(system).await,
+            Some(Ok(problem)) => ControlFlow::Break(problem),
+            Some(Err(error)) => {
+                self.last_error = error.to_string();
+                ControlFlow::Continue(())
+            }
+            None => ControlFlow::Continue(()),
+        }
+    }
+
+    /// Calls an actor of the new release, if the test has a probe.
+    async fn probe(&mut self, system: System) -> ControlFlow<Option<String>> {
+        let releases = self.world.shared_state::<Mutex<Releases>>();
+        let Some(probe) = releases.lock().probe.clone() else {
+            return ControlFlow::Break(None);
+        };
+        self.probes += 1;
+        let call = probe(system, self.probes);
+        match self.world.within(CHECK_LIMIT, call).await {
+            Some(Ok(())) => return ControlFlow::Break(None),
+            Some(Err(error)) => {
+                self.last_error = error.to_string();
+                self.has_failed_call = true;
+            }
+            None => {}
+        }
+        ControlFlow::Continue(())
     }
 }
 
@@ -235,7 +266,7 @@ async fn find_problem(
     for actor_type in &known {
         let checked = system.cluster()?.check_states(actor_type, CHECK_LIMIT);
         let report = match checked.await {
-            Err(ChildError::States(problem)) if problem.contains(LACKS_LIST) => continue,
+            Err(ChildError::ListUnsupported) => continue,
             report => report?,
         };
         if let Some((key, cause)) = report.problems.first() {
