@@ -37,7 +37,7 @@ use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_f
 use crate::run::panic::payload_text;
 
 /// The environment variable that marks an inner process, and names its test.
-const INNER_CALL: &str = "STEADFAST_INNER_CALL";
+pub(super) const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 
 /// The first byte of the message in which an inner process identifies its next call. No
 /// result starts with this byte. The response is the stored result of that call, or an empty
@@ -224,6 +224,16 @@ fn is_inner() -> bool {
     env::var(INNER_CALL).is_ok_and(|test| test_name() == Some(test))
 }
 
+/// Returns `true` if an inner process would run only this test. Otherwise each of its tests would
+/// start another one, without limit.
+pub(super) fn can_run_alone(test: &str) -> bool {
+    // With a Cargo runner, doctests share one executable that ignores its arguments.
+    let is_doctest = test.contains("(line ");
+    let inner_test = env::var_os(INNER_CALL);
+    let is_in_inner_process = inner_test.is_some() && inner_test == env::args_os().nth(1);
+    !is_doctest && !is_in_inner_process
+}
+
 /// Returns the name of the test that the calling thread runs.
 pub(crate) fn test_name() -> Option<String> {
     let thread = thread::current();
@@ -295,7 +305,7 @@ fn execute_inner(input_digest: u128) -> Result<Option<Vec<u8>>, RelayError> {
     if varies() {
         return Ok(None);
     }
-    let Some(test) = test_name() else {
+    let Some(test) = test_name().filter(|test| can_run_alone(test)) else {
         return Ok(None);
     };
     let is_reusable = ENVIRONMENT.get().is_empty();

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::child::ForkError;
-use super::isolate::{Ending, IsolationError, isolate};
-use super::relay::{Separation, relay, relay_with_digest};
+use super::isolate::{Ending, IsolationError, is_single_threaded, isolate};
+use super::relay::{INNER_CALL, Separation, can_run_alone, relay, relay_with_digest};
 use crate::isolation::Stopwatch;
 
 const LONG: Duration = Duration::from_secs(60);
@@ -140,4 +140,35 @@ fn stopwatch_measures_real_time_outside_a_simulation() {
         }
         assert_eq!(since.left(Duration::from_millis(1)), Duration::ZERO);
     });
+}
+
+#[test]
+fn relay_starts_no_process_for_a_test_that_would_not_run_alone() {
+    const NAME: &str = "run::isolation::tests::work_is_single_threaded_only_in_a_process";
+    let separation_with = |arguments: &[&str]| {
+        let output = process::Command::new(std::env::current_exe().unwrap())
+            .args(arguments)
+            .args(["--exact", "--nocapture"])
+            .env(INNER_CALL, "other")
+            .output()
+            .unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    // The inner process of another test, if its harness runs all tests.
+    assert!(separation_with(&["other", NAME]).contains("separation: Thread"));
+    // A process that has only inherited the variable.
+    assert!(separation_with(&[NAME]).contains("separation: Process"));
+
+    assert!(can_run_alone("tests::a"));
+    assert!(!can_run_alone("src/lib.rs - a (line 3)"));
+}
+
+#[test]
+#[expect(clippy::print_stdout, reason = "the previous test reads it")]
+fn work_is_single_threaded_only_in_a_process() {
+    let separation = relay(|separation| {
+        assert_eq!(is_single_threaded(), separation == Separation::Process);
+        format!("{separation:?}")
+    });
+    println!("separation: {}", separation.unwrap());
 }
