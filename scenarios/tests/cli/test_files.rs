@@ -95,6 +95,16 @@ schedule = [{ kind = "crash", host = "db", at = "1s", for = "1s" }]
 }
 
 #[test]
+fn report_has_the_warnings_of_its_run() {
+    let steadfast = Steadfast::new();
+    steadfast.write("t.toml", "[workload]\nclients = 'kill -ABRT $$'");
+    let mut command = steadfast.command("test t.toml --seeds 0..1 --shrink 0");
+    command.env("STEADFAST_CORE_DIR", steadfast.path());
+    let output = crate::harness::decode(&command.output().unwrap());
+    assert_result(&output, 10, &["warning: wrote a core file: gdb "]);
+}
+
+#[test]
 fn failure_of_any_program_fails_the_run() {
     let host = |command: &str| format!("[hosts.db]\ncommand = '{command}'\nready.port = 80");
     let step = |line: &str| format!("{HOST}[workload]\ntimeout = '2s'\n{line}");
@@ -808,7 +818,8 @@ fn nats_example_loses_acknowledged_messages() {
 
 #[test]
 fn sentinel_example_loses_acknowledged_writes() {
-    let requirement = "command -v redis-server && /usr/bin/python3 -c 'import redis'";
+    // Redis replays only without address randomization, which containers may enforce.
+    let requirement = "command -v redis-server && setarch -R /usr/bin/python3 -c 'import redis'";
     if let Some(output) = example("sentinel/sentinel.toml", requirement, "0..2") {
         assert_result(&output, 10, &["the final read lacks", "-> acknowledged"]);
     }
@@ -816,7 +827,9 @@ fn sentinel_example_loses_acknowledged_writes() {
 
 #[test]
 fn orders_example_stores_an_order_twice_until_it_is_fixed() {
-    let requirement = "test -d /usr/lib/postgresql && /usr/bin/python3 -c 'import psycopg2'";
+    // PostgreSQL, too, replays only without address randomization.
+    let requirement =
+        "test -d /usr/lib/postgresql && setarch -R /usr/bin/python3 -c 'import psycopg2'";
     if let Some(output) = example("orders/orders.toml", requirement, "0..2") {
         assert_result(&output, 10, &["values that are repeated"]);
     }

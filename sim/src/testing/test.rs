@@ -877,7 +877,7 @@ impl Test {
         let monitor = Monitor::new(test.real_io);
         let policy = Arc::new(std::mem::take(&mut test.policy));
         let shared = monitor.clone();
-        test.scenario = test.scenario.hints(move || shared.hints.take());
+        test.scenario = test.scenario.hints(move || shared.take_remarks());
         test.into_scenario(monitor, policy)
     }
 

@@ -120,6 +120,17 @@ impl Monitor {
         self.records().into_iter().map(|(_, text)| text).collect()
     }
 
+    /// Removes the warnings and hints of the runs so far, and returns them as lines of a report.
+    pub(crate) fn take_remarks(&self) -> Vec<String> {
+        let warnings = self.warnings();
+        if let Some(file) = &self.warnings {
+            // After a failure, a report also has the warnings of other runs.
+            drop(file.set_len(0));
+        }
+        let warnings = warnings.iter().map(|text| format!("warning: {text}"));
+        warnings.chain(self.hints.take()).collect()
+    }
+
     fn records(&self) -> Vec<(String, String)> {
         let Some(file) = &self.warnings else {
             return Vec::new();
