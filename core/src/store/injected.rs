@@ -95,8 +95,11 @@ impl LateWrites {
         engine: &'a dyn Engine,
         limit: Duration,
     ) -> Option<BoxFuture<'a, ()>> {
-        let (runtime, _) = engine.audited()?;
         let mut held = self.0.lock();
+        if held.is_empty() {
+            return None;
+        }
+        let (runtime, _) = engine.audited()?;
         let is_due = |(due_at, _): &(Timestamp, _)| *due_at <= runtime.now();
         let index = held.iter().position(is_due)?;
         let (_, write) = held.remove(index);

@@ -219,14 +219,7 @@ async fn last_round(world: &World, rng: &mut Rng) {
             let Some(system) = system(world, node) else {
                 return complain(NODE_STARTS, format!("{node} has not started"));
             };
-            let call = Call {
-                action: action.into(),
-                seed: rng.between(0, u32::MAX.into()),
-                nodes: nodes.clone(),
-                is_in_last_round: true,
-                may_hurry: false,
-            };
-            caller::start(world, &system, call);
+            caller::start(world, &system, last_call(action, &nodes, rng));
             // With batches of one, the store commits only a few writes per round trip.
             let round_trips = world.plan().topology.delay_max * 4;
             world.sleep(round_trips.max(POLL_INTERVAL / 10)).await;
@@ -338,18 +331,23 @@ async fn survive_a_power_failure(world: &World) {
 async fn leave_a_backlog(world: &World, rng: &mut Rng) {
     let nodes = members(world);
     for node in &nodes {
-        let call = Call {
-            action: operations::BACKLOG.into(),
-            seed: rng.between(0, u32::MAX.into()),
-            nodes: nodes.clone(),
-            is_in_last_round: true,
-            may_hurry: false,
-        };
+        let call = last_call(operations::BACKLOG, &nodes, rng);
         if let Some(system) = system(world, *node) {
             caller::start(world, &system, call);
         }
     }
     world.sleep(backlog_lead(world.plan())).await;
+}
+
+/// Returns a call that is made after the faults have healed.
+fn last_call(action: &str, nodes: &[NodeId], rng: &mut Rng) -> Call {
+    Call {
+        action: action.into(),
+        seed: rng.between(0, u32::MAX.into()),
+        nodes: nodes.to_vec(),
+        is_in_last_round: true,
+        may_hurry: false,
+    }
 }
 
 /// Checks that all nodes see the same healthy children, and no other names than the services'.
