@@ -226,7 +226,7 @@ pub(crate) fn describe_waits(state: &mut State, now: u64) {
     let mut waits = SortedMap::<_, Vec<u64>>::new();
     for (number, task) in &state.tracked.all {
         if let Some(wait) = &task.wait
-            && !wait.operations.contains(&Operation::Accept)
+            && !wait.operations.contains(&Operation::Listen)
         {
             // Programs have no site, and each has its own name.
             let site = task.site.clone().ok_or(*number);

@@ -18,14 +18,15 @@ pub(super) enum Spawner {
 /// A kind of pending operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
-    /// A new connection, a datagram or a termination signal.
-    Accept,
+    /// An unsolicited event from outside: a new connection, a datagram or a termination signal.
+    Listen,
     /// The next message on a channel.
     Queue,
     /// A notification, which may be rare.
     Signal,
     /// A reply, a lock or room in a channel, which another task owes.
     Handoff,
+    /// Any other I/O, on a socket or a stalled disk.
     Socket,
     Timer,
 }
@@ -127,7 +128,7 @@ impl Facts {
         is_idle: bool,
         has_deadline: bool,
     ) -> Option<Cause> {
-        if operations.contains(&Operation::Accept) {
+        if operations.contains(&Operation::Listen) {
             // A task that is owed a reply may also watch for the shutdown.
             let is_request = !self.is_singleton && operations.contains(&Operation::Handoff);
             return (self.is_abandoned && is_request).then_some(Cause::Abandoned);

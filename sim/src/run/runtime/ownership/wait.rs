@@ -25,7 +25,11 @@ const TIMER_MAX: u64 = 366 * 86_400 * 1_000_000_000;
 
 /// Parts of the paths of tokio's primitives. The first row whose parts all occur applies.
 const PRIMITIVES: [(&[&str], Operation, &str); 9] = [
-    (&["runtime/time/"], Operation::Timer, "a timer"),
+    (
+        &["runtime/time/"],
+        Operation::Timer,
+        Primitive::TIMER.description,
+    ),
     (
         &["sync/batch_semaphore", "sync/mpsc"],
         Operation::Handoff,
@@ -56,6 +60,24 @@ pub(super) struct Wait {
     pub(super) idle: u64,
 }
 
+/// A pending operation other than I/O.
+#[derive(PartialEq)]
+struct Primitive {
+    operation: Operation,
+    description: &'static str,
+}
+
+impl Primitive {
+    const TIMER: Self = Self {
+        operation: Operation::Timer,
+        description: "a timer",
+    };
+    const TERMINATION_SIGNAL: Self = Self {
+        operation: Operation::Listen,
+        description: "a termination signal",
+    };
+}
+
 /// A waker that wakes another one, but has an identity of its own.
 struct Forward(Waker);
 
@@ -69,8 +91,15 @@ impl Wake for Forward {
 struct Probe<'a> {
     shared: &'a Shared,
     forward: Waker,
-    /// Each backtrace, with whether the simulator itself cloned the waker.
-    clones: Mutex<Vec<(Backtrace, bool)>>,
+    clones: Mutex<Vec<WakerClone>>,
+}
+
+/// A call of `clone` on the waker of a probe.
+struct WakerClone {
+    backtrace: Backtrace,
+    /// Whether the simulator's state was locked, as it is while a simulated operation registers a
+    /// waiter. Such a clone only locates the `await`, because the state identifies the operation.
+    is_by_simulator: bool,
 }
 
 static PROBE: RawWakerVTable = RawWakerVTable::new(clone_probe, wake_probe, wake_probe, |_| {});
@@ -80,10 +109,10 @@ unsafe fn clone_probe(data: *const ()) -> RawWaker {
     let probe = unsafe { &*data.cast::<Probe<'_>>() };
     let mut clones = probe.clones.lock();
     if clones.len() < BACKTRACES_MAX {
-        clones.push((
-            Backtrace::force_capture(),
-            probe.shared.try_lock().is_none(),
-        ));
+        clones.push(WakerClone {
+            backtrace: Backtrace::force_capture(),
+            is_by_simulator: probe.shared.try_lock().is_none(),
+        });
     }
     let clone = ManuallyDrop::new(probe.forward.clone());
     RawWaker::new(clone.data(), clone.vtable())
@@ -125,39 +154,44 @@ pub(super) fn poll_and_inspect(
     let now = shared.now();
     // The lock also exempts the reading of debug information from the check for real I/O.
     let state = shared.lock();
-    let mut descriptions = io_waits(&state, id);
+    let io = io_waits(&state, id);
     let mut operations = Vec::new();
     if state
         .sockets
         .is_listening(&|other| WakerId::new(other) == id)
     {
-        operations.push(Operation::Accept);
-    } else if !descriptions.is_empty() {
+        operations.push(Operation::Listen);
+    } else if !io.is_empty() {
         operations.push(Operation::Socket);
     }
+
+    let mut primitives = Vec::new();
     let is_own_timer =
         |(other, due): (&Waker, u64)| WakerId::new(other) == id && due < now + TIMER_MAX;
     if state.event_queue.timers().any(is_own_timer) {
-        operations.push(Operation::Timer);
-        descriptions.push("a timer".to_owned());
+        primitives.push(Primitive::TIMER);
     }
     if state
         .nodes
         .iter()
         .any(|node| node.program.awaits_signal(&probe.forward))
     {
-        operations.push(Operation::Accept);
-        descriptions.push("a termination signal".to_owned());
+        primitives.push(Primitive::TERMINATION_SIGNAL);
     }
     let mut place = None;
-    for (backtrace, is_simulated) in probe.clones.get_mut() {
-        let (paths, caller) = library_call(&backtrace.to_string());
+    for clone in probe.clones.get_mut() {
+        let (paths, caller) = library_call(&clone.backtrace.to_string());
         place = place.or(caller);
-        let (operation, description) = primitive(&paths);
-        if !*is_simulated && !descriptions.iter().any(|known| known == description) {
-            operations.push(operation);
-            descriptions.push(description.to_owned());
+        let primitive = primitive(&paths);
+        if !clone.is_by_simulator && !primitives.contains(&primitive) {
+            primitives.push(primitive);
         }
+    }
+
+    let mut descriptions = io;
+    for primitive in primitives {
+        operations.push(primitive.operation);
+        descriptions.push(primitive.description.to_owned());
     }
     if descriptions.is_empty() {
         descriptions.push("a future that never completes".to_owned());
@@ -171,13 +205,17 @@ pub(super) fn poll_and_inspect(
     }
 }
 
-fn primitive(paths: &str) -> (Operation, &'static str) {
+fn primitive(paths: &str) -> Primitive {
     let known = PRIMITIVES
         .iter()
         .find(|(parts, ..)| parts.iter().all(|part| paths.contains(part)));
     // Optimized code may have inlined the primitive, so assume the wait of a correct background task.
-    known.map_or(
-        (Operation::Queue, "a channel or another future"),
-        |(_, operation, description)| (*operation, description),
-    )
+    let (operation, description) = match known {
+        Some(&(_, operation, description)) => (operation, description),
+        None => (Operation::Queue, "a channel or another future"),
+    };
+    Primitive {
+        operation,
+        description,
+    }
 }
