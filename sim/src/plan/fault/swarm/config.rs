@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
+use super::event_pattern::EventPattern;
 use super::fault_kind::FaultKind;
 use super::generator::Generator;
 use crate::fault::{Episode, ExtendedFaultKind, Trigger};
@@ -43,7 +44,7 @@ pub struct Swarm {
     pub(super) unhealed: f64,
     pub(super) calm: f64,
     pub(super) slow_disks: f64,
-    pub(super) events: Vec<Trigger>,
+    pub(super) events: Vec<EventPattern>,
     pub(super) at_events: f64,
     pub(super) chains: f64,
     pub(super) sequences: f64,
@@ -211,7 +212,7 @@ impl Swarm {
         events: impl IntoIterator<Item = &'a str>,
     ) -> Self {
         self.at_events = episodes;
-        self.events = events.into_iter().map(Trigger::event).collect();
+        self.events = events.into_iter().map(EventPattern::new).collect();
         self
     }
 

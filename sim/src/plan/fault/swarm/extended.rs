@@ -40,7 +40,7 @@ fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let is_at_event = !swarm.events.is_empty() && swarm.nodes.is_empty() && event.chance(0.3);
     let target = if is_at_event {
         start = Start::On {
-            event: one_of(event.with(1), &swarm.events).clone(),
+            event: one_of(event.with(1), &swarm.events).trigger(),
             count: 1 + event.with(2).below(8) as u32,
         };
         Target::Node(Target::EVENT_NODE)

@@ -283,13 +283,14 @@ impl<'a> Generator<'a> {
     }
 }
 
-fn choose_weighted(key: Key, kinds: &[(FaultKind, u32)]) -> FaultKind {
-    let total = kinds.iter().map(|(_, weight)| u64::from(*weight)).sum();
+/// Samples one of `items`, with a probability proportional to its weight.
+pub(super) fn choose_weighted<T: Clone>(key: Key, items: &[(T, u32)]) -> T {
+    let total = items.iter().map(|(_, weight)| u64::from(*weight)).sum();
     let mut left = key.below(total);
-    for (kind, weight) in kinds {
+    for (item, weight) in items {
         match left.checked_sub(u64::from(*weight)) {
             Some(rest) => left = rest,
-            None => return *kind,
+            None => return item.clone(),
         }
     }
     unreachable!("the number is below the sum of all weights")

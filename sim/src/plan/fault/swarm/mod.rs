@@ -2,6 +2,7 @@
 
 mod at_events;
 mod config;
+mod event_pattern;
 mod extended;
 mod fault_kind;
 mod generator;
