@@ -22,9 +22,8 @@ use super::causal_past::causal_past;
 use super::mentions::Mentions;
 use super::subject::{Kind, Subject, subjects};
 use crate::fault::Fault;
-use crate::trace::{
-    DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent, UNDONE_PREFIX,
-};
+use crate::trace::conventions::is_undone_change_note;
+use crate::trace::{DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Weight of the other subjects of the most relevant records. Subjects that the failure
 /// mentions have a weight of up to 200.
@@ -442,7 +441,7 @@ fn disruption(event: &TraceEvent, effective: &SortedSet<u32>) -> Option<Disrupti
             | FaultEvent::Effective { .. }
             | FaultEvent::Healed { .. } => None,
         },
-        TraceEvent::Run(RunEvent::Note { text }) if text.starts_with(UNDONE_PREFIX) => {
+        TraceEvent::Run(RunEvent::Note { text }) if is_undone_change_note(text) => {
             Some(Disruption::Loss)
         }
         TraceEvent::Core(Event::Store(StoreEvent::Led { .. })) => Some(Disruption::LeaderChange),

@@ -9,8 +9,9 @@ use steadfast::Label;
 use steadfast::collections::{SortedMap, SortedSet};
 
 use crate::trace::annotation::{Annotation, ProgramEvent, ProgramNames};
+use crate::trace::conventions::is_tokio_task;
 use crate::trace::render::{OneLine, Options, Renderer, time, unmark};
-use crate::trace::{Record, TOKIO_TASK, TaskEvent, TraceEvent};
+use crate::trace::{Record, TaskEvent, TraceEvent};
 
 pub(crate) use selection::{relevant_entries, relevant_lines};
 
@@ -61,7 +62,7 @@ impl<'a> Timeline<'a> {
             }
             if let TraceEvent::Task(TaskEvent::Spawned { task, name, .. }) = &record.event {
                 is_replaced =
-                    !annotations.is_empty() && *name == TOKIO_TASK && tokio_tasks.insert(*task);
+                    !annotations.is_empty() && is_tokio_task(name) && tokio_tasks.insert(*task);
             } else if let TraceEvent::Task(TaskEvent::Ended { task, .. }) = &record.event {
                 is_replaced = tokio_tasks.remove(task);
             }

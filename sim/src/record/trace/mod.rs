@@ -2,6 +2,7 @@
 
 pub(crate) mod annotation;
 mod clock;
+pub(crate) mod conventions;
 mod difference;
 mod digest;
 mod encoding;
@@ -42,12 +43,6 @@ pub struct Record {
     /// The event.
     pub event: TraceEvent,
 }
-
-/// The start of a note about a change to a directory that a crash has undone.
-pub(crate) const UNDONE_PREFIX: &str = "the crash undid ";
-
-/// The name of every tokio task in the records.
-pub(crate) const TOKIO_TASK: &str = "tokio task";
 
 /// Trace builders for tests.
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::{LiveTask, describe};
 use crate::record::{Outcome, WAITING_FOR};
 use crate::run::runtime::State;
 use crate::run::runtime::sockets::socket_waits;
-use crate::trace::TOKIO_TASK;
+use crate::trace::conventions::is_tokio_task;
 
 /// The maximum number of waits listed per task.
 const WAITS_MAX: usize = 3;
@@ -113,7 +113,7 @@ fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
         (true, Some(client)) => format!("client {:?}", client.as_str()),
         // The location of a thread's task is inside the simulator.
         (_, None) if task.is_thread => task.name.to_string(),
-        (_, None) if task.name == TOKIO_TASK => {
+        (_, None) if is_tokio_task(&task.name) => {
             format!("{} task from {}", state.program_name(id), task.place)
         }
         (true, None) => format!("workload {} ({})", task.name, task.place),

@@ -17,7 +17,6 @@ use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 use send_wrapper::SendWrapper;
-use steadfast::Label;
 use steadfast::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
@@ -26,7 +25,7 @@ use super::tokio_runtime::start_for_program;
 use crate::plan::SimulationModel;
 use crate::run::panic::{payload_text, unseen_panic};
 use crate::run::runtime::SimRuntime;
-use crate::trace::TOKIO_TASK;
+use crate::trace::conventions::tokio_task_name;
 
 thread_local! {
     // A task can be joined on any node, by code with no access to its node's runtime. There
@@ -66,7 +65,7 @@ pub fn spawn<F: Future, H>(
     let id = id(&handle);
     let task = SingleTaskSet(SendWrapper::new((set, shared)));
     let is_seen = move || SEEN_PANICS.with_borrow(|seen| seen.contains(&id));
-    let name = Label::from(TOKIO_TASK);
+    let name = tokio_task_name();
     start_detached(&runtime.0, name, Location::caller(), task, is_seen);
     handle
 }

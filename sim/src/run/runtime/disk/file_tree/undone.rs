@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use steadfast::collections::SortedMap;
 
 use super::{Entry, Names};
+use crate::trace::conventions::undone_change_note;
 
 /// The maximum number of changes that are described for one crash.
 const DESCRIBED_MAX: usize = 8;
@@ -32,15 +33,16 @@ pub(super) fn describe(before: &Names, after: &Names) -> Vec<String> {
     }
     // No program expects shared memory to survive a crash.
     changes.retain(|(_, path)| !path.starts_with("/dev/shm"));
-    let prefix = crate::trace::UNDONE_PREFIX;
     let described = changes.iter().take(DESCRIBED_MAX).map(|(change, path)| {
         let directory = path.parent().unwrap_or(path).display();
-        format!("{prefix}the {change}, because the directory {directory} was not synced")
+        let text = format!("the {change}, because the directory {directory} was not synced");
+        undone_change_note(&text)
     });
     let mut sentences: Vec<String> = described.collect();
     if changes.len() > DESCRIBED_MAX {
         let more = changes.len() - DESCRIBED_MAX;
-        sentences.push(format!("{prefix}{more} more changes to directories"));
+        let text = format!("{more} more changes to directories");
+        sentences.push(undone_change_note(&text));
     }
     sentences
 }

@@ -1,0 +1,30 @@
+//! Kinds of events and tasks that a trace identifies by their text.
+//!
+//! [`TraceEvent`](super::TraceEvent) is a stored format and determines the digest of a run, so it
+//! cannot gain variants or fields for them. Only this module encodes and decodes the text.
+
+use steadfast::Label;
+
+const UNDONE_PREFIX: &str = "the crash undid ";
+
+const TOKIO_TASK: &str = "tokio task";
+
+/// Returns the text of the note that reports a directory change that a crash has undone.
+pub(crate) fn undone_change_note(change: &str) -> String {
+    format!("{UNDONE_PREFIX}{change}")
+}
+
+/// Returns `true` if a note has the form of an [`undone_change_note`].
+pub(crate) fn is_undone_change_note(text: &str) -> bool {
+    text.starts_with(UNDONE_PREFIX)
+}
+
+/// Returns the name under which every tokio task is recorded.
+pub(crate) fn tokio_task_name() -> Label {
+    Label::from(TOKIO_TASK)
+}
+
+/// Returns `true` if the task with this name is a tokio task.
+pub(crate) fn is_tokio_task(name: &str) -> bool {
+    name == TOKIO_TASK
+}
