@@ -16,30 +16,62 @@ use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 ///
 /// A pause, a slow node, clock drift or a wiped disk ends the check for the whole run. A
 /// revoked session, deleted keys or a leadership that was taken over ends it for one
-/// namespace. If the store is unidentified, violations are withheld until the end of the
-/// run, because later events may show a second store or a revocation.
+/// namespace.
+///
+/// A store is *unidentified* if its engine reports no [`Namespace::store`], or if its runtime is
+/// not audited. Its violations are withheld until the end of the run, because later events may
+/// show a second store or a revocation.
 pub(crate) struct PerNamespace<C> {
     new: fn() -> C,
     name: &'static str,
     /// The key is `None` for the events of runtimes that are not audited.
     instances: SortedMap<Option<Namespace>, Instance<C>>,
-    /// The namespace of the next coordination event.
-    next: Option<Namespace>,
+    /// The namespace of the next coordination event. A session emits it as evidence immediately
+    /// before each event, without yielding in between.
+    next_namespace: Option<Namespace>,
+    /// Whether a fault has ended the check for the whole run.
     is_disturbed: bool,
 }
 
+/// The check of one namespace.
 struct Instance<C> {
     checker: C,
+    state: State,
+    /// Whether the namespace has had a coordination event.
     is_used: bool,
-    is_disabled: bool,
+    /// The open sessions.
     live: SortedSet<LeaseId>,
     /// All sessions of the run, if the store is unidentified.
     seen: SortedSet<LeaseId>,
-    withheld: Option<Violation>,
+}
+
+enum State {
+    /// The checker receives records.
+    Checking,
+    /// The checker has found this violation, and receives no more records.
+    Violated(Violation),
+    /// The checker's preconditions no longer hold.
+    Disabled,
 }
 
 fn is_identified(namespace: Option<&Namespace>) -> bool {
     namespace.is_some_and(|namespace| namespace.store.is_some())
+}
+
+/// Returns whether two distinct namespaces may denote the same keys of the same store.
+fn may_alias(first: Option<&Namespace>, second: Option<&Namespace>) -> bool {
+    let (Some(first), Some(second)) = (first, second) else {
+        return true;
+    };
+    first.root == second.root && (first.store.is_none() || second.store.is_none())
+}
+
+/// Returns whether a namespace has keys in the range `start..end`.
+fn overlaps(namespace: &Namespace, start: &[u8], end: Option<&[u8]>) -> bool {
+    // The keys have the prefix `root/`, and `0` is the byte after `/`.
+    let keys_start = format!("{}/", namespace.root);
+    let keys_end = format!("{}0", namespace.root);
+    start < keys_end.as_bytes() && end.is_none_or(|end| end > keys_start.as_bytes())
 }
 
 /// Returns whether the event shows that the store removed something from its holder.
@@ -64,41 +96,72 @@ impl<C: Checker> Instance<C> {
     const fn new(checker: C) -> Self {
         Self {
             checker,
+            state: State::Checking,
             is_used: false,
-            is_disabled: false,
             live: SortedSet::new(),
             seen: SortedSet::new(),
-            withheld: None,
         }
     }
 
+    const fn is_checking(&self) -> bool {
+        matches!(self.state, State::Checking)
+    }
+
+    /// Ends the check, but keeps a violation that it has already found.
+    fn stop_checking(&mut self) {
+        if self.is_checking() {
+            self.state = State::Disabled;
+        }
+    }
+
+    /// Ends the check, and discards its violation.
+    fn invalidate(&mut self) {
+        self.state = State::Disabled;
+    }
+
+    /// Tracks the sessions, and invalidates the check of an unidentified store if the event shows a
+    /// second store or a revocation.
     fn track(&mut self, event: &CoordinationEvent, is_identified: bool) {
         self.is_used = true;
-        let mut is_second_store = false;
         if let CoordinationEvent::Session(SessionEvent::Opened { session, .. }) = event {
             self.live.insert(*session);
-            is_second_store = !is_identified && !self.seen.insert(*session);
+            if !is_identified {
+                // A store never reuses a lease ID, so a repeated one comes from a second store.
+                if self.seen.contains(session) {
+                    self.invalidate();
+                }
+                self.seen.insert(*session);
+            }
         } else if let CoordinationEvent::Session(SessionEvent::Ended { session, .. }) = event {
             self.live.remove(session);
         }
-        if is_second_store || !is_identified && shows_revocation(event) {
-            self.is_disabled = true;
-            self.withheld = None;
+        if !is_identified && shows_revocation(event) {
+            self.invalidate();
         }
     }
 
-    /// Passes a record to the checker, or the end of the run if there is none.
-    fn check(&mut self, record: Option<&Record>) {
-        if self.is_disabled || self.withheld.is_some() {
-            return;
+    fn observe(&mut self, record: &Record) {
+        if self.is_checking() {
+            let mut findings = Findings::new();
+            findings.about(self.checker.name(), Some(record));
+            self.checker.observe(record, &mut findings);
+            self.keep_first_violation(&findings);
         }
-        let mut findings = Findings::new();
-        findings.about(self.checker.name(), record);
-        match record {
-            Some(record) => self.checker.observe(record, &mut findings),
-            None => self.checker.finish(&mut findings),
+    }
+
+    fn finish(&mut self) {
+        if self.is_checking() {
+            let mut findings = Findings::new();
+            findings.about(self.checker.name(), None);
+            self.checker.finish(&mut findings);
+            self.keep_first_violation(&findings);
         }
-        self.withheld = findings.violations().first().cloned();
+    }
+
+    fn keep_first_violation(&mut self, findings: &Findings) {
+        if let Some(violation) = findings.violations().first() {
+            self.state = State::Violated(violation.clone());
+        }
     }
 }
 
@@ -109,13 +172,13 @@ impl<C: Checker> PerNamespace<C> {
             new,
             name: checker.name(),
             instances: SortedMap::from([(None, Instance::new(checker))]),
-            next: None,
+            next_namespace: None,
             is_disturbed: false,
         }
     }
 
     fn coordination(&mut self, record: &Record, event: &CoordinationEvent) {
-        let namespace = self.next.take();
+        let namespace = self.next_namespace.take();
         let new = self.new;
         let is_identified = is_identified(namespace.as_ref());
         let instance = self
@@ -124,38 +187,35 @@ impl<C: Checker> PerNamespace<C> {
             .or_insert_with(|| Instance::new(new()));
         instance.track(event, is_identified);
         // The checkers ignore the workload's host, so their view would be incomplete.
-        instance.is_disabled |= record.node.is_none();
-        if self.is_disturbed {
+        if record.node.is_none() {
+            instance.stop_checking();
+        }
+        if self.is_disturbed || !instance.is_checking() {
             return;
         }
-        let was_clean = instance.withheld.is_none();
-        instance.check(Some(record));
+        instance.observe(record);
         // Another node may take over a leadership before the leader notices.
         let is_resumed = matches!(
             event,
             CoordinationEvent::Election(ElectionEvent::Resumed { .. })
         );
-        if is_resumed && was_clean && instance.withheld.take().is_some() {
-            instance.is_disabled = true;
+        if is_resumed && matches!(instance.state, State::Violated(_)) {
+            instance.invalidate();
         }
     }
 
     /// Returns whether the instance may hold only some of the events of its store.
     fn is_ambiguous(&self, own: Option<&Namespace>) -> bool {
-        let used = self
-            .instances
-            .iter()
-            .filter(|(_, instance)| instance.is_used);
-        used.map(|(other, _)| other.as_ref()).any(|other| {
-            let shares_root = own.zip(other).is_none_or(|(a, b)| a.root == b.root);
-            other != own && shares_root && !(is_identified(own) && is_identified(other))
+        self.instances.iter().any(|(other, instance)| {
+            let other = other.as_ref();
+            instance.is_used && other != own && may_alias(own, other)
         })
     }
 
     /// Reports the violations that no later event can excuse.
     fn report(&self, is_finished: bool, findings: &mut Findings) {
         for (namespace, instance) in &self.instances {
-            if let Some(violation) = &instance.withheld
+            if let State::Violated(violation) = &instance.state
                 && (is_finished || is_identified(namespace.as_ref()))
                 && !self.is_ambiguous(namespace.as_ref())
             {
@@ -193,7 +253,7 @@ impl<C: Checker> Checker for PerNamespace<C> {
             }
             TraceEvent::Run(_) | TraceEvent::Node(_) if !self.is_disturbed => {
                 for instance in self.instances.values_mut() {
-                    instance.check(Some(record));
+                    instance.observe(record);
                 }
             }
             TraceEvent::Core(_)
@@ -211,21 +271,25 @@ impl<C: Checker> Checker for PerNamespace<C> {
             return;
         };
         match evidence {
-            CoordinationEvidence::Namespace(namespace) => self.next = Some(namespace.clone()),
+            CoordinationEvidence::Namespace(namespace) => {
+                self.next_namespace = Some(namespace.clone());
+            }
             CoordinationEvidence::Revoking(lease) => {
                 for instance in self.instances.values_mut() {
-                    instance.is_disabled |= instance.live.contains(lease);
+                    if instance.live.contains(lease) {
+                        instance.stop_checking();
+                    }
                 }
             }
             CoordinationEvidence::Deleting { start, end } => {
                 for (namespace, instance) in &mut self.instances {
-                    instance.is_disabled |=
-                        namespace.as_ref().map_or(instance.is_used, |namespace| {
-                            // The keys of a coordinator are those from `root/` up to `root0`.
-                            let bound = |last| [namespace.root.as_bytes(), &[last]].concat();
-                            *start < bound(b'0')
-                                && end.as_ref().is_none_or(|end| *end > bound(b'/'))
-                        });
+                    let is_affected = match namespace {
+                        Some(namespace) => overlaps(namespace, start, end.as_deref()),
+                        None => instance.is_used,
+                    };
+                    if is_affected {
+                        instance.stop_checking();
+                    }
                 }
             }
         }
@@ -234,7 +298,7 @@ impl<C: Checker> Checker for PerNamespace<C> {
     fn finish(&mut self, findings: &mut Findings) {
         if !self.is_disturbed {
             for instance in self.instances.values_mut() {
-                instance.check(None);
+                instance.finish();
             }
         }
         self.report(true, findings);
