@@ -16,6 +16,13 @@ use crate::check::linearizability::{
 };
 use crate::history::{Moment, Operation, Outcome, Value};
 
+/// The number of positions in a tick, the unit of time of a small history. Each event has an offset
+/// of its own within its tick, so no two events have the same position.
+const TICK: u64 = 32;
+
+/// The number of ticks between the earliest starts of consecutive operations.
+const STRIDE: u64 = 3;
+
 /// The outcome of an operation in a small history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
@@ -26,13 +33,15 @@ enum End {
     Weakened,
 }
 
-type Small<M> = Vec<(
+type SmallHistory<M> = Vec<(
     Operation<<M as crate::history::Vocabulary>::Call, <M as crate::history::Vocabulary>::Answer>,
     End,
 )>;
 
-/// Up to eight operations that overlap a little, most of them ok.
-fn small<M>(calls: impl Strategy<Value = (M::Call, M::Answer)>) -> impl Strategy<Value = Small<M>>
+/// Generates up to seven operations that overlap a little, most of them successful.
+fn small_history<M>(
+    calls: impl Strategy<Value = (M::Call, M::Answer)>,
+) -> impl Strategy<Value = SmallHistory<M>>
 where
     M: Model,
     M::Call: std::fmt::Debug,
@@ -47,10 +56,11 @@ where
     let operation = (calls, 0_u64..6, 1_u64..7, end);
     prop::collection::vec(operation, 1..8).prop_map(|drawn| {
         let numbered = (0_u64..).zip(drawn);
-        let operations = numbered.map(|(number, ((call, answer), late, long, end))| {
-            // No two events have the same position.
-            let invoked = (number * 3 + late) * 32 + number * 2 + 1;
-            let completed = invoked + long * 32 + 1;
+        let operations = numbered.map(|(number, ((call, answer), start_offset, duration, end))| {
+            let start_tick = number * STRIDE + start_offset;
+            // Invocations have odd offsets, and completions have even ones.
+            let invoked = start_tick * TICK + 2 * number + 1;
+            let completed = (start_tick + duration) * TICK + 2 * number + 2;
             let operation = Operation {
                 process: Label::from(number.to_string()),
                 key: Label::from(""),
@@ -84,17 +94,17 @@ fn register() -> impl Strategy<Value = (RegisterCall, RegisterAnswer)> {
 }
 
 fn counter() -> impl Strategy<Value = (CounterCall, CounterAnswer)> {
-    let small = || -1_i64..4;
+    let integer = || -1_i64..4;
     let sum = prop_oneof![
         Just(CounterAnswer::Done),
-        small().prop_map(CounterAnswer::Value)
+        integer().prop_map(CounterAnswer::Value)
     ];
     let swapped = prop_oneof![Just(CounterAnswer::Done), Just(CounterAnswer::Differed)];
     prop_oneof![
-        3 => small().prop_map(|value| (CounterCall::Read, CounterAnswer::Value(value))),
+        3 => integer().prop_map(|value| (CounterCall::Read, CounterAnswer::Value(value))),
         4 => (-1_i64..3, sum).prop_map(|(by, answer)| (CounterCall::Add(by), answer)),
-        1 => small().prop_map(|value| (CounterCall::Write(value), CounterAnswer::Done)),
-        2 => (small(), small(), swapped)
+        1 => integer().prop_map(|value| (CounterCall::Write(value), CounterAnswer::Done)),
+        2 => (integer(), integer(), swapped)
             .prop_map(|(old, new, answer)| (CounterCall::Cas { old, new }, answer)),
     ]
 }
@@ -148,10 +158,10 @@ fn extends<M: Model>(
         || (0..items.len()).any(|index| {
             let item = &items[index];
             // An operation that had ended before another one began comes before it.
-            let late = order
+            let is_too_late = order
                 .iter()
                 .any(|before| item.ended < items[*before].invoked);
-            if order.contains(&index) || late {
+            if order.contains(&index) || is_too_late {
                 return false;
             }
             let Some(next) = model.step(state, item.call, item.answer) else {
@@ -165,12 +175,12 @@ fn extends<M: Model>(
 }
 
 /// Asserts that the search and its explanation agree with the reference.
-fn agrees<M: Model>(model: &M, small: &Small<M>) {
-    let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
-    let weakened = |index: usize| small[index].1 != End::Weakened;
+fn assert_matches_reference<M: Model>(model: &M, history: &SmallHistory<M>) {
+    let operations: Vec<_> = history.iter().map(|(operation, _)| operation).collect();
+    let is_kept = |index: usize| history[index].1 != End::Weakened;
     for items in [
         all_items(model, &operations),
-        items_until(model, &operations, NEVER, weakened),
+        items_until(model, &operations, NEVER, is_kept),
     ] {
         let expected = if has_order(model, &items) {
             SearchResult::Linearizable
@@ -193,22 +203,27 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
         };
         assert_eq!(found, expected, "pruning must not change the verdict");
     }
-    let order = has_order(model, &all_items(model, &operations));
-    let last = operations
+    let is_linearizable = has_order(model, &all_items(model, &operations));
+    let completions = operations
         .iter()
         .filter_map(|operation| operation.completed);
-    if let Some(end) = last.map(|moment| moment.position).max() {
-        let refuted = refute(model, &operations, end, Bounds::default(), &mut {
-            REFUTE_STEPS_MAX
-        });
-        assert!(refuted.is_none() || !order);
+    if let Some(end) = completions.map(|moment| moment.position).max() {
+        let mut budget = REFUTE_STEPS_MAX;
+        let refuted = refute(model, &operations, end, Bounds::default(), &mut budget);
+        assert!(
+            refuted.is_none() || !is_linearizable,
+            "a linearizable history must not be refuted"
+        );
     }
-    assert!(first_stale(model, &operations).is_none() || !order);
-    explains(model, &operations);
+    assert!(
+        first_stale(model, &operations).is_none() || !is_linearizable,
+        "a linearizable history must not have a stale result"
+    );
+    assert_witness_is_accurate(model, &operations);
 }
 
 /// Asserts that the witness of a non-linearizable history is accurate.
-fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
+fn assert_witness_is_accurate<M: Model>(model: &M, operations: &Operations<'_, M>) {
     let items = all_items(model, operations);
     let mut search = Search::new(model, &items, Bounds::default());
     if search.run() == SearchResult::Linearizable {
@@ -218,7 +233,7 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     let between = (farthest, NEVER);
     let witness = explain(model, "".into(), operations, between, Bounds::default());
     let (_, end) = witness.window;
-    let history = |end, keep: &[usize]| -> bool {
+    let is_linearizable_until = |end, keep: &[usize]| -> bool {
         has_order(
             model,
             &items_until(model, operations, end, |index| keep.contains(&index)),
@@ -226,22 +241,31 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     };
     let all: Vec<usize> = (0..operations.len()).collect();
     assert!(witness.earliest);
-    assert!(!history(end, &all), "there is no order up to the culprit");
-    assert!(history(end - 1, &all), "there is one up to just before");
+    assert!(
+        !is_linearizable_until(end, &all),
+        "the prefix that ends with the witness must not be linearizable"
+    );
+    assert!(
+        is_linearizable_until(end - 1, &all),
+        "every shorter prefix must be linearizable"
+    );
     let conflict = minimal_conflict(model, operations, end, Bounds::default());
     assert!(conflict.minimal);
     assert!(
-        !history(end, &conflict.facts),
-        "the facts contradict each other"
+        !is_linearizable_until(end, &conflict.facts),
+        "the operations of the conflict must not be linearizable"
     );
     for fact in &conflict.facts {
         let others: Vec<usize> = conflict
             .facts
             .iter()
             .copied()
-            .filter(|f| f != fact)
+            .filter(|other| other != fact)
             .collect();
-        assert!(history(end, &others), "without {fact} they do not");
+        assert!(
+            is_linearizable_until(end, &others),
+            "the conflict must be minimal, but remains without operation {fact}"
+        );
     }
     let shown = witness.possible_count.map(|count| count.min(SHOWN_MAX));
     assert_eq!(Some(witness.possible.len()), shown);
@@ -249,10 +273,16 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
 }
 
 /// Asserts that weakening preserves linearizability, so that a witness is never an artefact
-/// of the search.
-fn weakening_is_sound<M: Model>(model: &M, small: &Small<M>, end: u64, kept: usize) {
-    let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
-    let weaker = items_until(model, &operations, end, |index| kept >> index & 1 == 1);
+/// of the search. Operation `i` is weakened unless bit `i` of `kept_mask` is set.
+fn assert_weakening_is_sound<M: Model>(
+    model: &M,
+    history: &SmallHistory<M>,
+    end: u64,
+    kept_mask: usize,
+) {
+    let operations: Vec<_> = history.iter().map(|(operation, _)| operation).collect();
+    let is_kept = |index: usize| kept_mask & (1 << index) != 0;
+    let weaker = items_until(model, &operations, end, is_kept);
     let strong = all_items(model, &operations);
     assert!(has_order(model, &weaker) || !has_order(model, &strong));
 }
@@ -261,38 +291,38 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn register_verdicts_match_reference(small in small::<Register>(register())) {
-        agrees(&Register, &small);
+    fn register_verdicts_match_reference(history in small_history::<Register>(register())) {
+        assert_matches_reference(&Register, &history);
     }
 
     #[test]
-    fn counter_verdicts_match_reference(small in small::<Counter>(counter())) {
-        agrees(&Counter, &small);
+    fn counter_verdicts_match_reference(history in small_history::<Counter>(counter())) {
+        assert_matches_reference(&Counter, &history);
     }
 
     #[test]
-    fn kv_verdicts_match_reference(small in small::<Kv>(kv())) {
-        agrees(&Kv, &small);
+    fn kv_verdicts_match_reference(history in small_history::<Kv>(kv())) {
+        assert_matches_reference(&Kv, &history);
     }
 
     #[test]
-    fn lock_verdicts_match_reference(small in small::<Lock>(lock())) {
-        agrees(&Lock, &small);
+    fn lock_verdicts_match_reference(history in small_history::<Lock>(lock())) {
+        assert_matches_reference(&Lock, &history);
     }
 
     #[test]
     fn weakening_preserves_linearizability(
-        register in small::<Register>(register()),
-        counter in small::<Counter>(counter()),
-        kv in small::<Kv>(kv()),
-        lock in small::<Lock>(lock()),
+        register in small_history::<Register>(register()),
+        counter in small_history::<Counter>(counter()),
+        kv in small_history::<Kv>(kv()),
+        lock in small_history::<Lock>(lock()),
         end in 1_u64..1_000,
-        kept in 0_usize..256,
+        kept_mask in 0_usize..256,
     ) {
-        weakening_is_sound(&Register, &register, end, kept);
-        weakening_is_sound(&Counter, &counter, end, kept);
-        weakening_is_sound(&Kv, &kv, end, kept);
-        weakening_is_sound(&Lock, &lock, end, kept);
+        assert_weakening_is_sound(&Register, &register, end, kept_mask);
+        assert_weakening_is_sound(&Counter, &counter, end, kept_mask);
+        assert_weakening_is_sound(&Kv, &kv, end, kept_mask);
+        assert_weakening_is_sound(&Lock, &lock, end, kept_mask);
     }
 
     #[test]
@@ -306,20 +336,25 @@ proptest! {
         let text = KvAnswer::Text(Some("a".into()));
         let states = [None, Some("a".into()), Some("ab".into())].map(crate::check::linearizability::KvState);
         if let RegisterAnswer::Value(value) = state.1 {
-            observes(&Register, &value, &call, &answer);
+            assert_read_only_keeps_state(&Register, &value, &call, &answer);
         }
         for state in -1..3 {
-            observes(&Counter, &state, &count_call, &count_answer);
+            assert_read_only_keeps_state(&Counter, &state, &count_call, &count_answer);
         }
         for state in states {
-            observes(&Kv, &state, &kv_call, &kv_answer);
-            observes(&Kv, &state, &kv_call, &text);
+            assert_read_only_keeps_state(&Kv, &state, &kv_call, &kv_answer);
+            assert_read_only_keeps_state(&Kv, &state, &kv_call, &text);
         }
-        observes(&Lock, &Lock.initial(), &lock_call, &lock_answer);
+        assert_read_only_keeps_state(&Lock, &Lock.initial(), &lock_call, &lock_answer);
     }
 }
 
-fn observes<M: Model>(model: &M, state: &M::State, call: &M::Call, answer: &M::Answer) {
+fn assert_read_only_keeps_state<M: Model>(
+    model: &M,
+    state: &M::State,
+    call: &M::Call,
+    answer: &M::Answer,
+) {
     for answer in [None, Some(answer)] {
         if model.observes_only(call, answer)
             && let Some(next) = model.step(state, call, answer)
@@ -332,20 +367,21 @@ fn observes<M: Model>(model: &M, state: &M::State, call: &M::Call, answer: &M::A
 #[test]
 fn generator_yields_legal_and_illegal_histories() {
     let mut runner = TestRunner::deterministic();
-    let strategy = small::<Register>(register());
-    let (mut with, mut without) = (0, 0);
+    let strategy = small_history::<Register>(register());
+    let mut legal = 0;
+    let mut illegal = 0;
     for _ in 0..400 {
-        let small = strategy.new_tree(&mut runner).unwrap().current();
-        let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
+        let history = strategy.new_tree(&mut runner).unwrap().current();
+        let operations: Vec<_> = history.iter().map(|(operation, _)| operation).collect();
         let items: Vec<Item<'_, Register>> = all_items(&Register, &operations);
         if has_order(&Register, &items) {
-            with += 1;
+            legal += 1;
         } else {
-            without += 1;
+            illegal += 1;
         }
     }
     assert!(
-        with > 80 && without > 80,
-        "{with} with an order, {without} without"
+        legal > 80 && illegal > 80,
+        "{legal} legal and {illegal} illegal histories"
     );
 }
