@@ -1,8 +1,12 @@
 //! Untidy real-world histories parse like clean ones.
 
-use super::fixture::{describe, error_of, registers};
-use crate::check::linearizability::{Bounds, Counter, Kv, Register, Verdict, check};
-use crate::history::{Format, HistoryFile, HistoryLimits, read};
+use super::fixture::{error_of, registers};
+use crate::check::linearizability::{
+    Bounds, Counter, ExactKv, Kv, Register, RegisterAnswer, RegisterCall, Verdict, check,
+};
+use crate::history::{Format, HistoryFile, HistoryLimits, Moment, Operation, Outcome, Value, read};
+
+type RegisterOperation = Operation<RegisterCall, RegisterAnswer>;
 
 /// A write, and a read that began before its end.
 const CLEAN: &str = "\
@@ -12,14 +16,44 @@ const CLEAN: &str = "\
 {:process 1, :type :ok, :f :read, :value 3}
 ";
 
-const OPERATIONS: [&str; 2] = ["0 : write 3 done", "1 : read 3"];
+/// The same history in JSON, with some extra fields.
+const CLEAN_JSON: &str = r#"{"process":0,"type":"invoke","op":"write","value":3,"index":0}
+{"process":1,"type":"invoke","op":"read","node":{"a":[0.5]}}
+{"process":0,"type":"ok","latency":1.5}
+{"process":1,"type":"ok","op":"read","value":3,"time":-1}"#;
 
-/// The operations without their lines, and the format.
-fn parse(text: &str) -> (Vec<String>, Format) {
+/// Returns a successful operation without its timing.
+fn succeeded(process: &str, call: RegisterCall, answer: RegisterAnswer) -> RegisterOperation {
+    Operation {
+        process: process.into(),
+        key: "".into(),
+        call,
+        outcome: Outcome::Ok(answer),
+        invoked: Moment::at(0),
+        completed: None,
+    }
+}
+
+/// Returns the operations of [`CLEAN`], without their timing.
+fn clean_operations() -> Vec<RegisterOperation> {
+    let three = Value::Int(3);
+    vec![
+        succeeded(
+            "0",
+            RegisterCall::Write(three.clone()),
+            RegisterAnswer::Done,
+        ),
+        succeeded("1", RegisterCall::Read, RegisterAnswer::Value(three)),
+    ]
+}
+
+/// Returns the operations of a file without their timing, and its format.
+fn parse(text: &str) -> (Vec<RegisterOperation>, Format) {
     let (history, format) = registers(text).unwrap_or_else(|error| panic!("{error}: {text}"));
-    let operations = history.operations().iter().map(|operation| {
-        let describe = describe(operation);
-        describe.split_once(' ').unwrap().1.to_owned()
+    let operations = history.operations().iter().map(|operation| Operation {
+        invoked: Moment::at(0),
+        completed: None,
+        ..operation.clone()
     });
     (operations.collect(), format)
 }
@@ -51,11 +85,7 @@ fn edn_maps_may_be_enclosed_or_span_lines() {
         format!("#_{{:process 7, :type :ok}}\n{CLEAN}"),
         CLEAN.replace("{:process", "#jepsen.history.Op{:index 7, :process"),
     ] {
-        assert_eq!(
-            parse(&text),
-            (OPERATIONS.map(str::to_owned).to_vec(), Format::Edn),
-            "{text}"
-        );
+        assert_eq!(parse(&text), (clean_operations(), Format::Edn), "{text}");
     }
     assert_eq!(
         (place(CLEAN), place(&format!("[{one_line}]"))),
@@ -63,34 +93,23 @@ fn edn_maps_may_be_enclosed_or_span_lines() {
     );
 }
 
-/// The clean history in JSON, with these names for the operation.
-fn json(op: &str) -> String {
-    let events = [
-        format!("{{\"process\":0,\"type\":\"invoke\",\"{op}\":\"write\",\"value\":3,\"index\":0}}"),
-        format!("{{\"process\":1,\"type\":\"invoke\",\"{op}\":\"read\",\"node\":{{\"a\":[0.5]}}}}"),
-        "{\"process\":0,\"type\":\"ok\",\"latency\":1.5}".to_owned(),
-        format!("{{\"process\":1,\"type\":\"ok\",\"{op}\":\"read\",\"value\":3,\"time\":-1}}"),
-    ];
-    events.join("\n")
-}
-
 #[test]
 fn json_objects_may_be_enclosed_or_have_jepsen_and_extra_fields() {
-    let lines = json("op");
+    let lines = CLEAN_JSON;
     let array = format!("[{}]", lines.replace('\n', ","));
     let pretty = format!(
         "[\n{}\n]",
         lines.replace("}\n", "},\n").replace(",\"", ",\n    \"")
     );
-    let nemesis =
-        "{\"process\":\"nemesis\",\"type\":\"info\",\"op\":\"cut\",\"value\":{\"n1\":[2]}}";
+    let nemesis = r#"{"process":"nemesis","type":"info","op":"cut","value":{"n1":[2]}}"#;
+    let version = r#"{"history_version":1}"#;
     for text in [
-        lines.clone(),
+        lines.to_owned(),
         array.clone(),
         pretty,
-        json("f"),
+        lines.replace(r#""op":"#, r#""f":"#),
         format!("{nemesis}\n{lines}"),
-        format!("{{\"history_version\":1}}\n{lines}"),
+        format!("{version}\n{lines}"),
         lines.replace("}\n", "},\n"),
         // From a spreadsheet.
         lines
@@ -98,13 +117,9 @@ fn json_objects_may_be_enclosed_or_have_jepsen_and_extra_fields() {
             .replace(":0,", ":0.0,")
             .replace("invoke", "INVOKE"),
     ] {
-        assert_eq!(
-            parse(&text),
-            (OPERATIONS.map(str::to_owned).to_vec(), Format::Json),
-            "{text}"
-        );
+        assert_eq!(parse(&text), (clean_operations(), Format::Json), "{text}");
     }
-    assert_eq!((place(&lines), place(&array)), ("line", "event"));
+    assert_eq!((place(lines), place(&array)), ("line", "event"));
 }
 
 #[test]
@@ -121,15 +136,16 @@ lein run test --time-limit 180
  :process 1}
 2022-07-28 07:53:03,618{GMT}\tINFO\t[jepsen worker 1] jepsen.util: [ 2109 ] 1\t:ok\t:read\t3
 ";
-    assert_eq!(
-        parse(text),
-        (OPERATIONS.map(str::to_owned).to_vec(), Format::Jepsen)
-    );
+    assert_eq!(parse(text), (clean_operations(), Format::Jepsen));
     let (history, _) = registers(text).unwrap();
     assert_eq!(history.operations()[0].invoked.time, Some(1_350));
-    let nemesis = ":nemesis\t:info\t:kill\t(\"n5\" \"n4\")\n0 :invoke :write 3\n1 :invoke :read \
-        nil\n0 :ok :write 3\n1 :ok :read 3";
-    assert_eq!(parse(nemesis).0, OPERATIONS);
+    let nemesis = "\
+:nemesis\t:info\t:kill\t(\"n5\" \"n4\")
+0 :invoke :write 3
+1 :invoke :read nil
+0 :ok :write 3
+1 :ok :read 3";
+    assert_eq!(parse(nemesis).0, clean_operations());
     // A truncated operation is not skipped as unrelated text.
     let cut = text.replace("1\t:ok\t:read\t3", "1\t:o");
     assert_eq!(
@@ -172,14 +188,15 @@ fn timestamps_may_be_late_or_missing_but_must_not_restart() {
         [-1, -1, 5, -1],
         [5, 4, 7, 6],
     ] {
-        assert_eq!(parse(&timed(times)).0, OPERATIONS);
+        assert_eq!(parse(&timed(times)).0, clean_operations());
     }
-    let logs = "\
-{\"process\":0,\"type\":\"invoke\",\"op\":\"write\",\"value\":3,\"time\":100}
-{\"process\":0,\"type\":\"ok\",\"time\":900}
-{\"process\":1,\"type\":\"invoke\",\"op\":\"read\",\"time\":110}
-{\"process\":1,\"type\":\"ok\",\"time\":880}";
-    let message = error_of(logs);
+    let logs = [
+        r#"{"process":0,"type":"invoke","op":"write","value":3,"time":100}"#,
+        r#"{"process":0,"type":"ok","time":900}"#,
+        r#"{"process":1,"type":"invoke","op":"read","time":110}"#,
+        r#"{"process":1,"type":"ok","time":880}"#,
+    ];
+    let message = error_of(&logs.join("\n"));
     assert!(
         message.starts_with("line 3: time 110 is long before 900"),
         "{message}"
@@ -194,7 +211,9 @@ fn read_invocation_may_contain_only_its_result() {
             "{{:process 4, :type :invoke, :f :read, :value 4}}\n{{:process 4, :type :ok, :f :read, :value {answer}}}"
         )
     };
-    assert_eq!(parse(&read("4")).0, ["4 : read 4"]);
+    let four = RegisterAnswer::Value(Value::Int(4));
+    let expected = succeeded("4", RegisterCall::Read, four);
+    assert_eq!(parse(&read("4")).0, [expected]);
     assert_eq!(
         error_of(&read("5")),
         "line 2: a read takes no value, not 4, and the result is 5"
@@ -211,7 +230,7 @@ fn truncated_input_is_reported_at_its_start() {
         error_of(&cut),
         "line 1: column 38: expected a value, found end of input"
     );
-    let cut = json("op").replacen(",\"index\":0}", "", 1);
+    let cut = CLEAN_JSON.replacen(r#","index":0}"#, "", 1);
     let message = error_of(&cut);
     assert!(
         message.starts_with("line 1: column ") && message.contains("EOF"),
@@ -219,50 +238,62 @@ fn truncated_input_is_reported_at_its_start() {
     );
 }
 
-fn counter(text: &str) -> &'static str {
+fn counter_is_linearizable(lines: &[&str]) -> bool {
+    let text = lines.join("\n");
     let (history, _) = read(text.as_bytes(), None, &Counter, HistoryLimits::default()).unwrap();
-    check(&Counter, &history, Bounds::default()).verdict.word()
+    match check(&Counter, &history, Bounds::default()).verdict {
+        Verdict::Linearizable => true,
+        Verdict::Illegal(_) => false,
+        Verdict::Unknown(reason) => panic!("{reason}: {text}"),
+    }
+}
+
+/// A Jepsen client completes an `add` with either its amount or the counter's new value. The
+/// results are parsed as amounts only if every one of them equals its amount.
+#[test]
+fn jepsen_add_results_are_amounts_unless_one_differs_from_its_amount() {
+    for (second_result, read_result, is_linearizable) in [
+        // Both results are amounts, so only the read constrains the counter.
+        (1, 2, true),
+        (1, 3, false),
+        // Both results are new values, so the second one must be 2.
+        (2, 2, true),
+        (3, 2, false),
+    ] {
+        let lines = [
+            "{:process 0, :type :invoke, :f :add, :value 1}",
+            "{:process 0, :type :ok, :value 1}",
+            "{:process 0, :type :invoke, :f :add, :value 1}",
+            &format!("{{:process 0, :type :ok, :value {second_result}}}"),
+            "{:process 0, :type :invoke, :f :read}",
+            &format!("{{:process 0, :type :ok, :value {read_result}}}"),
+        ];
+        assert_eq!(
+            counter_is_linearizable(&lines),
+            is_linearizable,
+            "{lines:?}"
+        );
+    }
 }
 
 #[test]
-fn jepsen_add_results_are_echoes_unless_one_is_a_sum() {
-    let adds = |name: &str, answers: [i64; 2], read: i64| {
-        let mut text = String::new();
-        for answer in answers {
-            text +=
-                &format!("{{\"process\":0,\"type\":\"invoke\",\"{name}\":\"add\",\"value\":1}}\n");
-            text += &format!("{{\"process\":0,\"type\":\"ok\",\"value\":{answer}}}\n");
-        }
-        text + &format!(
-            "{{\"process\":0,\"type\":\"invoke\",\"{name}\":\"read\"}}\n{{\"process\":0,\"type\":\"ok\",\"value\":{read}}}"
-        )
-    };
-    let edn = |text: String| {
-        let text = text
-            .replace("{\"process\"", "{:process")
-            .replace("\"type\":\"", ":type :");
-        let text = text
-            .replace("\"f\":\"", ":f :")
-            .replace("\"value\"", ":value")
-            .replace(['"', ','], " ");
-        text.replace(":process:", ":process ")
-            .replace(":value:", ":value ")
-    };
-    let yes = "linearizable";
-    let no = "not linearizable";
-    assert_eq!(counter(&edn(adds("f", [1, 1], 2))), yes);
-    // In JSON, a result is read in Jepsen's form only if Jepsen's field names are used.
-    let ok = adds("f", [1, 1], 2).replace("\"type\":\"ok\"", "\"type\":\"ok\",\"f\":\"add\"");
-    let ok = ok.replace("\"f\":\"add\",\"value\":2", "\"value\":2");
-    assert_eq!(counter(&ok), yes);
-    assert_eq!(counter(&edn(adds("f", [1, 1], 3))), no);
-    assert_eq!(counter(&edn(adds("f", [1, 2], 2))), yes);
-    assert_eq!(
-        counter(&edn(adds("f", [1, 3], 2))),
-        no,
-        "one is a sum, so all are"
-    );
-    assert_eq!(counter(&adds("op", [1, 1], 2)), no);
+fn json_add_results_are_amounts_only_with_jepsen_field_names() {
+    assert!(counter_is_linearizable(&[
+        r#"{"process":0,"type":"invoke","f":"add","value":1}"#,
+        r#"{"process":0,"type":"ok","f":"add","value":1}"#,
+        r#"{"process":0,"type":"invoke","f":"add","value":1}"#,
+        r#"{"process":0,"type":"ok","f":"add","value":1}"#,
+        r#"{"process":0,"type":"invoke","f":"read"}"#,
+        r#"{"process":0,"type":"ok","value":2}"#,
+    ]));
+    assert!(!counter_is_linearizable(&[
+        r#"{"process":0,"type":"invoke","op":"add","value":1}"#,
+        r#"{"process":0,"type":"ok","value":1}"#,
+        r#"{"process":0,"type":"invoke","op":"add","value":1}"#,
+        r#"{"process":0,"type":"ok","value":1}"#,
+        r#"{"process":0,"type":"invoke","op":"read"}"#,
+        r#"{"process":0,"type":"ok","value":2}"#,
+    ]));
 }
 
 #[test]
@@ -288,16 +319,20 @@ fn size_limit_applies_after_decompression() {
 
 #[test]
 fn empty_string_means_missing_in_kv_but_not_in_exact_kv() {
-    use crate::check::linearizability::ExactKv;
-    let text = "0 :invoke :put [k a]|0 :ok :put [k a]|0 :invoke :delete [k nil]|0 :ok :delete [k \
-        nil]|0 :invoke :get [k nil]|0 :ok :get [k \"\"]";
-    let history = |text: &str| {
-        let text = text.replace('|', "\n");
+    let history = |lines: &[&str]| {
+        let text = lines.join("\n");
         read(text.as_bytes(), None, &Kv, HistoryLimits::default())
             .unwrap()
             .0
     };
-    let deleted = history(text);
+    let deleted = history(&[
+        "0 :invoke :put [k a]",
+        "0 :ok :put [k a]",
+        "0 :invoke :delete [k nil]",
+        "0 :ok :delete [k nil]",
+        "0 :invoke :get [k nil]",
+        r#"0 :ok :get [k ""]"#,
+    ]);
     assert!(ExactKv::is_meant(&deleted));
     let verdict = check(&ExactKv, &deleted, Bounds::default()).verdict;
     assert!(matches!(verdict, Verdict::Illegal(_)));
@@ -305,7 +340,6 @@ fn empty_string_means_missing_in_kv_but_not_in_exact_kv() {
         check(&Kv, &deleted, Bounds::default()).verdict,
         Verdict::Linearizable
     );
-    assert!(!ExactKv::is_meant(&history(
-        "0 :invoke :get [k nil]|0 :ok :get [k \"\"]"
-    )));
+    let never_written = history(&["0 :invoke :get [k nil]", r#"0 :ok :get [k ""]"#]);
+    assert!(!ExactKv::is_meant(&never_written));
 }
