@@ -31,7 +31,7 @@ fn present<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Json<Value>>, D
 impl Document {
     /// Returns the state with its names, or the reason why that is impossible.
     pub(crate) fn named(state: &ActorState) -> Result<Self, String> {
-        let (version, bytes) = state.named.as_ref().map_err(ToString::to_string)?;
+        let (version, bytes) = state.decoded.as_ref().map_err(ToString::to_string)?;
         Ok(Self {
             version: Some(*version),
             state: Some(Json(decode(bytes).ok_or("it is not valid MessagePack")?)),

@@ -19,9 +19,9 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(4);
 const MAY_BE_PENDING: &str = "if the actor stays pending, run `child restart`";
 
 fn state(actors: &Actors, stored: Value) -> Response {
-    let named = actors.names(&stored);
+    let decoded = actors.names(&stored);
     Response::ActorState(ActorState {
-        named: named.map(|(version, bytes)| (version, bytes.into())),
+        decoded: decoded.map(|(version, bytes)| (version, bytes.into())),
         problem: actors.problem(&stored),
         stored,
     })

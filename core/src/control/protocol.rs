@@ -2,7 +2,10 @@
 //!
 //! A connection carries one [`Request`] and one or more [`Response`]s. Each is a big-endian 4-byte
 //! length followed by MessagePack with named fields, so that the command and the node can be of
-//! different releases. Never rename a variant or a field, and give a new field a default.
+//! different releases. Never change the serialized name of a variant or a field, and give a new
+//! field a default.
+//!
+//! An actor is identified like any other cluster child, by a type and a name. Its name is its key.
 
 use std::fmt;
 use std::time::Duration;
@@ -81,7 +84,7 @@ pub enum Command {
         /// The maximum number of actors.
         limit: usize,
     },
-    /// Returns `ActorState` for the actor that has this type and key.
+    /// Returns `ActorState` for the actor that has this type and name.
     ActorState(Label, Label),
     /// Returns `BackupStarted`, the file as `Data`, and `Done`.
     Backup,
@@ -145,14 +148,15 @@ pub enum Change {
     ReplaceState {
         /// The name of its type.
         actor_type: Label,
-        /// Its key.
+        /// Its name.
         name: Label,
-        /// The state version if `bytes` is MessagePack, or `None` if it is a stored value.
+        /// The version of the new state, or `None` if `bytes` includes it.
         version: Option<u32>,
-        /// The new state.
+        /// The new state: MessagePack if there is a `version`, as in [`ActorState::decoded`], and
+        /// otherwise the exact bytes to store, as in [`ActorState::stored`].
         bytes: Value,
     },
-    /// Deletes the state of the actor that has this type and key.
+    /// Deletes the state of the actor that has this type and name.
     DeleteState(Label, Label),
     /// Removes the actors of a type that no node has.
     Retire {
@@ -247,7 +251,7 @@ pub enum Response {
         locks: Vec<LockStatus>,
         /// The elections that have a candidate.
         elections: Vec<ElectionStatus>,
-        /// Whether entries or their owners are missing.
+        /// Whether the node reached its limit when it read the queue entries or the sessions.
         is_truncated: bool,
     },
     /// Cluster children, starting with those that are not running.
@@ -261,11 +265,12 @@ pub enum Response {
     States(Vec<(Label, StateReport)>),
     /// A page of the actors of one type.
     Actors {
-        /// Each key, with the actor's record if it is active.
+        /// The name of each actor, with its record if it is active.
         actors: Vec<(Label, Option<Child>)>,
         /// The start of the next page, unless this is the last.
         next: Option<Cursor>,
-        /// Whether the type has states in a `CheckpointStore` that the node lacks.
+        /// Whether the list is incomplete, because the type keeps states in a `CheckpointStore` and
+        /// this node is not configured with one.
         lacks_database: bool,
         /// The actor types that the node runs.
         types: Vec<Label>,
@@ -322,12 +327,15 @@ pub struct Child {
 }
 
 /// A position in the list of a type's actors. The default is its start.
+///
+/// The list has two phases: first the active actors and the states in the system's store, and then
+/// the remaining states in the type's `CheckpointStore`, if it has one.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Cursor {
-    /// Whether the list has reached the type's `CheckpointStore`.
+    /// Whether the position is in the second phase.
     pub is_in_database: bool,
-    /// The last key that was visited there, or else in the system's store.
+    /// The name of the last actor visited in this phase. It is empty at the start of a phase.
     pub after: String,
 }
 
@@ -335,11 +343,13 @@ pub struct Cursor {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ActorState {
-    /// The stored value.
+    /// The exact bytes in the store or the `CheckpointStore`, including the format's header.
     pub stored: Value,
-    /// Its state version and its contents as MessagePack, or the reason why they are unknown.
-    pub named: Result<(u32, Value), Label>,
-    /// The reason why the node cannot load it, although it has its type.
+    /// The state's version and its fields as MessagePack, or the error if the node cannot determine
+    /// the names of the fields.
+    #[serde(rename = "named")]
+    pub decoded: Result<(u32, Value), Label>,
+    /// The load error, if the node runs this actor type but cannot decode the state as that type.
     pub problem: Option<Label>,
 }
 
