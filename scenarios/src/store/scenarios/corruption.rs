@@ -1,6 +1,10 @@
 //! Synced data is damaged on one node at a time, preferably while that node and only one
 //! other have the latest writes. Finally, all nodes are damaged while they run, and restart
 //! together once they have had time to repair their files.
+//!
+//! A node detects a truncated log through its `mark` file, which records how far the log has been
+//! written (see `core/src/store/raft/storage/mark.rs`). A log is *busy* if its syncs limit the
+//! throughput. The node then defers updates of that file for as long as all voters respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,15 +23,15 @@ use crate::store::workload::{
 /// The number of times that a node is damaged.
 const ROUNDS: u32 = 5;
 
-/// The rounds from this one on keep the damaged node's log busy, so that its mark lags.
+/// The rounds from this one on keep the damaged node's log busy, so that its `mark` file is stale.
 const FIRST_BUSY_ROUND: u32 = 4;
 
 /// The duration of a sync in a busy round. [`BUSY_WRITES`] of them make a log busy.
 const SLOW_SYNC: Duration = Duration::from_millis(20);
 const BUSY_WRITES: u32 = 8;
 
-/// The damage that a busy log must survive. A truncation between two unmarked writes is a
-/// documented exception.
+/// The damage that a busy log must survive. It excludes truncation: a cut between two writes that
+/// the `mark` file does not cover yet is a documented exception.
 const BUSY_DAMAGE: &[Corruption] = &[
     Corruption::FlipBit,
     Corruption::ZeroPage,
@@ -38,7 +42,8 @@ const BUSY_DAMAGE: &[Corruption] = &[
 const SCRUB_INTERVAL: Duration = Duration::from_millis(500);
 const SCRUB_TIME: Duration = Duration::from_secs(4);
 
-/// The number of times that each node is damaged in the end. Most of them hit the mark.
+/// The number of times that each node is damaged in the end. Most corruptions affect the `mark`
+/// file.
 const FINAL_DAMAGE: u32 = 6;
 
 const LOAD: Load = Load {
@@ -48,59 +53,77 @@ const LOAD: Load = Load {
 };
 
 /// One case of damage and its repair.
+///
+/// 1. In a busy round, the disk of the node to be damaged is slowed while writes make its log busy.
+/// 2. At `start`, a second node is usually partitioned, so that it misses writes.
+/// 3. At `restart`, the first node crashes, and is damaged unless that happened at `start`. The
+///    third node, which has the only intact copy of those writes, usually becomes unavailable.
 struct Round {
     damaged: NodeId,
-    /// In a busy round, the leader and the cue that slows the damaged node's disk.
-    busy: Option<(NodeId, Cue)>,
-    /// The start of the round, from which one node may miss writes.
-    lag: Cue,
-    /// The time from that cue to the next.
-    lag_time: Duration,
-    /// The restart of the damaged node.
+    /// Present in a busy round.
+    slow_disk: Option<SlowDisk>,
+    start: Cue,
+    /// The duration of the partition. Unless the round is busy, `restart` follows after this time.
+    partition_time: Duration,
     restart: Cue,
     episodes: Vec<Episode>,
+}
+
+/// The first step of a busy round.
+struct SlowDisk {
+    /// The leader during the round. It is never the partitioned node, which could not commit.
+    leader: NodeId,
+    /// The cue that slows the damaged node's disk.
+    cue: Cue,
 }
 
 impl Round {
     fn new(plan: &Plan, number: u32) -> Self {
         let mut rng = Rng::new(plan.seed, &format!("round {number}"));
-        let [damaged, lagging, intact] = shuffled_voters(&mut rng);
-        let lag = Cue::new(plan, &format!("round {number} starts"));
+        let [damaged, partitioned, intact] = shuffled_voters(&mut rng);
+        let start = Cue::new(plan, &format!("round {number} starts"));
         let restart = Cue::new(plan, &format!("round {number} restarts a node"));
-        let mut time = |low, high| Duration::from_millis(rng.between(low, high));
-        let lag_time = time(100, 900);
-        let down_time = time(20, 300);
-        let absence = time(900, 1_500);
+        let partition_time = Duration::from_millis(rng.between(100, 900));
+        let down_time = Duration::from_millis(rng.between(20, 300));
+        let intact_outage_time = Duration::from_millis(rng.between(900, 1_500));
         let mut episodes = vec![restart.starts(CRASH, damaged, down_time)];
-        let busy = (number >= FIRST_BUSY_ROUND).then(|| {
-            let slow = Cue::new(plan, &format!("round {number} slows a disk"));
+
+        let is_busy = number >= FIRST_BUSY_ROUND;
+        let mut slow_disk = None;
+        if is_busy {
+            let cue = Cue::new(plan, &format!("round {number} slows a disk"));
             let min = SLOW_SYNC / 2;
             let max = SLOW_SYNC;
             let delay = Fault::Delay(Delay::Uniform { min, max });
-            episodes.push(slow.starts_on(delay, Target::disk(damaged), Duration::from_secs(1)));
-            (rng.one_of(&[damaged, intact]), slow)
-        });
-        let how = rng.one_of(tolerated_damage(busy.is_some()));
+            episodes.push(cue.starts_on(delay, Target::disk(damaged), Duration::from_secs(1)));
+            let leader = rng.one_of(&[damaged, intact]);
+            slow_disk = Some(SlowDisk { leader, cue });
+        }
+
+        let corruption = rng.one_of(tolerated_damage(is_busy));
         // Media errors also happen under a running node.
-        let is_media = matches!(how, Corruption::FlipBit | Corruption::ZeroPage);
-        let cue = if is_media && rng.chance(0.25) {
-            &lag
+        let is_media_error = matches!(corruption, Corruption::FlipBit | Corruption::ZeroPage);
+        let damage_cue = if is_media_error && rng.chance(0.25) {
+            &start
         } else {
             &restart
         };
-        episodes.push(cue.starts(ExtendedFault::Corrupt(how).into(), damaged, down_time));
+        let damage = ExtendedFault::Corrupt(corruption).into();
+        episodes.push(damage_cue.starts(damage, damaged, down_time));
+
         if rng.chance(0.75) {
-            episodes.push(lag.starts(CUT, lagging, lag_time));
+            episodes.push(start.starts(CUT, partitioned, partition_time));
         }
-        // The damaged and the lagging node are a majority, but must wait for the third.
+        // The damaged and the partitioned node are a majority, but must wait for the third.
         if rng.chance(0.75) {
-            episodes.push(restart.starts(rng.one_of(&[CUT, CRASH]), intact, absence));
+            let outage = rng.one_of(&[CUT, CRASH]);
+            episodes.push(restart.starts(outage, intact, intact_outage_time));
         }
         Self {
             damaged,
-            busy,
-            lag,
-            lag_time,
+            slow_disk,
+            start,
+            partition_time,
             restart,
             episodes,
         }
@@ -110,39 +133,52 @@ impl Round {
     /// round's node, in a way that it must survive, and restarts it. Otherwise the damage could
     /// go unnoticed until another node is damaged too.
     fn is_tolerable(&self, plan: &Plan) -> bool {
-        let starts = [self.lag.start(), self.restart.start()];
-        let episodes = plan.episodes.iter();
-        let mut ours = episodes.filter(|episode| starts.contains(&episode.start));
-        let restarts = ours.clone().any(|episode| {
+        self.restarts_damaged_node(plan) && self.has_only_tolerated_damage(plan)
+    }
+
+    fn restarts_damaged_node(&self, plan: &Plan) -> bool {
+        plan.episodes.iter().any(|episode| {
             episode.fault == CRASH
-                && episode.start == starts[1]
+                && episode.start == self.restart.start()
                 && episode.target.nodes() == [self.damaged]
-        });
-        let tolerated = tolerated_damage(self.busy.is_some());
-        restarts
-            && ours.all(|episode| match episode.fault.extended() {
-                Some(ExtendedFault::Corrupt(how)) if !tolerated.contains(&how) => false,
-                Some(_) => episode.target.nodes() == [self.damaged],
-                None => true,
+        })
+    }
+
+    fn has_only_tolerated_damage(&self, plan: &Plan) -> bool {
+        let starts = [self.start.start(), self.restart.start()];
+        let tolerated = tolerated_damage(self.slow_disk.is_some());
+        plan.episodes
+            .iter()
+            .filter(|episode| starts.contains(&episode.start))
+            .all(|episode| {
+                let targets_damaged_node = episode.target.nodes() == [self.damaged];
+                match episode.fault.extended() {
+                    Some(ExtendedFault::Corrupt(corruption)) => {
+                        targets_damaged_node && tolerated.contains(&corruption)
+                    }
+                    Some(_) => targets_damaged_node,
+                    None => true,
+                }
             })
     }
 
     /// Runs the round up to the restart.
     async fn run(&self, world: &World) -> Result<(), TestError> {
         let replicas = Replicas(world);
-        if let Some((leader, slow)) = &self.busy {
-            replicas.lead(*leader).await?;
-            slow.fire(world);
+        if let Some(slow_disk) = &self.slow_disk {
+            replicas.lead(slow_disk.leader).await?;
+            slow_disk.cue.fire(world);
             for _ in 0..BUSY_WRITES {
                 replicas.write(1).await?;
                 world.sleep(SLOW_SYNC).await;
             }
-            // The restart follows before the leader notices the lag and has the write marked.
-            self.lag.fire(world);
+            // The restart follows before the leader detects the partition, so the `mark` file does
+            // not cover this write yet.
+            self.start.fire(world);
             replicas.write(LOAD.len_max as usize).await?;
         } else {
-            self.lag.fire(world);
-            world.sleep(self.lag_time).await;
+            self.start.fire(world);
+            world.sleep(self.partition_time).await;
         }
         self.restart.fire(world);
         Ok(())
