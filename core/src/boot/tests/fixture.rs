@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::boot::{BootSpec, Health, HealthCheck, ServiceSpec};
 use crate::collections::SortedMap;
 use crate::event::{BootEvent, Event, HealthStatus};
+use crate::label::Label;
 use crate::process::{Context, ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::{ChildSpec, ShutdownPolicy};
@@ -152,46 +153,52 @@ pub(super) fn shop(control: &ServiceControl) -> BootSpec<Rt> {
         .service(control.service("clock", "base", &[]))
 }
 
-/// Summarizes the boot events: `[base` phase, `+a` started, `-a` stopped, `a<b` restarted
-/// with b, `a:HU` health from H to U, `done`, `failed a`.
-pub(super) fn summary(node: &Node<Rt>) -> String {
-    let mut words = Vec::new();
-    for event in node.runtime().events() {
+/// A [`BootEvent`] without its process, detail or exit reason.
+#[derive(Debug, PartialEq)]
+pub(super) enum Step<'a> {
+    Planned(Vec<&'a str>),
+    Phase(&'a str),
+    Started(&'a str),
+    Stopped(&'a str),
+    /// A service, and the dependency that caused its restart.
+    RestartedWith(&'a str, &'a str),
+    /// A service, its previous status and its new status.
+    HealthChanged(&'a str, HealthStatus, HealthStatus),
+    Completed,
+    Failed(&'a str),
+}
+
+/// Returns the boot events among `events`.
+pub(super) fn steps(events: &[Event]) -> Vec<Step<'_>> {
+    let mut steps = Vec::new();
+    for event in events {
         let Event::Boot(event) = event else {
             continue;
         };
-        words.push(match event {
-            BootEvent::Planned { order } => order.join(","),
-            BootEvent::PhaseStarted { phase } => format!("[{phase}"),
-            BootEvent::ServiceStarted { service, .. } => format!("+{service}"),
-            BootEvent::ServiceStopped { service } => format!("-{service}"),
+        steps.push(match event {
+            BootEvent::Planned { order } => {
+                Step::Planned(order.iter().map(Label::as_str).collect())
+            }
+            BootEvent::PhaseStarted { phase } => Step::Phase(phase),
+            BootEvent::ServiceStarted { service, .. } => Step::Started(service),
+            BootEvent::ServiceStopped { service } => Step::Stopped(service),
             BootEvent::DependentRestarted {
                 service,
                 dependency,
-            } => format!("{service}<{dependency}"),
+            } => Step::RestartedWith(service, dependency),
             BootEvent::HealthChanged {
                 service, from, to, ..
-            } => {
-                format!("{service}:{}{}", initial(from), initial(to))
-            }
-            BootEvent::Completed => "done".to_owned(),
-            BootEvent::Failed { service, .. } => format!("failed {service}"),
+            } => Step::HealthChanged(service, *from, *to),
+            BootEvent::Completed => Step::Completed,
+            BootEvent::Failed { service, .. } => Step::Failed(service),
         });
     }
-    words.join(" ")
+    steps
 }
 
-/// As [`summary`], without health.
-pub(super) fn lifecycle(node: &Node<Rt>) -> String {
-    let summary = summary(node);
-    let words = summary.split(' ').filter(|word| !word.contains(':'));
-    words.collect::<Vec<_>>().join(" ")
-}
-
-const fn initial(health: HealthStatus) -> char {
-    match health {
-        HealthStatus::Healthy => 'H',
-        HealthStatus::Degraded => 'D',
-        HealthStatus::Unhealthy => 'U',
-    }
+/// Like [`steps`], without the health changes.
+pub(super) fn lifecycle(events: &[Event]) -> Vec<Step<'_>> {
+    let mut steps = steps(events);
+    steps.retain(|step| !matches!(step, Step::HealthChanged(..)));
+    steps
 }

@@ -6,6 +6,11 @@ use crate::event::{BootEvent, Event, HealthStatus};
 use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
 
+const WEB_FAILED: Step<'_> =
+    Step::HealthChanged("web", HealthStatus::Healthy, HealthStatus::Unhealthy);
+const WEB_RECOVERED: Step<'_> =
+    Step::HealthChanged("web", HealthStatus::Unhealthy, HealthStatus::Healthy);
+
 async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
     let mut spec = BootSpec::new(["base"]).intensity(10, seconds(60));
     for name in ["web", "mail"] {
@@ -15,11 +20,12 @@ async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
     Boot::start(node, "shop", spec).await.unwrap()
 }
 
-/// Summarizes the health changes since the boot completed.
-fn changes(node: &Node<Rt>) -> String {
-    let summary = summary(node);
-    let words = summary.split(' ').filter(|word| word.contains(':'));
-    words.collect::<Vec<_>>().join(" ")
+#[track_caller]
+fn assert_health_changes(node: &Node<Rt>, expected: &[Step<'_>]) {
+    let events = node.runtime().events();
+    let mut changes = steps(&events);
+    changes.retain(|step| matches!(step, Step::HealthChanged(..)));
+    assert_eq!(changes, expected);
 }
 
 fn details(node: &Node<Rt>) -> Vec<String> {
@@ -39,7 +45,7 @@ fn healthy_service_emits_no_health_event() {
         node.runtime().sleep(seconds(10)).await;
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
         assert_eq!(boot.service("web").unwrap().detail, "good");
-        assert_eq!(changes(&node), "");
+        assert_health_changes(&node, &[]);
     });
 }
 
@@ -58,7 +64,7 @@ fn status_changes_at_its_threshold_and_is_emitted_once() {
         control.release("web?");
         node.runtime().sleep(seconds(8)).await;
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
-        assert_eq!(changes(&node), "web:HU web:UH");
+        assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
         assert_eq!(details(&node), ["check failed: error: no route", "good"]);
     });
 }
@@ -77,7 +83,8 @@ fn degraded_service_reports_its_detail_and_degrades_the_boot() {
         );
         assert_eq!(boot.service("web").unwrap().health, HealthStatus::Healthy);
         assert_eq!(boot.status().overall(), HealthStatus::Degraded);
-        assert_eq!(changes(&node), "mail:HD");
+        let degraded = Step::HealthChanged("mail", HealthStatus::Healthy, HealthStatus::Degraded);
+        assert_health_changes(&node, &[degraded]);
     });
 }
 
@@ -102,7 +109,7 @@ fn hanging_or_panicking_check_fails_and_runs_again() {
                 control.release("web?");
                 node.runtime().sleep(seconds(2)).await;
                 assert_eq!(boot.status().overall(), HealthStatus::Healthy);
-                assert_eq!(changes(&node), "web:HU web:UH");
+                assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
             }
         });
     }
@@ -116,7 +123,7 @@ fn crashed_service_is_unhealthy_regardless_of_its_check() {
         node.runtime().sleep(millis(1500)).await;
         control.crash("web");
         node.runtime().sleep(millis(100)).await;
-        assert_eq!(changes(&node), "web:HU web:UH");
+        assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED]);
         assert_eq!(details(&node), ["not running: error: crash", "running"]);
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
     });
@@ -134,7 +141,7 @@ fn restarted_service_does_not_inherit_check_failures() {
         assert_eq!(boot.service("web").unwrap().health, HealthStatus::Healthy);
         node.runtime().sleep(seconds(3)).await;
         assert_eq!(boot.service("web").unwrap().health, HealthStatus::Unhealthy);
-        assert_eq!(changes(&node), "web:HU web:UH web:HU");
+        assert_health_changes(&node, &[WEB_FAILED, WEB_RECOVERED, WEB_FAILED]);
     });
 }
 
@@ -144,7 +151,7 @@ fn shutdown_emits_no_health_event() {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(3)).await;
         boot.stop(seconds(60)).await.unwrap();
-        assert_eq!(changes(&node), "");
+        assert_health_changes(&node, &[]);
     });
 }
 

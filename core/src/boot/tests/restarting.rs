@@ -1,5 +1,6 @@
 //! Automatic and requested restarts along dependencies.
 
+use super::fixture::Step::{RestartedWith, Started, Stopped};
 use super::fixture::*;
 use crate::boot::*;
 use crate::event::HealthStatus;
@@ -7,9 +8,10 @@ use crate::process::{ExitReason, Node, ProcessSpec};
 use crate::runtime::Clock;
 use crate::supervision::{Restart, RestartLimit};
 
+/// Starts a boot, and returns it with the number of events so far.
 async fn booted(node: &Node<Rt>, control: &ServiceControl) -> (BootRef<Rt>, usize) {
     let boot = Boot::start(node, "shop", shop(control)).await.unwrap();
-    (boot, lifecycle(node).len() + 1)
+    (boot, node.runtime().events().len())
 }
 
 #[test]
@@ -17,18 +19,37 @@ fn dependents_are_restarted_with_their_dependency_in_order() {
     for (victim, expected) in [
         (
             "disk",
-            "-disk -web -store +disk store<disk +store web<store +web",
+            vec![
+                Stopped("disk"),
+                Stopped("web"),
+                Stopped("store"),
+                Started("disk"),
+                RestartedWith("store", "disk"),
+                Started("store"),
+                RestartedWith("web", "store"),
+                Started("web"),
+            ],
         ),
-        ("store", "-store -web +store web<store +web"),
-        ("web", "-web +web"),
-        ("mail", "-mail +mail"),
+        (
+            "store",
+            vec![
+                Stopped("store"),
+                Stopped("web"),
+                Started("store"),
+                RestartedWith("web", "store"),
+                Started("web"),
+            ],
+        ),
+        ("web", vec![Stopped("web"), Started("web")]),
+        ("mail", vec![Stopped("mail"), Started("mail")]),
     ] {
+        let expected = expected.as_slice();
         for_all_seeds(|node| async move {
             let control = ServiceControl::default();
             let (_boot, before) = booted(&node, &control).await;
             control.crash(victim);
             node.runtime().sleep(seconds(1)).await;
-            assert_eq!(&lifecycle(&node)[before..], expected);
+            assert_eq!(lifecycle(&node.runtime().events()[before..]), expected);
         });
     }
 }
@@ -40,10 +61,17 @@ fn requested_restart_includes_the_dependents() {
         let (boot, before) = booted(&node, &control).await;
         let bystander = boot.service("mail").unwrap().process;
         assert_eq!(boot.restart_service("disk", seconds(60)).await, Ok(()));
-        assert_eq!(
-            &lifecycle(&node)[before..],
-            "-web -store -disk +disk store<disk +store web<store +web"
-        );
+        let expected = [
+            Stopped("web"),
+            Stopped("store"),
+            Stopped("disk"),
+            Started("disk"),
+            RestartedWith("store", "disk"),
+            Started("store"),
+            RestartedWith("web", "store"),
+            Started("web"),
+        ];
+        assert_eq!(lifecycle(&node.runtime().events()[before..]), expected);
         assert_eq!(boot.service("disk").unwrap().starts, 2);
         assert_eq!(boot.service("mail").unwrap().process, bystander);
     });
@@ -76,7 +104,7 @@ fn unknown_service_is_rejected() {
         assert_eq!(error.to_string(), "unknown service `lamp`");
         let unknown = boot.service("lamp").unwrap_err();
         assert_eq!(unknown.service, "lamp");
-        assert_eq!(lifecycle(&node).len() + 1, before);
+        assert_eq!(lifecycle(&node.runtime().events()[before..]), []);
     });
 }
 

@@ -1,5 +1,6 @@
 //! Start order, reverse stop order, and start failures.
 
+use super::fixture::Step::{Completed, Failed, Phase, Planned, Started, Stopped};
 use super::fixture::*;
 use crate::boot::*;
 use crate::event::HealthStatus;
@@ -8,12 +9,11 @@ use crate::runtime::Clock;
 use crate::supervision::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
 
 #[track_caller]
-fn assert_ends_with(node: &Node<Rt>, expected: &str) {
-    let events = summary(node);
-    assert!(events.ends_with(expected), "{events}");
+fn assert_ends_with(node: &Node<Rt>, expected: &[Step<'_>]) {
+    let events = node.runtime().events();
+    let steps = steps(&events);
+    assert!(steps.ends_with(expected), "{steps:?}");
 }
-
-const BOOTED: &str = "disk,clock,mail,store,web [base +disk +clock [rest +mail +store +web done";
 
 #[test]
 fn hanging_service_is_killed_and_the_others_stop_in_order() {
@@ -25,7 +25,14 @@ fn hanging_service_is_killed_and_the_others_stop_in_order() {
         let before = node.runtime().now();
         boot.stop(seconds(60)).await.unwrap();
         assert_eq!(node.runtime().now().since(before), seconds(2));
-        assert_ends_with(&node, "-web -store -mail -clock -disk");
+        let expected = [
+            Stopped("web"),
+            Stopped("store"),
+            Stopped("mail"),
+            Stopped("clock"),
+            Stopped("disk"),
+        ];
+        assert_ends_with(&node, &expected);
     });
 }
 
@@ -46,7 +53,7 @@ fn panicking_or_hanging_start_fails_the_boot() {
                 let failed = Boot::start(&node, "shop", shop(&control)).await;
                 let text = failed.unwrap_err().to_string();
                 assert_eq!(text, format!("service `disk` failed to start: {reason}"));
-                assert_ends_with(&node, "[base failed disk");
+                assert_ends_with(&node, &[Phase("base"), Failed("disk")]);
                 assert_eq!(node.process_count(), 0);
             }
         });
@@ -63,8 +70,14 @@ fn cancelled_boot_stops_its_services_in_reverse() {
             crate::runtime::timeout(node.runtime(), seconds(1), Boot::start(&node, "shop", spec));
         assert!(start.await.is_err());
         node.runtime().sleep(seconds(3)).await;
-        let expected = "[rest +mail -mail -clock -disk";
-        assert_ends_with(&node, expected);
+        let expected = [
+            Phase("rest"),
+            Started("mail"),
+            Stopped("mail"),
+            Stopped("clock"),
+            Stopped("disk"),
+        ];
+        assert_ends_with(&node, &expected);
         assert_eq!(node.process_count(), 0);
     });
 }
@@ -76,8 +89,15 @@ fn service_that_declines_to_start_is_skipped() {
         control.set("clock", Action::Ignore);
         control.set("mail", Action::Ignore);
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
-        let expected = "[base +disk [rest +store +web done";
-        assert_ends_with(&node, expected);
+        let expected = [
+            Phase("base"),
+            Started("disk"),
+            Phase("rest"),
+            Started("store"),
+            Started("web"),
+            Completed,
+        ];
+        assert_ends_with(&node, &expected);
         assert_eq!(boot.service("mail").unwrap().state, ServiceState::Ignored);
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
     });
@@ -89,11 +109,19 @@ fn empty_phases_begin_and_an_empty_boot_completes() {
         let control = ServiceControl::default();
         let spec = BootSpec::new(["a", "b", "c"]).service(control.service("only", "b", &[]));
         Boot::start(&node, "one", spec).await.unwrap();
-        assert_eq!(summary(&node), "only [a [b +only [c done");
+        let expected = [
+            Planned(vec!["only"]),
+            Phase("a"),
+            Phase("b"),
+            Started("only"),
+            Phase("c"),
+            Completed,
+        ];
+        assert_eq!(steps(&node.runtime().events()), expected);
         Boot::start(&node, "none", BootSpec::new(["x"]))
             .await
             .unwrap();
-        assert_ends_with(&node, "done  [x done");
+        assert_ends_with(&node, &[Completed, Planned(vec![]), Phase("x"), Completed]);
     });
 }
 
@@ -139,7 +167,7 @@ fn invalid_spec_is_rejected_before_anything_starts() {
             let expected = format!("error: invalid boot spec: {text}");
             assert_eq!(whole, expected);
         }
-        assert_eq!(summary(&node), "");
+        assert_eq!(steps(&node.runtime().events()), []);
     });
 }
 
@@ -159,9 +187,25 @@ fn nested_boot_restarts_from_the_first_service() {
         let first = boot.service("clock").unwrap().process;
         control.crash("mail");
         node.runtime().sleep(seconds(1)).await;
-        let again = format!(" -mail -web -store -clock -disk {BOOTED}");
-        let events = lifecycle(&node);
-        assert!(events.ends_with(&again), "{events}");
+        let expected = [
+            Stopped("mail"),
+            Stopped("web"),
+            Stopped("store"),
+            Stopped("clock"),
+            Stopped("disk"),
+            Planned(vec!["disk", "clock", "mail", "store", "web"]),
+            Phase("base"),
+            Started("disk"),
+            Started("clock"),
+            Phase("rest"),
+            Started("mail"),
+            Started("store"),
+            Started("web"),
+            Completed,
+        ];
+        let events = node.runtime().events();
+        let steps = lifecycle(&events);
+        assert!(steps.ends_with(&expected), "{steps:?}");
         assert_ne!(boot.service("clock").unwrap().process, first);
         assert_eq!(boot.service("mail").unwrap().starts, 1);
         assert_eq!(boot.status().state, BootState::Running);
