@@ -10,6 +10,9 @@ use steadfast::control::{Failure, FailureKind};
 use crate::arguments::Format;
 use crate::text::{json_line, sanitize};
 
+/// The status that a shell reports for a process killed by `SIGPIPE`: 128 plus the signal's number.
+const BROKEN_PIPE_EXIT_CODE: i32 = 141;
+
 pub(crate) struct Output {
     format: Format,
 }
@@ -43,7 +46,9 @@ impl Output {
         let mut stdout = io::stdout().lock();
         match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
             Ok(()) => Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(141),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                std::process::exit(BROKEN_PIPE_EXIT_CODE)
+            }
             Err(error) => Err(FailureKind::Failed.because(format!("cannot print: {error}"))),
         }
     }

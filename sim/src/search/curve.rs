@@ -8,10 +8,11 @@ use crate::run::runtime::Reseed;
 use crate::run::{Keep, Scenario, Watchdog, run_reseeded};
 use crate::search::nearest::failure_time;
 
-/// Number of evenly spaced intervals to sample, and of extra samples where the curve is
-/// steepest.
-const EVEN: u32 = 5;
-const STEEP: u32 = 5;
+/// Number of evenly spaced intervals to sample.
+const INTERVALS: u32 = 5;
+
+/// Number of extra samples, each of which bisects the steepest interval.
+const BISECTIONS: u32 = 5;
 
 /// Wall-clock time limit for all runs together.
 const TIME_MAX: Duration = Duration::from_secs(60);
@@ -50,10 +51,10 @@ pub fn chance_after(
     watchdog: Watchdog,
 ) -> Result<CurvePoint, IsolationError> {
     let stopwatch = Stopwatch::start();
-    chance(scenario, failed, after, runs, watchdog, &stopwatch)
+    sample_point(scenario, failed, after, runs, watchdog, &stopwatch)
 }
 
-fn chance(
+fn sample_point(
     scenario: &dyn Scenario,
     failed: &PlannedRun,
     after: Duration,
@@ -92,11 +93,13 @@ pub fn curve(
     let stopwatch = Stopwatch::start();
     let failure_time = failure_time(failed);
     let mut points = Vec::new();
-    for step in 0..=EVEN {
-        let after = failure_time * step / EVEN;
-        points.push(chance(scenario, failed, after, runs, watchdog, &stopwatch)?);
+    for step in 0..=INTERVALS {
+        let after = failure_time * step / INTERVALS;
+        points.push(sample_point(
+            scenario, failed, after, runs, watchdog, &stopwatch,
+        )?);
     }
-    for _ in 0..STEEP {
+    for _ in 0..BISECTIONS {
         let Some(step) = steepest(&points) else {
             break;
         };
@@ -104,7 +107,7 @@ pub fn curve(
         if after == points[step].after || stopwatch.elapsed() >= TIME_MAX {
             break;
         }
-        let point = chance(scenario, failed, after, runs, watchdog, &stopwatch)?;
+        let point = sample_point(scenario, failed, after, runs, watchdog, &stopwatch)?;
         points.insert(step + 1, point);
     }
     Ok(points)

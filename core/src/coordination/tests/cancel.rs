@@ -39,6 +39,7 @@ fn request_dropped_at_any_poll_leaves_no_key() {
         for polls in 0..6 {
             for held in [false, true] {
                 let before = Mutex::new(&a, "x").lock(LONG).await.unwrap();
+                // Unless `held` is set, this drops the guard and so releases the lock.
                 let before = held.then_some(before);
                 fixture.settle().await;
                 let one = Mutex::new(&b, "x");

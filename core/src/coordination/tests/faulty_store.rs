@@ -278,7 +278,11 @@ impl Interceptor for FaultyStore {
             self.latency().await;
             self.apply_reordered(limit).await;
             let late = std::mem::take(&mut *self.late.lock().unwrap());
-            let fault = self.next_fault.lock().unwrap()(&mut self.random.lock().unwrap());
+            let fault = {
+                let mut next_fault = self.next_fault.lock().unwrap();
+                let mut random = self.random.lock().unwrap();
+                next_fault(&mut random)
+            };
             let result = match fault {
                 Some(fault) if self.is_enabled() => self.inject(fault, transaction, limit).await,
                 Some(_) | None => self.engine.transact(transaction, limit).await,

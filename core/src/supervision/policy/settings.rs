@@ -38,6 +38,7 @@ pub(crate) struct ChildPolicy {
     pub(crate) shutdown: ShutdownPolicy,
     pub(crate) significant: bool,
     pub(crate) trap_exit: bool,
+    /// Whether the child is a system process, or `None` to inherit that from the supervisor.
     pub(crate) system: Option<bool>,
     pub(crate) acknowledgement: Acknowledgement,
     pub(crate) limit: Option<RestartLimit>,

@@ -7,7 +7,7 @@ use steadfast::coordination::{Coordinator, Session, SessionOptions};
 use steadfast::event::{BarrierEvent, CoordinationEvent, Event};
 use steadfast::process::Context;
 use steadfast::runtime::{Clock as _, Entropy as _, EntropyStream, Observer as _};
-use steadfast::store::{Compare, KeyRange, Operation, Revision, Transaction};
+use steadfast::store::{Compare, KeyRange, Operation, ReadError, Revision, Transaction};
 use steadfast_sim::SimRuntime;
 
 use crate::coordination::workload::{FencedResources, TTL, millis};
@@ -58,6 +58,13 @@ pub(super) async fn use_broken_barrier(
     std::future::pending::<()>().await;
 }
 
+/// The revisions of the key of a held barrier.
+#[derive(PartialEq)]
+struct Hold {
+    generation: Revision,
+    modified: Revision,
+}
+
 /// A participant with one session.
 struct BrokenBarrier<'a> {
     runtime: &'a SimRuntime,
@@ -71,25 +78,28 @@ impl BrokenBarrier<'_> {
         self.runtime.observe(&event);
     }
 
-    /// Reads the current generation and the revision of its last change.
-    async fn read(&self) -> Option<Option<(Revision, Revision)>> {
-        let found = self.session.store().get(KEY).await.ok()?;
-        Some(found.map(|entry| (entry.create_revision, entry.mod_revision)))
+    /// Returns the current hold, or `None` if the barrier is free.
+    async fn read(&self) -> Result<Option<Hold>, ReadError> {
+        let found = self.session.store().get(KEY).await?;
+        Ok(found.map(|entry| Hold {
+            generation: entry.create_revision,
+            modified: entry.mod_revision,
+        }))
     }
 
     async fn wait(&self) {
-        let Some(Some((generation, modified))) = self.read().await else {
+        let Ok(Some(initial)) = self.read().await else {
             return;
         };
         for _ in 0..POLLS_MAX {
             self.runtime.sleep(POLL_INTERVAL).await;
             let is_held = match self.read().await {
-                Some(Some(now)) if self.bug == BarrierBug::PassesOnAnyChange => {
-                    now == (generation, modified)
+                Ok(Some(current)) if self.bug == BarrierBug::PassesOnAnyChange => {
+                    current == initial
                 }
-                Some(Some((now, _))) => now == generation,
-                Some(None) => false,
-                None => true,
+                Ok(Some(current)) => current.generation == initial.generation,
+                Ok(None) => false,
+                Err(_) => true,
             };
             if !is_held {
                 let barrier = GATE.into();
@@ -97,7 +107,7 @@ impl BrokenBarrier<'_> {
                 self.emit(BarrierEvent::Passed {
                     barrier,
                     session,
-                    generation,
+                    generation: initial.generation,
                 });
                 return;
             }
@@ -108,8 +118,8 @@ impl BrokenBarrier<'_> {
         let put = Operation::put_leased(KEY, "", self.session.id());
         let hold = match self.bug {
             BarrierBug::ChecksThenHolds => match self.read().await {
-                Some(None) => Transaction::of([put]),
-                Some(Some(_)) | None => return,
+                Ok(None) => Transaction::of([put]),
+                Ok(Some(_)) | Err(_) => return,
             },
             BarrierBug::PassesOnAnyChange => Transaction::when([Compare::missing(KEY)]).then([put]),
         };

@@ -20,7 +20,7 @@ invariants! {
 }
 
 /// Timeout of an operation in an uncontended election.
-const WITHIN: Duration = Duration::from_millis(900);
+const OPERATION_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// A client that runs the edge cases in a private election.
 pub(super) struct ElectionEdgeCases<'a> {
@@ -56,15 +56,15 @@ impl ElectionEdgeCases<'_> {
 
     /// Runs all edge cases.
     pub(super) async fn run(&self) {
-        let of = |kind: &str| -> Label {
+        let election_name = |kind: &str| -> Label {
             format!("{kind}/{}/{}", self.session.id().0, self.number).into()
         };
-        let election = Election::new(self.session, of("own"));
-        let Ok(leadership) = election.campaign("one", WITHIN).await else {
+        let election = Election::new(self.session, election_name("own"));
+        let Ok(leadership) = election.campaign("one", OPERATION_TIMEOUT).await else {
             return;
         };
         let term = leadership.term();
-        let again = election.campaign("two", WITHIN).await;
+        let again = election.campaign("two", OPERATION_TIMEOUT).await;
         let again = again.map(|again| again.term());
         self.ensure(CAMPAIGN_KEEPS_TERM, &again, |again| *again == Ok(term));
         if again.is_err() {
@@ -72,7 +72,7 @@ impl ElectionEdgeCases<'_> {
             return;
         }
         if let Some(record) = leadership.record() {
-            let other = Election::new(self.session, of("other"));
+            let other = Election::new(self.session, election_name("other"));
             let resumed = other.resume(&record, "three").await;
             let resumed = resumed.map(|resumed| resumed.term());
             self.ensure(RECORD_OF_ONE_ELECTION, &resumed, |resumed| {
@@ -80,7 +80,7 @@ impl ElectionEdgeCases<'_> {
             });
         }
         let mut observer = election.observe();
-        if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
+        if let Ok(seen) = timeout(self.runtime, OPERATION_TIMEOUT, observer.next()).await {
             let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
             self.ensure(LEADER_OBSERVED, &seen, |seen| *seen == Ok(Some(term)));
         }
@@ -95,7 +95,7 @@ impl ElectionEdgeCases<'_> {
         self.ensure(RESIGNATION_ENDS_TERM, &leader, |leader| {
             matches!(leader, Err(ElectionError::NoLeader { .. }))
         });
-        if let Ok(seen) = timeout(self.runtime, WITHIN, observer.next()).await {
+        if let Ok(seen) = timeout(self.runtime, OPERATION_TIMEOUT, observer.next()).await {
             let seen = seen.map(|seen| seen.leader.map(|leader| leader.term));
             self.ensure(RESIGNATION_OBSERVED, &seen, |seen| *seen == Ok(None));
         }

@@ -66,7 +66,7 @@ impl Client {
                          was {before:?}",
                         self.id()
                     );
-                    self.fail(RETURNS_ENTRY, detail);
+                    self.fail_if_synchronous(RETURNS_ENTRY, detail);
                 }
                 self.check_entry(&entry, &wanted);
             }
@@ -80,7 +80,7 @@ impl Client {
                          holder is {now:?}",
                         self.id()
                     );
-                    self.fail(REJECTION_NAMES_HOLDER, detail);
+                    self.fail_if_synchronous(REJECTION_NAMES_HOLDER, detail);
                 }
             }
             Err(error) => self.unexpected("claim", &error),
@@ -103,7 +103,7 @@ impl Client {
                         "{} unregistered {entry:?}, which it did not hold",
                         self.id()
                     );
-                    self.fail(CHANGES_OWN_ENTRIES, detail);
+                    self.fail_if_synchronous(CHANGES_OWN_ENTRIES, detail);
                 }
             }
             Err(
@@ -116,7 +116,7 @@ impl Client {
         }
         if mine && self.reader.holder(scope, &name) == Some(self.id()) {
             let detail = format!("{} unregistered {name} but still holds it", self.id());
-            self.fail(NAME_REMOVED, detail);
+            self.fail_if_synchronous(NAME_REMOVED, detail);
         }
         self.reader.keys(self.id());
     }
@@ -142,7 +142,7 @@ impl Client {
                 if registered.len() != count {
                     let detail =
                         format!("requested {count} names, registered {}", registered.len());
-                    self.fail(ATOMIC_BATCH, detail);
+                    self.fail_if_synchronous(ATOMIC_BATCH, detail);
                 }
                 for registered in &registered {
                     self.check_entry(&registered.entry, &metadata);
@@ -152,18 +152,18 @@ impl Client {
                 row, key, error, ..
             }) => {
                 if row >= count || names[row] != key.name {
-                    self.fail(BATCH_ERROR_NAMES_ENTRY, format!("{row} {key}"));
+                    self.fail_if_synchronous(BATCH_ERROR_NAMES_ENTRY, format!("{row} {key}"));
                 }
                 let after = self.registry().held_by(self.id());
                 if after != before {
                     let detail = format!("{} held {before:?} and holds {after:?}", self.id());
-                    self.fail(ATOMIC_BATCH, detail);
+                    self.fail_if_synchronous(ATOMIC_BATCH, detail);
                 }
                 if !matches!(error, RegistryError::AlreadyRegistered { .. }) {
                     self.unexpected("bulk", &error);
                 }
             }
-            Err(error) => self.fail(EXPECTED_ERRORS, error),
+            Err(error) => self.fail_if_synchronous(EXPECTED_ERRORS, error),
         }
         self.reader.keys(self.id());
         for name in names {
@@ -180,7 +180,7 @@ impl Client {
             Registration::new(SERVICES, name, self.id()).metadata(metadata.clone())
         });
         if let Err(error) = self.registry().register_all(wanted.collect()).await {
-            self.fail(EXPECTED_ERRORS, error);
+            self.fail_if_synchronous(EXPECTED_ERRORS, error);
         }
         self.reader.keys(self.id());
     }
@@ -198,7 +198,7 @@ impl Client {
             (Err(RegistryError::UnknownScope { .. }), Err(RegistryError::UnknownScope { .. })) => {}
             (before, gone) => {
                 let detail = format!("held {before:?}, but {gone:?} were removed");
-                self.fail(EXACT_BULK_REMOVAL, detail);
+                self.fail_if_synchronous(EXACT_BULK_REMOVAL, detail);
             }
         }
         if self.registry().count(scope, &mine).unwrap_or(0) > 0 {
@@ -206,7 +206,7 @@ impl Client {
                 "{} still holds matching names in {scope} after unregistering them",
                 self.id()
             );
-            self.fail(NAME_REMOVED, detail);
+            self.fail_if_synchronous(NAME_REMOVED, detail);
         }
         self.reader.keys(self.id());
     }
@@ -222,12 +222,12 @@ impl Client {
         match self.registry().unregister(removal).await {
             Ok(_) if self.owner_only && !mine => {
                 let detail = format!("{} took {name} from {}", self.id(), before.process);
-                self.fail(OWNER_UNREGISTERS, detail);
+                self.fail_if_synchronous(OWNER_UNREGISTERS, detail);
             }
             Ok(entry) if entry == before => {}
             Ok(entry) => {
                 let detail = format!("the entry was {before:?}, but {entry:?} was removed");
-                self.fail(REMOVAL_RETURNS_ENTRY, detail);
+                self.fail_if_synchronous(REMOVAL_RETURNS_ENTRY, detail);
             }
             Err(RegistryError::NotOwner { .. }) if self.owner_only && !mine => {}
             Err(RegistryError::NotLocal { .. }) if before.process.node != self.id().node => {}
@@ -254,12 +254,12 @@ impl Client {
             && (gone < held || gone > held && !is_replicated)
         {
             let detail = format!("the scope had {held} entries, but {gone} were removed");
-            self.fail(CLEAR_REMOVES_ENTRIES, detail);
+            self.fail_if_synchronous(CLEAR_REMOVES_ENTRIES, detail);
         }
         let after = (count(PREFIXED_SCOPE), count(SERVICES));
         if after != (before.1.clone(), before.2.clone()) {
             let detail = format!("{before:?} before, {after:?} after");
-            self.fail(OTHER_SCOPES_UNCHANGED, detail);
+            self.fail_if_synchronous(OTHER_SCOPES_UNCHANGED, detail);
         }
         match self
             .registry()
@@ -267,7 +267,7 @@ impl Client {
             .await
         {
             Ok(()) => {}
-            Err(error) => self.fail(SCOPE_REOPENS, error),
+            Err(error) => self.fail_if_synchronous(SCOPE_REOPENS, error),
         }
         self.reader.read_all(&[self.id()]);
     }
@@ -275,7 +275,7 @@ impl Client {
     fn unexpected(&self, operation: &str, error: &RegistryError) {
         if !matches!(error, RegistryError::UnknownScope { .. }) {
             let detail = format!("{operation}: {error}");
-            self.fail(EXPECTED_ERRORS, detail);
+            self.fail_if_synchronous(EXPECTED_ERRORS, detail);
         }
     }
 }
@@ -300,10 +300,10 @@ impl Client {
                 let after = self.join_count(&group);
                 if after != before + 1 || registered.entry.metadata != metadata {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
-                    self.fail(JOIN_INCREMENTS, detail);
+                    self.fail_if_synchronous(JOIN_INCREMENTS, detail);
                 }
             }
-            Err(error) => self.fail(EXPECTED_ERRORS, error),
+            Err(error) => self.fail_if_synchronous(EXPECTED_ERRORS, error),
         }
         self.reader.keys(self.id());
     }
@@ -317,11 +317,11 @@ impl Client {
                 let after = self.join_count(&group);
                 if entry.process != self.id() || after + 1 != before {
                     let detail = format!("{before} joins of {}, then {after}", self.id());
-                    self.fail(LEAVE_DECREMENTS, detail);
+                    self.fail_if_synchronous(LEAVE_DECREMENTS, detail);
                 }
             }
             Err(RegistryError::NotJoined { .. }) if before == 0 => {}
-            Err(error) => self.fail(EXPECTED_ERRORS, error),
+            Err(error) => self.fail_if_synchronous(EXPECTED_ERRORS, error),
         }
         self.reader.keys(self.id());
     }
@@ -384,7 +384,7 @@ impl Client {
         match self.registry().update(update).await {
             Ok(_) if is_stale => {
                 let detail = format!("{scope}:{name} was swapped, but was {}", before.metadata);
-                self.fail(SWAP_FAILS_ON_MISMATCH, detail);
+                self.fail_if_synchronous(SWAP_FAILS_ON_MISMATCH, detail);
             }
             Ok(updated) => self.check_entry(&updated.entry, &wanted),
             Err(RegistryError::Changed { actual, .. }) => {
@@ -392,7 +392,7 @@ impl Client {
                 // intervened.
                 if !is_stale {
                     let detail = format!("{scope}:{name} is {actual}, not {}", before.metadata);
-                    self.fail(SWAP_SUCCEEDS_ON_MATCH, detail);
+                    self.fail_if_synchronous(SWAP_SUCCEEDS_ON_MATCH, detail);
                 }
             }
             Err(error) => self.check_rejection("swap", &Some(before), false, &error),
@@ -424,7 +424,7 @@ impl Client {
             .is_some_and(|entry| entry.process == self.id());
         if must_hold && !mine {
             let detail = format!("{} changed {before:?}", self.id());
-            self.fail(CHANGES_OWN_ENTRIES, detail);
+            self.fail_if_synchronous(CHANGES_OWN_ENTRIES, detail);
         }
     }
 
@@ -432,7 +432,7 @@ impl Client {
     fn check_previous(&self, read: &Option<RegistryEntry>, before: &Metadata) {
         if read.as_ref().map(|entry| &entry.metadata) != Some(before) {
             let detail = format!("an update found {before}, a look-up {read:?}");
-            self.fail(NO_LOST_UPDATE, detail);
+            self.fail_if_synchronous(NO_LOST_UPDATE, detail);
         }
     }
 
@@ -442,12 +442,12 @@ impl Client {
         let key = &entry.key;
         if entry.metadata != *wanted {
             let detail = format!("{key} has {}, not {wanted}", entry.metadata);
-            self.fail(METADATA_STORED, detail);
+            self.fail_if_synchronous(METADATA_STORED, detail);
         }
         let read = self.entry(&key.scope, &key.name);
         if read.as_ref() != Some(entry) {
             let detail = format!("{key} was returned as {entry:?}, but read as {read:?}");
-            self.fail(READS_WRITTEN_ENTRY, detail);
+            self.fail_if_synchronous(READS_WRITTEN_ENTRY, detail);
         }
     }
 
@@ -471,7 +471,7 @@ impl Client {
             );
         if !is_valid {
             let detail = format!("{operation} of {before:?}: {error}");
-            self.fail(EXPECTED_ERRORS, detail);
+            self.fail_if_synchronous(EXPECTED_ERRORS, detail);
         }
     }
 }

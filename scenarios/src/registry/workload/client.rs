@@ -73,7 +73,7 @@ impl Client {
                 "{} starts, {before:?} holds {private_name}: {error}",
                 self.id()
             );
-            self.fail(REGISTERS_AFTER_RESTART, detail);
+            self.fail_if_synchronous(REGISTERS_AFTER_RESTART, detail);
             self.context.runtime().sleep(RETRY_DELAY).await;
         }
         self.check_private_name();
@@ -94,7 +94,7 @@ impl Client {
     }
 
     /// Fails the run, but only if calls complete without waiting.
-    pub(super) fn fail(&self, invariant: &str, detail: impl std::fmt::Display) {
+    pub(super) fn fail_if_synchronous(&self, invariant: &str, detail: impl std::fmt::Display) {
         if self.is_synchronous {
             self.reader.fail(invariant, detail);
         }

@@ -178,7 +178,7 @@ impl EdgeCases<'_> {
         let after = registry.meta(&field);
         let expected = (Ok(before), value.map(Into::into));
         if (&result, &after) != (&expected.0, &expected.1) {
-            self.client.fail(
+            self.client.fail_if_synchronous(
                 READS_LAST_VALUE,
                 format!("{field}: {result:?}, {after:?}, not {expected:?}"),
             );

@@ -329,9 +329,9 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
     let metrics = replica.raft.metrics();
     let metrics = metrics.borrow();
     let members = metrics.membership_config.membership();
-    let left_by = *replica.changes.left_by.lock();
+    let removal_entry = *replica.changes.removal_entry.lock();
     let mut changing_to = changing_to(members);
-    let completed = changing_to.take_if(|_| left_by == *metrics.membership_config.log_id());
+    let completed = changing_to.take_if(|_| removal_entry == *metrics.membership_config.log_id());
     let voters = completed.unwrap_or_else(|| members.voter_ids().collect());
     Some(RaftStatus {
         leader: leader.map(NodeId),

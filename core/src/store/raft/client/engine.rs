@@ -133,10 +133,10 @@ impl RaftEngine {
     }
 
     fn permit(&self) -> Result<Permit, Unavailable> {
-        let limit = self.options.in_flight_max;
+        let max = self.options.in_flight_max;
         self.in_flight
-            .try_acquire(limit)
-            .ok_or(Unavailable::TooManyInFlight { limit })
+            .try_acquire(max)
+            .ok_or(Unavailable::TooManyInFlight { limit: max })
     }
 
     /// Proposes a command, which is applied at most once regardless of retries.
@@ -198,8 +198,8 @@ impl RaftEngine {
         }
     }
 
-    /// Allocates a serial number. Returns `None` if another request found the session
-    /// evicted.
+    /// Allocates a serial number, and returns it with the value for [`Stamp::answered`]. Returns
+    /// `None` if another request found the session evicted.
     fn next_serial(&self, id: SessionId) -> Option<(Serial<'_>, u64)> {
         let mut session = self.session.lock();
         if session.id != Some(id) {
@@ -234,6 +234,7 @@ impl RaftEngine {
     /// if that fails.
     pub(crate) async fn barrier(&self, limit: Duration) -> bool {
         let deadline = self.runtime.now() + limit;
+        // The expiry of no leases serves as a no-op command.
         let leases = Vec::new();
         let grants = 0;
         let proposal = Proposal::from(Command::Expire { leases, grants });
@@ -288,8 +289,8 @@ impl RaftEngine {
                     self.attempt_locally(&replica, request(), remaining).await
                 }
                 Some(target) => {
-                    let limit = self.options.election * elections;
-                    self.forward(&replica, target, request(), limit, remaining)
+                    let attempt_limit = self.options.election * elections;
+                    self.forward(&replica, target, request(), attempt_limit, remaining)
                         .await
                 }
                 None if self.runtime.now() >= search_at => Err(RpcError::NotLeader(
@@ -351,21 +352,23 @@ impl RaftEngine {
         timeout(&self.runtime, limit, elected).await.unwrap_or(());
     }
 
-    /// Sends a request to another node, which has `limit` to respond. Gives up early if a
+    /// Sends a request to another node, which has `attempt_limit` to respond. Gives up early if a
     /// different leader is elected: every request is safe to retry.
     async fn forward(
         &self,
         replica: &Replica,
         leader: u32,
         request: Request,
-        limit: Duration,
+        attempt_limit: Duration,
         remaining: Duration,
     ) -> Result<Response, RpcError> {
-        let limit = limit.min(remaining);
+        let attempt_limit = attempt_limit.min(remaining);
         let known = replica.leader();
         let is_new = |current: u32| current != leader && Some(current) != known;
-        let response = replica.transport.request(NodeId(leader), &request, limit);
-        // The transfer of a large request is not bounded by `limit`.
+        let response = replica
+            .transport
+            .request(NodeId(leader), &request, attempt_limit);
+        // The transfer of a large request is not bounded by `attempt_limit`.
         let deadline = self.runtime.now() + remaining;
         let mut response = pin!(response);
         let response = loop {

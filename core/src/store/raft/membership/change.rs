@@ -246,7 +246,7 @@ fn is_committed(replica: &Replica, membership: &Membership) -> bool {
 
 fn progress(replica: &Replica, voters: &BTreeSet<u32>) -> Progress {
     let latest = replica.membership();
-    let has_left = *replica.changes.left_by.lock() == *latest.log_id();
+    let has_left = *replica.changes.removal_entry.lock() == *latest.log_id();
     let applied = replica.shared.lock().membership.clone();
     let has_begun = applied.membership().get_joint_config().last() == Some(voters);
     let sets = latest.membership().get_joint_config();

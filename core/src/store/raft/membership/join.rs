@@ -139,7 +139,7 @@ async fn request_join(
     let is_leaving =
         changing_to(membership.membership()).is_some_and(|voters| !voters.contains(&replica.id()));
     if is_leaving && status == Ok(JoinStatus::Removed) {
-        *replica.changes.left_by.lock() = *membership.log_id();
+        *replica.changes.removal_entry.lock() = *membership.log_id();
     }
     Some(status)
 }

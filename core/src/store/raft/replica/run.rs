@@ -49,9 +49,9 @@ pub(crate) struct Changes {
     /// Held while a membership entry or an election is submitted to openraft. A leader that has
     /// checked its state is therefore not reelected before its entry is appended.
     pub(crate) submitting: Semaphore,
-    /// The joint entry of a change that is known to be complete, although this node will not
-    /// receive its last entry.
-    pub(crate) left_by: Mutex<Option<LogId>>,
+    /// The joint entry of the change that removed this node, once another node has confirmed the
+    /// removal. The change is then complete, although this node will not receive its last entry.
+    pub(crate) removal_entry: Mutex<Option<LogId>>,
     pub(crate) handover: Mutex<Option<Handover>>,
 }
 

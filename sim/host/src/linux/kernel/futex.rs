@@ -9,7 +9,7 @@ use nix::libc;
 use super::Kernel;
 use super::call::{Call, Outcome, fail, unsupported};
 use super::thread::Thread;
-use super::time::{self, MONOTONIC, WALL};
+use super::time::{self, ClockIndex, MONOTONIC, WALL};
 use crate::platform::tracer::mappings;
 
 const ALL_BITS: u32 = u32::MAX;
@@ -140,7 +140,7 @@ impl Futexes {
         call: Call<'_>,
         word: Word,
         bits: u32,
-        until: Option<(usize, u64)>,
+        until: Option<(ClockIndex, u64)>,
     ) -> Outcome {
         let thread = ThreadId {
             process: call.kernel.id,

@@ -16,12 +16,14 @@ use super::descriptor::{Events, Object};
 
 pub(super) const SECOND: u64 = 1_000_000_000;
 
-/// The indexes of the clocks in [`readings`].
-pub(super) const MONOTONIC: usize = 0;
-pub(super) const WALL: usize = 1;
+/// The index of a clock in [`readings`].
+pub(super) type ClockIndex = usize;
+
+pub(super) const MONOTONIC: ClockIndex = 0;
+pub(super) const WALL: ClockIndex = 1;
 
 /// Returns the index of the clock with a POSIX ID.
-const fn clock_index(id: libc::clockid_t) -> usize {
+const fn clock_index(id: libc::clockid_t) -> ClockIndex {
     match id {
         libc::CLOCK_REALTIME
         | libc::CLOCK_REALTIME_ALARM
@@ -45,7 +47,7 @@ pub(super) fn after(kernel: &Kernel, duration: u64) -> u64 {
 }
 
 /// Returns the deadline at which a clock will show `time`, unless it is set in the meantime.
-fn at(kernel: &Kernel, clock: usize, time: u64) -> u64 {
+fn at(kernel: &Kernel, clock: ClockIndex, time: u64) -> u64 {
     after(kernel, time.saturating_sub(readings(kernel)[clock]))
 }
 
@@ -58,7 +60,7 @@ fn wall_offset(kernel: &Kernel) -> u64 {
 /// Waits like [`Call::wait`] until a clock shows `time`, also if the clock is set meanwhile.
 pub(super) async fn wait_until<T>(
     call: Call<'_>,
-    clock: usize,
+    clock: ClockIndex,
     time: u64,
     mut poll: impl FnMut(&mut Context<'_>) -> Option<T>,
 ) -> Outcome<Option<T>> {
@@ -201,7 +203,7 @@ type Sleep = Pin<Box<dyn Future<Output = ()>>>;
 /// A `timerfd`, or the timer of `setitimer`.
 #[derive(Default)]
 pub(super) struct Timer {
-    clock: usize,
+    clock: ClockIndex,
     /// The first expiry that has not been read.
     deadline: Cell<Option<u64>>,
     interval: Cell<u64>,

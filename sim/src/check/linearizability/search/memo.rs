@@ -79,8 +79,8 @@ impl Memo {
             self.grow(external_bytes)?;
             return Ok(true);
         }
-        let key = self.table[slot];
-        let first = self.word(key, 0);
+        let key_address = self.table[slot];
+        let first = self.word(key_address, 0);
         let mut entry = first;
         while entry != NONE {
             self.compared += 1;
@@ -90,7 +90,7 @@ impl Memo {
             entry = self.word(entry, 0);
         }
         let entry = self.allocate(&[first, spent.len() as u32], spent, external_bytes)?;
-        let (chunk, offset) = split_address(key);
+        let (chunk, offset) = split_address(key_address);
         self.chunks[chunk][offset] = entry;
         Ok(true)
     }

@@ -3,7 +3,7 @@
 use super::*;
 
 async fn advertised() -> TcpNetwork {
-    let network = TcpNetwork::bind(ANY).await.unwrap();
+    let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
     let address = network.local_address().to_string();
     network.advertise(&address).unwrap()
 }
@@ -11,12 +11,12 @@ async fn advertised() -> TcpNetwork {
 #[test]
 fn every_resolved_address_of_a_host_name_is_tried() {
     on_tokio(async {
-        let two = TcpNetwork::bind(ANY).await.unwrap();
+        let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
         // `localhost` may also resolve to `::1`, which has no listener.
         let address = format!("localhost:{}", two.local_address().port());
         let two = build(TWO, two);
         let mut inbox = two.bind(PORT, 64).unwrap();
-        let one = TcpNetwork::bind(ANY).await.unwrap();
+        let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let one = build(ONE, one.peer_at(TWO, &address).unwrap());
         send_until_received(&one, TWO, &mut inbox).await;
     });
@@ -26,13 +26,13 @@ fn every_resolved_address_of_a_host_name_is_tried() {
 fn peers_are_added_moved_and_removed_while_a_node_runs() {
     on_tokio(async {
         let start = async || {
-            let network = TcpNetwork::bind(ANY).await.unwrap();
+            let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
             let address = network.local_address().to_string();
             let node = build(TWO, network);
             let inbox = node.bind(PORT, 64).unwrap();
             (node, inbox, address)
         };
-        let one = build(ONE, TcpNetwork::bind(ANY).await.unwrap());
+        let one = build(ONE, TcpNetwork::bind(LOOPBACK).await.unwrap());
         let peers = one.peers().unwrap();
         let unreachable = Err(SendError::Unreachable { peer: TWO });
         assert_eq!(one.send(TWO, PORT, Vec::new()), unreachable);

@@ -108,8 +108,8 @@ fn nodes_connect_with_a_wildcard_certificate() {
         let issued = issue(&root.issuer, &named("*.shop"));
         let files = |node| install(directory.path(), node, &root, &issued);
         let networks = [
-            shop(ANY).await.tls(files(ONE)),
-            shop(ANY).await.tls(files(TWO)),
+            shop(LOOPBACK).await.tls(files(ONE)),
+            shop(LOOPBACK).await.tls(files(TWO)),
         ];
         let mut cluster = Exchange::start(networks);
         cluster.step().await;
@@ -135,7 +135,7 @@ fn renewed_certificate_for_one_role_is_rejected_and_the_old_one_stays_in_use() {
 fn short_lived_certificates_and_expiring_intermediates_are_warned_of() {
     logged(async |log| {
         let root = Authority::new("ours");
-        let now = build(TWO, shop(ANY).await).unix_time();
+        let now = build(TWO, shop(LOOPBACK).await).unix_time();
         let warnings = |issued: &Issued, remaining: &str| {
             load(&root, issued, "shop").unwrap().warn_of_expiry();
             log.count(&["link.certificate_expires", remaining])
@@ -177,7 +177,7 @@ fn expiring_and_unusable_certificates_appear_in_the_status_until_they_are_renewe
     on_tokio(async {
         let directory = tempfile::tempdir().unwrap();
         let root = Authority::new("ours");
-        let now = build(TWO, shop(ANY).await).unix_time();
+        let now = build(TWO, shop(LOOPBACK).await).unix_time();
         let end = Duration::from_secs(now.as_secs()) + 48 * HOUR;
         let issued = root.issue_until("n1.shop", end);
         let files = install(directory.path(), ONE, &root, &issued);

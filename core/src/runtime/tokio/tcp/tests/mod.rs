@@ -33,7 +33,8 @@ use crate::runtime::tokio::tests::{on_current_thread, on_tokio};
 use crate::runtime::{Clock, Inbox, Message, Network, NodeId, Port, SendError, timeout};
 use crate::testing::Log;
 
-const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+/// The loopback address, with a port that the operating system chooses.
+const LOOPBACK: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const PORT: Port = Port(7);
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -78,8 +79,8 @@ fn build(node: NodeId, mut network: TcpNetwork) -> TokioRuntime {
 
 /// Returns two nodes that know each other, and their listen addresses.
 async fn pair() -> (TokioRuntime, TokioRuntime, [SocketAddr; 2]) {
-    let one = TcpNetwork::bind(ANY).await.unwrap();
-    let two = TcpNetwork::bind(ANY).await.unwrap();
+    let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
+    let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
     let addresses = [one.local_address(), two.local_address()];
     let one = build(ONE, one.peer(TWO, addresses[1]));
     let two = build(TWO, two.peer(ONE, addresses[0]));
@@ -119,7 +120,7 @@ struct Relay {
 impl Relay {
     /// Starts forwarding to `target` and returns the listen address.
     async fn start(&self, target: SocketAddr) -> SocketAddr {
-        let listener = TcpListener::bind(ANY).await.unwrap();
+        let listener = TcpListener::bind(LOOPBACK).await.unwrap();
         let address = listener.local_addr().unwrap();
         let relay = self.clone();
         drop(Handle::current().spawn(async move {
@@ -127,10 +128,10 @@ impl Relay {
                 let (near, _) = listener.accept().await.unwrap();
                 relay.connections.fetch_add(1, Ordering::Relaxed);
                 let far = TcpStream::connect(target).await.unwrap();
-                let (near_out, near_in) = near.into_split();
-                let (far_out, far_in) = far.into_split();
-                drop(Handle::current().spawn(relay.clone().forward(near_out, far_in)));
-                drop(Handle::current().spawn(relay.clone().forward(far_out, near_in)));
+                let (near_read, near_write) = near.into_split();
+                let (far_read, far_write) = far.into_split();
+                drop(Handle::current().spawn(relay.clone().forward(near_read, far_write)));
+                drop(Handle::current().spawn(relay.clone().forward(far_read, near_write)));
             }
         }));
         address
@@ -155,8 +156,11 @@ const SILENCE: Duration = Duration::from_millis(400);
 #[test]
 fn cut_path_is_detected_and_reconnected_after_it_heals() {
     on_tokio(async {
-        let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
-        let two = TcpNetwork::bind(ANY).await.unwrap();
+        let one = TcpNetwork::bind(LOOPBACK)
+            .await
+            .unwrap()
+            .silence_limit(SILENCE);
+        let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let relay = Relay::default();
         let address = relay.start(two.local_address()).await;
         let one = build(ONE, one.peer(TWO, address));
@@ -178,7 +182,7 @@ fn cut_path_is_detected_and_reconnected_after_it_heals() {
 #[test]
 fn silent_connections_are_evicted_and_closed() {
     on_tokio(async {
-        let two = TcpNetwork::bind(ANY).await.unwrap();
+        let two = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let two = two.silence_limit(Duration::from_millis(40));
         let address = two.local_address();
         let two = build(TWO, two);
@@ -192,7 +196,7 @@ fn silent_connections_are_evicted_and_closed() {
             assert_eq!(inbox.receive().await.unwrap().payload, b"last words");
             vanished.push(stream);
         }
-        let one = TcpNetwork::bind(ANY).await.unwrap().peer(TWO, address);
+        let one = TcpNetwork::bind(LOOPBACK).await.unwrap().peer(TWO, address);
         let one = build(ONE, one);
         assert_eq!(send_until_received(&one, TWO, &mut inbox).await.from, ONE);
         for mut stream in vanished {
@@ -249,7 +253,7 @@ fn maximum_payload_is_delivered_and_a_longer_one_is_rejected() {
 #[test]
 fn node_sends_to_itself_without_an_address() {
     on_tokio(async {
-        let network = TcpNetwork::bind(ANY).await.unwrap();
+        let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let one = build(ONE, network);
         let mut inbox = one.bind(PORT, 1).unwrap();
         one.send(ONE, PORT, vec![7]).unwrap();
@@ -297,8 +301,8 @@ fn restarted_peer_is_reachable_as_soon_as_it_sends() {
 #[test]
 fn queue_to_a_peer_that_does_not_read_is_bounded() {
     on_tokio(async {
-        let silent = TcpListener::bind(ANY).await.unwrap();
-        let network = TcpNetwork::bind(ANY).await.unwrap();
+        let silent = TcpListener::bind(LOOPBACK).await.unwrap();
+        let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let one = build(ONE, network.peer(TWO, silent.local_addr().unwrap()));
         let (_held, _) = {
             one.send(TWO, PORT, Vec::new()).unwrap();

@@ -105,7 +105,7 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
 #[test]
 fn invalid_input_is_rejected_and_logged_once() {
     logged(async |log| {
-        let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
+        let mut cluster = Exchange::start([shop(LOOPBACK).await, shop(LOOPBACK).await]);
         for (bytes, reason) in wrong_bytes() {
             let mut stream = TcpStream::connect(cluster.address).await.unwrap();
             stream.write_all(&bytes).await.unwrap();
@@ -158,12 +158,17 @@ pub(super) async fn rejected_on_both_sides(
 #[test]
 fn misconfigured_nodes_receive_the_rejection_reason() {
     logged(async |log| {
-        let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
+        let mut cluster = Exchange::start([shop(LOOPBACK).await, shop(LOOPBACK).await]);
         // The second node must be known before another peer claims its ID.
         while cluster.one.network_counts().delivered == 0 {
             cluster.step().await;
         }
-        let bind = || async { TcpNetwork::bind(ANY).await.unwrap().silence_limit(TIMEOUT) };
+        let bind = || async {
+            TcpNetwork::bind(LOOPBACK)
+                .await
+                .unwrap()
+                .silence_limit(TIMEOUT)
+        };
         let address = cluster.address;
         let own = bind().await;
         let itself = own.local_address();
@@ -204,12 +209,15 @@ fn misconfigured_nodes_receive_the_rejection_reason() {
 #[test]
 fn node_id_is_reusable_after_its_holder_closes() {
     on_tokio(async {
-        let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
+        let one = TcpNetwork::bind(LOOPBACK)
+            .await
+            .unwrap()
+            .silence_limit(SILENCE);
         let address = one.local_address();
         let one = build(ONE, one);
         let mut inbox = one.bind(PORT, 64).unwrap();
         let start = || async {
-            let network = TcpNetwork::bind(ANY).await.unwrap();
+            let network = TcpNetwork::bind(LOOPBACK).await.unwrap();
             build(TWO, network.peer(ONE, address))
         };
         let first = start().await;
@@ -237,7 +245,7 @@ async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
 #[test]
 fn concurrent_large_messages_are_bounded() {
     on_tokio(async {
-        let one = TcpNetwork::bind(ANY).await.unwrap();
+        let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
         // The connections must not time out during the test.
         let one = one.silence_limit(Duration::from_secs(600));
         let address = one.local_address();
@@ -261,13 +269,13 @@ fn concurrent_large_messages_are_bounded() {
 #[test]
 fn incomplete_large_messages_time_out() {
     on_tokio(async {
-        let one = TcpNetwork::bind(ANY).await.unwrap();
+        let one = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let one = one.silence_limit(Duration::from_millis(100));
         let address = one.local_address();
         let one = build(ONE, one);
         let mut inbox = one.bind(PORT, 64).unwrap();
         let slow = slow_nodes(address).await;
-        let network = TcpNetwork::bind(ANY).await.unwrap().peer(ONE, address);
+        let network = TcpNetwork::bind(LOOPBACK).await.unwrap().peer(ONE, address);
         let two = build(TWO, network);
         let long = vec![7; two.payload_len_max()];
         two.send(ONE, PORT, long.clone()).unwrap();
@@ -283,10 +291,13 @@ fn plaintext_beyond_loopback_warns_unless_tls_is_disabled_explicitly() {
     logged(async |log| {
         let everywhere = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
         let meant = TcpNetwork::bind(everywhere).await.unwrap().without_tls();
-        let near = TcpNetwork::bind(ANY).await.unwrap().peer(TWO, ANY);
+        let near = TcpNetwork::bind(LOOPBACK)
+            .await
+            .unwrap()
+            .peer(TWO, LOOPBACK);
         drop([build(ONE, meant), build(ONE, near)]);
         assert_eq!(log.count(&["link.unprotected"]), 0);
-        let far = TcpNetwork::bind(ANY).await.unwrap();
+        let far = TcpNetwork::bind(LOOPBACK).await.unwrap();
         let far = far.peer_at(TWO, "n2.example:7100").unwrap();
         for (number, network) in [far, TcpNetwork::bind(everywhere).await.unwrap()]
             .into_iter()

@@ -28,8 +28,11 @@ fn release_without_heartbeats_is_sent_no_responses() {
 #[test]
 fn release_without_heartbeats_keeps_one_connection() {
     on_tokio(async {
-        let old = TcpListener::bind(ANY).await.unwrap();
-        let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
+        let old = TcpListener::bind(LOOPBACK).await.unwrap();
+        let one = TcpNetwork::bind(LOOPBACK)
+            .await
+            .unwrap()
+            .silence_limit(SILENCE);
         let address = one.local_address();
         let one = build(ONE, one.peer(TWO, old.local_addr().unwrap()));
         let mut inbox = one.bind(PORT, 64).unwrap();
@@ -91,8 +94,8 @@ fn release_with_plain_heartbeats_gets_one_byte_per_heartbeat() {
 #[test]
 fn release_with_plain_heartbeats_accepts_control_messages() {
     on_tokio(async {
-        let old = TcpListener::bind(ANY).await.unwrap();
-        let one = TcpNetwork::bind(ANY).await.unwrap().cluster("shop");
+        let old = TcpListener::bind(LOOPBACK).await.unwrap();
+        let one = TcpNetwork::bind(LOOPBACK).await.unwrap().cluster("shop");
         let one = one.advertise("n1.example:7100").unwrap();
         let one = build(ONE, one.peer(TWO, old.local_addr().unwrap()));
         one.send(TWO, PORT, b"new".to_vec()).unwrap();

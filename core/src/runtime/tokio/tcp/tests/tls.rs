@@ -21,7 +21,7 @@ const YEAR: i32 = 4000;
 
 /// Two nodes of the cluster `shop` with certificates of `authority`.
 async fn cluster(authority: &Authority, directory: &Path) -> Exchange {
-    let network = async |node| shop(ANY).await.tls(authority.files(directory, node));
+    let network = async |node| shop(LOOPBACK).await.tls(authority.files(directory, node));
     Exchange::start([network(ONE).await, network(TWO).await])
 }
 
@@ -103,7 +103,7 @@ async fn foreign_node(files: &TempDir, own: &Authority, known: &Authority) -> Tc
     let [certificate, key] = own.issue("n5.shop", YEAR);
     let trusted = format!("{}{}", own.certificate, known.certificate);
     let files = write(files.path(), NodeId(5), &trusted, &certificate, &key);
-    shop(ANY).await.tls(files)
+    shop(LOOPBACK).await.tls(files)
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn nodes_with_mismatched_tls_settings_receive_the_reason() {
         let mut cluster = cluster(&authority, files.path()).await;
         let address = cluster.address;
 
-        let plain = build(NodeId(5), shop(ANY).await.peer(ONE, address));
+        let plain = build(NodeId(5), shop(LOOPBACK).await.peer(ONE, address));
         let reason = "the listening node uses TLS, the connecting one does not";
         rejected_on_both_sides(&mut cluster, log, (plain, ONE), reason).await;
 
@@ -173,7 +173,7 @@ fn mismatched_tls_files_fail_the_build() {
             ),
         ];
         let start = async |files: TlsFiles, node| {
-            let network = shop(ANY).await.tls(files);
+            let network = shop(LOOPBACK).await.tls(files);
             let built = TokioRuntime::builder(node).tcp_network(network).build();
             match built {
                 Err(BuildError::Certificate { problem, .. }) => problem,
@@ -242,7 +242,7 @@ fn certificate_that_expires_soon_logs_a_warning() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let authority = Authority::new("ours");
-        let now = build(TWO, shop(ANY).await).unix_time();
+        let now = build(TWO, shop(LOOPBACK).await).unix_time();
         let day = Duration::from_secs(24 * 60 * 60);
         for (days, warned) in [(20, 0), (10, 1)] {
             let [certificate, key] = authority.issue_until("n1.shop", now + day * days);
@@ -253,7 +253,7 @@ fn certificate_that_expires_soon_logs_a_warning() {
                 &certificate,
                 &key,
             );
-            let node = build(ONE, shop(ANY).await.tls(files));
+            let node = build(ONE, shop(LOOPBACK).await.tls(files));
             // Wait for several expiry checks.
             node.sleep(Duration::from_millis(500)).await;
             assert_eq!(log.count(&["link.certificate_expires"]), warned);
@@ -280,7 +280,7 @@ fn cluster_migrates_to_tls_node_by_node() {
         ];
         for (one, two) in steps {
             let network = async |files: Option<TlsFiles>| {
-                let network = shop(ANY).await;
+                let network = shop(LOOPBACK).await;
                 match files {
                     None => network,
                     Some(files) => network.tls(files),

@@ -93,7 +93,7 @@ impl Entry {
 /// The extent of a sync: a position in the directory changes and one in the file's changes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TreePoint {
-    names: u64,
+    log_position: u64,
     content: Option<SyncPoint>,
 }
 
@@ -360,7 +360,7 @@ impl FileTree {
     pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
         let is_journaled_file = self.file_system.is_journaled() && !entry.is_folder();
         TreePoint {
-            names: match self.model {
+            log_position: match self.model {
                 SimulationModel::V1 => self.log.end_of(path, entry),
                 SimulationModel::V2 if is_journaled_file => self.log.end_of(path, entry),
                 SimulationModel::V2 => self.log.end(),
@@ -382,9 +382,9 @@ impl FileTree {
         range: Option<Range<usize>>,
     ) -> u64 {
         match (self.model, entry.folder()) {
-            (SimulationModel::V1, _) => self.log.sync_all(point.names),
-            _ if self.file_system.is_journaled() => self.log.sync_all(point.names),
-            (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.names),
+            (SimulationModel::V1, _) => self.log.sync_all(point.log_position),
+            _ if self.file_system.is_journaled() => self.log.sync_all(point.log_position),
+            (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.log_position),
             (SimulationModel::V2, None) => {}
         }
         match (entry.content(), point.content, range) {

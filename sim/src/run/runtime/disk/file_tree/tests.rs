@@ -109,7 +109,7 @@ fn paths(tree: &FileTree) -> String {
 }
 
 /// Returns the distinct states that torn crashes leave after `prepare`.
-fn outcomes(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -> String) -> Vec<String> {
+fn outcomes<T: Ord>(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -> T) -> Vec<T> {
     let states = (0..300).map(|seed| {
         let mut tree = v2();
         prepare(&mut tree);
@@ -192,8 +192,8 @@ fn crash_never_loses_a_durable_file_that_is_being_moved() {
                 sync(tree, path);
             }
         };
-        let copies = |tree: &FileTree| paths(tree).matches("file").count().to_string();
-        assert_eq!(outcomes(prepare, copies), ["1"], "{synced:?}");
+        let copies = |tree: &FileTree| paths(tree).matches("file").count();
+        assert_eq!(outcomes(prepare, copies), [1], "{synced:?}");
     }
 }
 
@@ -205,7 +205,10 @@ fn torn_crash_keeps_any_subset_of_pages_and_all_synced_data() {
         sync(tree, "/");
         file.content().unwrap().write(Some(4096), &[b'n'; 2 * 4096]);
     };
-    let pages = |tree: &FileTree| read(tree, "/file").unwrap().chars().step_by(4096).collect();
+    let pages = |tree: &FileTree| {
+        let content = read(tree, "/file").unwrap();
+        content.chars().step_by(4096).collect::<String>()
+    };
     assert_eq!(outcomes(prepare, pages), ["onn", "ono", "oon", "ooo"]);
 }
 
@@ -283,5 +286,7 @@ fn paths_are_normalized() {
         assert_eq!(absolute(Path::new(path)), Path::new(plain));
     }
     assert_eq!(trace_name(Path::new("/ä b/c")).as_str(), "__b/c");
-    assert_eq!(trace_name(Path::new(&"/x".repeat(300))).as_str().len(), 199);
+    // A long path is truncated to the limit, and then loses its leading slash.
+    let truncated = trace_name(Path::new(&"/x".repeat(300)));
+    assert_eq!(truncated.as_str().len(), FileName::LEN_MAX - 1);
 }

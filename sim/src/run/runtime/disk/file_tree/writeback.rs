@@ -16,7 +16,8 @@ const EXPIRY: u64 = 30_000_000_000;
 /// The unsynced changes of a disk at one time.
 #[derive(Debug)]
 pub(crate) struct DiskPoint {
-    names: u64,
+    /// The end of the log of directory changes.
+    log_position: u64,
     files: Vec<(Entry, SyncPoint)>,
     /// The number of bytes written.
     pub(crate) len: u64,
@@ -65,13 +66,16 @@ impl FileTree {
                 }
             }
         }
-        let names = self.log.end();
-        DiskPoint { names, files, len }
+        DiskPoint {
+            log_position: self.log.end(),
+            files,
+            len,
+        }
     }
 
     /// Completes that sync, and returns the number of bytes made durable.
     pub(crate) fn finish_disk_sync(&mut self, point: &DiskPoint) -> u64 {
-        self.log.sync_all(point.names);
+        self.log.sync_all(point.log_position);
         let mut len = 0;
         for (entry, point) in &point.files {
             if let Ok(mut content) = entry.content() {
