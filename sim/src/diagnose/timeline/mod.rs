@@ -10,7 +10,7 @@ use steadfast::collections::{SortedMap, SortedSet};
 
 use crate::trace::annotation::{Annotation, ProgramEvent, ProgramNames};
 use crate::trace::conventions::is_tokio_task;
-use crate::trace::render::{OneLine, Options, Renderer, time, unmark};
+use crate::trace::render::{OneLine, Options, Renderer, time};
 use crate::trace::{Record, TaskEvent, TraceEvent};
 
 pub(crate) use selection::{relevant_entries, relevant_lines};
@@ -120,7 +120,7 @@ impl<'a> Timeline<'a> {
                 }
                 Entry::Annotation(annotation) => {
                     let text = format!("{annotation:#}{}", self.remark(position));
-                    writeln!(out, "{:>7} {}", "", line(annotation, text))?;
+                    writeln!(out, "{:>7} {}", "", line(annotation, &text))?;
                 }
             }
         }
@@ -151,8 +151,7 @@ impl<'a> Timeline<'a> {
             let is_own = annotation.source.name == *name
                 && (is_log(event) || *event == ProgramEvent::Started);
             if is_own || matches!(event, ProgramEvent::Truncated(_)) {
-                let text = unmark(format!("{annotation:#}"), false);
-                writeln!(out, "{} {text}", time(annotation.time))?;
+                writeln!(out, "{} {annotation:#}", time(annotation.time))?;
             }
         }
         Ok(())
@@ -163,9 +162,9 @@ const fn is_log(event: &ProgramEvent) -> bool {
     matches!(event, ProgramEvent::Log(_) | ProgramEvent::Output { .. })
 }
 
-fn line(annotation: &Annotation, text: String) -> String {
+fn line(annotation: &Annotation, text: &str) -> String {
     let name = OneLine(&annotation.source.name);
-    format!("{} {name} {}", time(annotation.time), unmark(text, false))
+    format!("{} {name} {text}", time(annotation.time))
 }
 
 /// One direction of a TCP connection.

@@ -166,7 +166,7 @@ pub(crate) fn relevant_lines(
                 } else {
                     ""
                 };
-                lines.push(format!("{gap:>6} {}", line(annotation, text)));
+                lines.push(format!("{gap:>6} {}", line(annotation, &text)));
             }
         }
     }

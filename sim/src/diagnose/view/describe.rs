@@ -7,10 +7,9 @@ use super::chart::{call, history_entry};
 use crate::history::{Entry, Kind};
 use crate::trace::Record;
 use crate::trace::annotation::ProgramNames;
-use crate::trace::render::{Marks, Name, Options, Renderer};
+use crate::trace::render::{Options, Renderer, Style};
 
-/// Renders events like trace lines, but spells out client operations and labels session IDs
-/// with the word `session`.
+/// Renders events like trace lines, but spells out client operations.
 pub(super) struct Describer {
     renderer: Renderer,
     /// The latest invocation of each client in each history.
@@ -30,24 +29,21 @@ impl Describer {
         self
     }
 
-    /// Describes a record, with [`Marks`] around names.
-    pub(super) fn marked(&mut self, record: &Record) -> String {
-        let text = self.renderer.marked_text(record);
-        self.operation(record)
-            .unwrap_or_else(|| text.replace(Marks::SESSION, "session "))
+    /// Describes a record in the given style.
+    pub(super) fn styled(&mut self, record: &Record, style: Style<'_>) -> String {
+        let text = self.renderer.event_text(record, style);
+        self.operation(record, style).unwrap_or(text)
     }
 
-    /// Describes a record as plain text.
+    /// Describes a record as plain text, with the word `session` before session IDs.
     pub(super) fn plain(&mut self, record: &Record) -> String {
-        let mut text = self.marked(record);
-        text.retain(|char| char != Marks::NAME_START && char != Marks::NAME_END);
-        text
+        self.styled(record, Style::LABELED)
     }
 
     /// Updates the state from a record that is not shown.
     pub(super) fn learn(&mut self, record: &Record) {
         self.renderer.learn(record);
-        self.operation(record);
+        self.operation(record, Style::PLAIN);
     }
 
     /// Returns `n1.2`, `n1` before the node's first start, or `world`.
@@ -57,13 +53,13 @@ impl Describer {
 
     /// Describes a client's invocation or completion, or returns `None` for any other
     /// record.
-    fn operation(&mut self, record: &Record) -> Option<String> {
+    fn operation(&mut self, record: &Record, style: Style<'_>) -> Option<String> {
         let (history, entry) = history_entry(record)?;
-        let client = format!("{history}: {}", Name(&entry.process));
+        let client = format!("{history}: {}", style.name(&entry.process));
         let key = (Label::from(history), entry.process.clone());
         let result = match entry.kind {
             Kind::Invoke => {
-                let description = format!("{client} invokes: {}", marked_call(&entry));
+                let description = format!("{client} invokes: {}", styled_call(&entry, style));
                 self.invocations.insert(key, entry);
                 return Some(description);
             }
@@ -75,15 +71,15 @@ impl Describer {
         let call = self
             .invocations
             .get(&key)
-            .map(marked_call)
+            .map(|invocation| styled_call(invocation, style))
             .map_or_else(String::new, |call| format!(" ({call})"));
         Some(format!("{client} receives: {result}{call}"))
     }
 }
 
-/// Formats an invocation, with marks around the key.
-fn marked_call(entry: &Entry) -> String {
-    let key = entry.key.as_ref().map(|key| Name(key).to_string());
+/// Formats an invocation, with its key in the given style.
+fn styled_call(entry: &Entry, style: Style<'_>) -> String {
+    let key = entry.key.as_ref().map(|key| style.name(key));
     call(&Entry {
         key: key.map(Label::from),
         ..entry.clone()

@@ -10,7 +10,7 @@ use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::runtime::NodeId;
 
-use super::render::{Name, OneLine};
+use super::render::{OneLine, Style};
 use super::{Record, TraceEvent};
 use crate::fault::describe_node;
 
@@ -158,16 +158,28 @@ impl Level {
     }
 }
 
-/// Writes one line, with [marks](super::render::Marks) around names. The alternate form adds the
-/// target of a log, and shows more of a text that was sent.
+/// Writes one line in the plain style.
 impl fmt::Display for Annotation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, Style::PLAIN)
+    }
+}
+
+impl Annotation {
+    /// Displays the annotation with its names in the given style.
+    pub(crate) fn styled(&self, style: Style<'_>) -> impl fmt::Display {
+        fmt::from_fn(move |f| self.write(f, style))
+    }
+
+    /// Writes one line. The alternate form adds the target of a log, and shows more of a text that
+    /// was sent.
+    fn write(&self, f: &mut fmt::Formatter<'_>, style: Style<'_>) -> fmt::Result {
         match &self.event {
             ProgramEvent::Started => f.write_str("started"),
-            ProgramEvent::Log(log) => log.fmt(f),
+            ProgramEvent::Log(log) => log.write(f, style),
             ProgramEvent::Output { line } => write!(f, "| {}", OneLine(line)),
             ProgramEvent::Connection { peer, change, .. } => {
-                write!(f, "connection with {} {change}", Name(peer))
+                write!(f, "connection with {} {change}", style.name(peer))
             }
             ProgramEvent::Wrote {
                 peer, len, start, ..
@@ -176,37 +188,32 @@ impl fmt::Display for Annotation {
                 if !f.alternate() || !is_text(shown) {
                     shown = &shown[..shown.len().min(BRIEF_BYTES_MAX)];
                 }
-                write!(f, "sends to {}: {}", Name(peer), payload(shown))?;
+                write!(f, "sends to {}: {}", style.name(peer), payload(shown))?;
                 if *len > shown.len() as u64 {
                     write!(f, "… ({len} bytes)")?;
                 }
                 Ok(())
             }
             ProgramEvent::Read { peer, len, .. } => {
-                write!(f, "reads {len} bytes from {}", Name(peer))
+                write!(f, "reads {len} bytes from {}", style.name(peer))
             }
             ProgramEvent::TimedOut { site, wait } => {
-                write!(
-                    f,
-                    "timeout at {} elapsed while waiting for {}",
-                    Name(site),
-                    OneLine(wait)
-                )
+                let site = style.name(site);
+                let wait = OneLine(wait);
+                write!(f, "timeout at {site} elapsed while waiting for {wait}")
             }
             ProgramEvent::Task(change) => match &self.source.task {
-                Some((number, site)) => write!(f, "task {number} from {} {change}", Name(site)),
+                Some((number, site)) => {
+                    write!(f, "task {number} from {} {change}", style.name(site))
+                }
                 None => write!(f, "{change}"),
             },
             ProgramEvent::Actor { name, key, step } if key.is_empty() => {
-                write!(f, "actor {} {}", Name(name), OneLine(step))
+                write!(f, "actor {} {}", style.name(name), OneLine(step))
             }
             ProgramEvent::Actor { name, key, step } => {
-                write!(
-                    f,
-                    "actor {} {}",
-                    Name(&format!("{name}/{key}")),
-                    OneLine(step)
-                )
+                let actor = style.name(&format!("{name}/{key}"));
+                write!(f, "actor {actor} {}", OneLine(step))
             }
             ProgramEvent::Lost { path, len, is_torn } => {
                 let torn = if *is_torn {
@@ -214,13 +221,12 @@ impl fmt::Display for Annotation {
                 } else {
                     ""
                 };
-                write!(
-                    f,
-                    "disk lost {len} bytes of {} in the crash{torn}",
-                    Name(path)
-                )
+                let path = style.name(path);
+                write!(f, "disk lost {len} bytes of {path} in the crash{torn}")
             }
-            ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => OneLine(text).fmt(f),
+            ProgramEvent::Undone(text) | ProgramEvent::Truncated(text) => {
+                write!(f, "{}", OneLine(text))
+            }
         }
     }
 }
@@ -257,9 +263,15 @@ impl fmt::Display for TaskChange {
 
 impl fmt::Display for Log {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, Style::PLAIN)
+    }
+}
+
+impl Log {
+    fn write(&self, f: &mut fmt::Formatter<'_>, style: Style<'_>) -> fmt::Result {
         f.write_str(self.level.word())?;
         if f.alternate() {
-            write!(f, " {}:", Name(&self.target))?;
+            write!(f, " {}:", style.name(&self.target))?;
         }
         write!(f, " {}", self.fields)?;
         for (depth, (name, fields)) in self.spans.iter().enumerate() {

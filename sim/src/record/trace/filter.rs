@@ -8,7 +8,7 @@ use steadfast::collections::{CompactSort, SortedMap, SortedSet};
 use steadfast::runtime::NodeId;
 
 use super::Record;
-use super::render::{Domains, Marks, Options, Renderer, domain};
+use super::render::{Domains, Options, Renderer, domain};
 use crate::history::{event_of_note, history_of};
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -250,7 +250,7 @@ impl Default for Names {
 }
 
 impl Names {
-    /// Calls `with` for each name in a record, in order.
+    /// Calls `with` for each name in a record.
     fn each(&mut self, record: &Record, mut with: impl FnMut(&str)) {
         if let TraceEvent::Net(_) = &record.event {
             return;
@@ -269,12 +269,9 @@ impl Names {
             }
             return;
         }
-        let words = self.renderer.marked_text(record);
-        let names = words
-            .split(Marks::NAME_START)
-            .skip(1)
-            .filter_map(|text| text.split(Marks::NAME_END).next());
-        names.for_each(with);
+        for name in self.renderer.names_in(record) {
+            with(&name);
+        }
     }
 
     fn unknown(mut self, records: &[Record], subject: &str) -> FilterError {

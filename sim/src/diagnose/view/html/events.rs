@@ -6,9 +6,20 @@ use steadfast::collections::SortedMap;
 use super::lanes::Lanes;
 use crate::diagnose::timeline::{Entry, Timeline};
 use crate::trace::annotation::{Level, ProgramEvent};
-use crate::trace::render::{Marks, Options, domain};
+use crate::trace::render::{Options, Style, domain};
 use crate::trace::{NetEvent, TraceEvent};
 use crate::view::describe::Describer;
+
+/// The delimiters of a name in a template, by which the page's scripts highlight it. They never
+/// occur in event text.
+const NAME_START: char = '\u{2}';
+const NAME_END: char = '\u{3}';
+
+/// The style of the templates.
+const STYLE: Style<'_> = Style {
+    format_name: &|name| format!("{NAME_START}{name}{NAME_END}"),
+    ..Style::LABELED
+};
 
 /// The placeholder for a number in a template. It never occurs in event text.
 const NUMBER: char = '\u{1}';
@@ -69,13 +80,14 @@ impl Events {
             let lane = lanes.lane(*entry);
             match entry {
                 Entry::Record(record) => {
-                    let text = describer.marked(record);
+                    let text = describer.styled(record, STYLE);
                     let text = without_hash(&text, &record.event);
                     let place = (describer.place(record), lane);
                     events.add(place, domain(&record.event).word(), text, &mut interned);
                 }
                 Entry::Annotation(annotation) => {
-                    let text = format!("{annotation:#}{}", timeline.remark(position));
+                    let remark = timeline.remark(position);
+                    let text = format!("{:#}{remark}", annotation.styled(STYLE));
                     let place = (annotation.source.name.to_string(), lane);
                     events.add(
                         place,
@@ -172,4 +184,4 @@ fn without_hash<'a>(text: &'a str, event: &TraceEvent) -> &'a str {
 }
 
 /// The name delimiters and the number placeholder, for the scripts.
-pub(super) const MARKS: [char; 3] = [Marks::NAME_START, Marks::NAME_END, NUMBER];
+pub(super) const MARKS: [char; 3] = [NAME_START, NAME_END, NUMBER];

@@ -6,7 +6,8 @@ use steadfast::event::{
 use steadfast::failure::{Settlement, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 
-use super::names::{Name, Names, OneLine};
+use super::names::Names;
+use super::style::{OneLine, Style};
 use super::template::{join, optional, templates};
 use super::{coordination, registry, store, supervision};
 
@@ -14,6 +15,7 @@ use super::{coordination, registry, store, supervision};
 pub(super) struct CoreRenderer<'a> {
     pub(super) names: &'a Names,
     pub(super) ids: bool,
+    pub(super) style: Style<'a>,
 }
 
 impl CoreRenderer<'_> {
@@ -24,14 +26,14 @@ impl CoreRenderer<'_> {
             Event::Boot(event) => self.boot_event(event),
             Event::Registry(event) => registry::event(self, event),
             Event::Coordination(event) => coordination::event(self, event),
-            Event::Store(event) => store::event(event),
+            Event::Store(event) => store::event(self.style, event),
             Event::Failure(event) => self.failure_event(event),
             Event::Membership(event) => membership_event(event),
         }
     }
 
     pub(super) fn process(&self, process: ProcessId) -> String {
-        self.names.process(process, self.ids)
+        self.names.process(process, self.ids, self.style)
     }
 
     fn process_event(&self, event: &ProcessEvent) -> String {
@@ -50,19 +52,23 @@ impl CoreRenderer<'_> {
 
     fn boot_event(&self, event: &BootEvent) -> String {
         use BootEvent as E;
+        let style = self.style;
         templates! { event;
-            E::Planned { order } => "boot planned: {}", join(order.iter().map(|service| Name(service)), ", ");
-            E::PhaseStarted { phase } => "boot phase {} started", Name(phase);
+            E::Planned { order } =>
+                "boot planned: {}", join(order.iter().map(|service| style.name(service)), ", ");
+            E::PhaseStarted { phase } => "boot phase {} started", style.name(phase);
             E::ServiceStarted { service, process } =>
-                "boot service {} started as {}", Name(service), self.process(*process);
-            E::ServiceStopped { service } => "boot service {} stopped", Name(service);
+                "boot service {} started as {}", style.name(service), self.process(*process);
+            E::ServiceStopped { service } => "boot service {} stopped", style.name(service);
             E::DependentRestarted { service, dependency } =>
-                "boot service {} restarted with its dependency {}", Name(service), Name(dependency);
+                "boot service {} restarted with its dependency {}",
+                style.name(service), style.name(dependency);
             E::HealthChanged { service, from, to, detail } =>
                 "boot service {} went from {} to {}: {}",
-                Name(service), health(*from), health(*to), OneLine(detail);
+                style.name(service), health(*from), health(*to), OneLine(detail);
             E::Completed => "boot completed";
-            E::Failed { service, reason } => "boot failed at {}: {}", Name(service), exit(reason);
+            E::Failed { service, reason } =>
+                "boot failed at {}: {}", style.name(service), exit(reason);
         }
     }
 

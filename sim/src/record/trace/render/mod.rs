@@ -14,6 +14,7 @@ mod renderer;
 #[cfg(test)]
 mod samples;
 mod store;
+mod style;
 mod supervision;
 mod template;
 #[cfg(test)]
@@ -21,8 +22,8 @@ mod tests;
 mod world;
 
 pub(crate) use fault::{describe_parameters, describe_target, rounded};
-pub(crate) use names::{Marks, Name, OneLine, unmark};
 pub use options::{Domain, Domains, Options};
 pub(crate) use renderer::time;
 pub use renderer::{Renderer, domain, render};
+pub(crate) use style::{OneLine, Style};
 pub(crate) use world::phase_name;

@@ -1,14 +1,12 @@
 //! Logical names of processes, tasks and faults, collected from the records.
 
-use std::fmt;
-
 use steadfast::Label;
 use steadfast::collections::SortedMap;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
-use steadfast::store::LeaseId;
 
+use super::style::Style;
 use crate::trace::annotation::ProgramNames;
 use crate::trace::{FaultEvent, NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 
@@ -30,7 +28,8 @@ pub(super) struct Names {
 }
 
 impl Names {
-    pub(super) fn learn(&mut self, record: &Record) {
+    /// Collects the names that a record defines.
+    pub(super) fn observe(&mut self, record: &Record) {
         match &record.event {
             TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) => {
                 let key = (process.node, process.incarnation, path.clone());
@@ -66,7 +65,7 @@ impl Names {
         }
     }
 
-    /// The name of the host, or `n1.2`, or `n1` before its first start, or `world`.
+    /// Returns the name of a node's host, or else `n1.2`, `n1` before its first start, or `world`.
     pub(super) fn place(&self, node: Option<NodeId>) -> String {
         match node.map(|node| (node, self.incarnations.get(&node))) {
             None => "world".to_owned(),
@@ -76,97 +75,29 @@ impl Names {
         }
     }
 
-    /// `<n1.1.3> top/worker`, or `top/worker` without the id.
-    pub(super) fn process(&self, process: ProcessId, ids: bool) -> String {
+    /// Returns the name of a process: `<n1.1.3> top/worker`, or `top/worker` without `ids`.
+    pub(super) fn process(&self, process: ProcessId, ids: bool, style: Style<'_>) -> String {
         match self.processes.get(&process) {
             None => process.to_string(),
-            Some(name) if ids => format!("{process} {}", Name(&name.path)),
-            Some(name) if name.occurrence == 1 => Name(&name.path).to_string(),
-            Some(name) => format!("{}({})", Name(&name.path), name.occurrence),
+            Some(name) if ids => format!("{process} {}", style.name(&name.path)),
+            Some(name) if name.occurrence == 1 => style.name(&name.path),
+            Some(name) => format!("{}({})", style.name(&name.path), name.occurrence),
         }
     }
 
-    /// `n1.1/4 name`.
-    pub(super) fn task(&self, task: TaskId) -> String {
+    /// Returns the ID and name of a task, such as `n1.1/4 worker`.
+    pub(super) fn task(&self, task: TaskId, style: Style<'_>) -> String {
         match self.tasks.get(&task) {
             None => task.to_string(),
-            Some(name) => format!("{task} {}", Name(name)),
+            Some(name) => format!("{task} {}", style.name(name)),
         }
     }
 
-    /// `0 (drop)`, or `0` before it has fired.
+    /// Returns the name of an episode: `0 (drop)`, or `0` before it has fired.
     pub(super) fn fault(&self, episode: u32) -> String {
         match self.faults.get(&episode) {
             None => episode.to_string(),
             Some(fault) => format!("{episode} ({fault})"),
         }
     }
-}
-
-/// Displays text on one line by escaping control characters.
-pub(crate) struct OneLine<'a>(pub(crate) &'a str);
-
-impl fmt::Display for OneLine<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.chars().try_for_each(|c| {
-            if c.is_control() {
-                write!(f, "{}", c.escape_default())
-            } else {
-                fmt::Write::write_char(f, c)
-            }
-        })
-    }
-}
-
-/// Control characters that delimit names and prefix session IDs in rendered events. Escaped
-/// text never contains them, so names can be found and highlighted unambiguously.
-pub(crate) struct Marks;
-
-impl Marks {
-    pub(crate) const NAME_START: char = '\u{2}';
-    pub(crate) const NAME_END: char = '\u{3}';
-    pub(crate) const SESSION: char = '\u{4}';
-}
-
-/// Displays a name, escaped and enclosed in marks.
-pub(crate) struct Name<'a>(pub(crate) &'a str);
-
-impl fmt::Display for Name<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = OneLine(self.0);
-        write!(f, "{}{text}{}", Marks::NAME_START, Marks::NAME_END)
-    }
-}
-
-/// Displays a session ID, which is a bare number unless the renderer quotes names.
-pub(super) struct Session<'a>(pub(super) &'a LeaseId);
-
-impl fmt::Display for Session<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", Marks::SESSION, self.0.0)
-    }
-}
-
-/// Removes the marks from rendered text. With `quoted`, puts names in quotes and prefixes
-/// session IDs with `session`.
-pub(crate) fn unmark(mut marked: String, quoted: bool) -> String {
-    if !quoted {
-        let marks = [Marks::NAME_START, Marks::NAME_END, Marks::SESSION];
-        marked.retain(|char| !marks.contains(&char));
-        return marked;
-    }
-    let mut text = String::with_capacity(marked.len());
-    let mut inside = false;
-    for char in marked.chars() {
-        match char {
-            Marks::NAME_START | Marks::NAME_END => {
-                inside = char == Marks::NAME_START;
-                text.push('"');
-            }
-            Marks::SESSION => text.push_str("session "),
-            '"' | '\\' if inside => text.extend(['\\', char]),
-            _ => text.push(char),
-        }
-    }
-    text
 }

@@ -5,21 +5,26 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Metadata, RegistryKey};
 
 use super::core::{CoreRenderer, health};
-use super::names::{Name, OneLine};
+use super::style::OneLine;
 use super::template::{optional, templates};
 
 /// Renders an event as `registry R ...`, or as `registry R s:name ...` if it concerns a
 /// name.
 pub(super) fn event(renderer: &CoreRenderer<'_>, event: &RegistryEvent) -> String {
     use RegistryEvent as E;
+    let style = renderer.style;
+    let entry = |registry: &str, key: &RegistryKey| {
+        let key = style.name(&key.to_string());
+        format!("registry {} {key}", style.name(registry))
+    };
     let holder = |process: &ProcessId| holder(renderer, *process);
     templates! { event;
         E::RegistryStarted { registry, backend } =>
-            "registry {} started: {}", Name(registry), OneLine(backend);
+            "registry {} started: {}", style.name(registry), OneLine(backend);
         E::ScopeOpened { registry, scope, keys } =>
-            "registry {} scope {} opened: {keys} keys", Name(registry), Name(scope);
+            "registry {} scope {} opened: {keys} keys", style.name(registry), style.name(scope);
         E::ScopeClosed { registry, scope } =>
-            "registry {} scope {} closed", Name(registry), Name(scope);
+            "registry {} scope {} closed", style.name(registry), style.name(scope);
         E::NameRegistered { registry, key, process, metadata, revision } =>
             "{} held by {}, revision {revision}{}", entry(registry, key), holder(process),
             optional(": ", (!metadata.is_empty()).then(|| one_line(metadata)));
@@ -36,25 +41,23 @@ pub(super) fn event(renderer: &CoreRenderer<'_>, event: &RegistryEvent) -> Strin
         E::ResolverFailed { registry, key, what } =>
             "{} resolver failed: {}", entry(registry, key), OneLine(what);
         E::PeerSynced { registry, peer, peer_incarnation, entries } =>
-            "registry {} synced with {peer}.{peer_incarnation}: {entries} entries", Name(registry);
+            "registry {} synced with {peer}.{peer_incarnation}: {entries} entries",
+            style.name(registry);
         E::PeerDropped { registry, peer, peer_incarnation, entries } =>
-            "registry {} dropped {peer}.{peer_incarnation}: {entries} entries", Name(registry);
+            "registry {} dropped {peer}.{peer_incarnation}: {entries} entries",
+            style.name(registry);
         E::WatcherResynced { registry, missed } =>
-            "registry {} watcher resynced: {missed} batches missed", Name(registry);
+            "registry {} watcher resynced: {missed} batches missed", style.name(registry);
         E::BackendSwitched { registry, from, to, entries } =>
             "registry {} switched from {} to {}: {entries} entries",
-            Name(registry), OneLine(from), OneLine(to);
+            style.name(registry), OneLine(from), OneLine(to);
         E::SwitchRefused { registry, from, to, why } =>
             "registry {} stays {}, not {}: {}",
-            Name(registry), OneLine(from), OneLine(to), OneLine(why);
+            style.name(registry), OneLine(from), OneLine(to), OneLine(why);
         E::BackendHealthChanged { registry, backend, from, to, detail } =>
             "registry {} backend {} {} to {}: {}",
-            Name(registry), OneLine(backend), health(*from), health(*to), OneLine(detail);
+            style.name(registry), OneLine(backend), health(*from), health(*to), OneLine(detail);
     }
-}
-
-fn entry(registry: &str, key: &RegistryKey) -> String {
-    format!("registry {} {}", Name(registry), Name(&key.to_string()))
 }
 
 /// Renders a holder. Without its ID it is prefixed with its node, because the same path may

@@ -1,10 +1,13 @@
 //! Renders records as lines of text.
 
+use std::cell::RefCell;
+
 use steadfast::event::Event;
 
 use super::core::CoreRenderer;
-use super::names::{Names, unmark};
+use super::names::Names;
 use super::options::{Domain, Options};
+use super::style::Style;
 use super::{fault, world};
 use crate::trace::annotation::ProgramNames;
 use crate::trace::{Record, TraceEvent};
@@ -46,18 +49,23 @@ impl Renderer {
 
     /// Collects the names from a record without rendering it.
     pub fn learn(&mut self, record: &Record) {
-        self.names.learn(record);
+        self.names.observe(record);
     }
 
     /// Renders the next record, without a trailing newline. Returns `None` if its domain is
     /// excluded.
     pub fn line(&mut self, record: &Record) -> Option<String> {
-        self.names.learn(record);
+        self.names.observe(record);
         if !self.options.domains.contains(domain(&record.event)) {
             return None;
         }
         let place = self.names.place(record.node);
-        let text = unmark(self.text(&record.event), self.quoted);
+        let style = if self.quoted {
+            Style::QUOTED
+        } else {
+            Style::PLAIN
+        };
+        let text = self.text(&record.event, style);
         Some(if self.options.times {
             format!("{} {place} {text}", time(record.time))
         } else {
@@ -66,10 +74,25 @@ impl Renderer {
     }
 
     /// Renders the event of the next record, without time and node, regardless of its
-    /// domain. Names are enclosed in [`Marks`](super::names::Marks).
-    pub(crate) fn marked_text(&mut self, record: &Record) -> String {
-        self.names.learn(record);
-        self.text(&record.event)
+    /// domain.
+    pub(crate) fn event_text(&mut self, record: &Record, style: Style<'_>) -> String {
+        self.names.observe(record);
+        self.text(&record.event, style)
+    }
+
+    /// Returns the names that the text of the next record contains.
+    pub(crate) fn names_in(&mut self, record: &Record) -> Vec<String> {
+        let names = RefCell::new(Vec::new());
+        let collect = |name| {
+            names.borrow_mut().push(name);
+            String::new()
+        };
+        let style = Style {
+            format_name: &collect,
+            ..Style::PLAIN
+        };
+        self.event_text(record, style);
+        names.into_inner()
     }
 
     /// Returns `n1.2`, `n1` before the node's first start, or `world`.
@@ -77,18 +100,19 @@ impl Renderer {
         self.names.place(record.node)
     }
 
-    fn text(&self, event: &TraceEvent) -> String {
+    fn text(&self, event: &TraceEvent, style: Style<'_>) -> String {
         match event {
             TraceEvent::Core(event) => CoreRenderer {
                 names: &self.names,
                 ids: self.options.ids,
+                style,
             }
             .event(event),
             TraceEvent::Run(event) => world::run(event),
             TraceEvent::Node(event) => world::node(event),
-            TraceEvent::Task(event) => world::task(&self.names, self.options.places, event),
+            TraceEvent::Task(event) => world::task(&self.names, style, self.options.places, event),
             TraceEvent::Net(event) => world::net(event),
-            TraceEvent::Disk(event) => world::disk(event),
+            TraceEvent::Disk(event) => world::disk(style, event),
             TraceEvent::Fault(event) => fault::event(&self.names, event),
         }
     }

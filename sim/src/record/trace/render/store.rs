@@ -2,27 +2,27 @@
 
 use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 
-use super::names::Name;
+use super::style::Style;
 use super::template::{join, optional, templates};
 
 /// Renders an event as `log NAME ...`.
-pub(super) fn event(event: &StoreEvent) -> String {
+pub(super) fn event(style: Style<'_>, event: &StoreEvent) -> String {
     use StoreEvent as E;
     templates! { event;
         E::Opened { store, term, snapshot, entries } =>
-            "log {} opened: term {term}{}, {}",
-            Name(store), optional(", a snapshot up to ", snapshot.map(position)), list(entries);
+            "log {} opened: term {term}{}, {}", style.name(store),
+            optional(", a snapshot up to ", snapshot.map(position)), list(entries);
         E::Voted { store, term, candidate } =>
-            "log {} votes for {candidate} in term {term}", Name(store);
-        E::Led { store, term } => "log {} led in term {term}", Name(store);
-        E::Stored { store, entries } => "log {} stored {}", Name(store), list(entries);
-        E::Truncated { store, since } => "log {} cut off from {since} on", Name(store);
+            "log {} votes for {candidate} in term {term}", style.name(store);
+        E::Led { store, term } => "log {} led in term {term}", style.name(store);
+        E::Stored { store, entries } => "log {} stored {}", style.name(store), list(entries);
+        E::Truncated { store, since } => "log {} cut off from {since} on", style.name(store);
         E::Installed { store, last } =>
-            "log {} installed a snapshot up to {}", Name(store), position(*last);
+            "log {} installed a snapshot up to {}", style.name(store), position(*last);
         E::Applied { store, since, last } if *since == last.index =>
-            "log {} applied {}", Name(store), position(*last);
+            "log {} applied {}", style.name(store), position(*last);
         E::Applied { store, since, last } =>
-            "log {} applied {since} to {}", Name(store), position(*last);
+            "log {} applied {since} to {}", style.name(store), position(*last);
     }
 }
 

@@ -6,7 +6,6 @@ use steadfast::event::SupervisionEvent;
 use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
 
 use super::core::{CoreRenderer, exit};
-use super::names::Name;
 use super::template::{flag, templates};
 use crate::trace::subject::subject;
 
@@ -15,9 +14,9 @@ pub(super) fn event(renderer: &CoreRenderer<'_>, event: &SupervisionEvent) -> St
     let (supervisor, child) = subject(event);
     let supervisor = renderer.process(supervisor);
     let predicate = predicate(renderer, event);
-    match child {
+    match child.map(|child| renderer.style.name(child)) {
         None => format!("supervisor {supervisor} {predicate}"),
-        Some(child) => format!("supervisor {supervisor} child {} {predicate}", Name(child)),
+        Some(child) => format!("supervisor {supervisor} child {child} {predicate}"),
     }
 }
 

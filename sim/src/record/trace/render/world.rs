@@ -1,6 +1,7 @@
 //! Renders the simulator's run, node, task, network and disk events.
 
-use super::names::{Name, Names, OneLine};
+use super::names::Names;
+use super::style::{OneLine, Style};
 use super::template::{flag, join, optional, templates};
 use crate::trace::{DiskEvent, DropCause, NetEvent, NodeEvent, Phase, RunEvent, TaskEvent};
 
@@ -28,14 +29,20 @@ pub(super) fn node(event: &NodeEvent) -> String {
     }
 }
 
-pub(super) fn task(names: &Names, show_location: bool, event: &TaskEvent) -> String {
+pub(super) fn task(
+    names: &Names,
+    style: Style<'_>,
+    show_location: bool,
+    event: &TaskEvent,
+) -> String {
+    let name = |task| names.task(task, style);
     let location = |place: &str| optional(" at ", show_location.then_some(OneLine(place)));
     templates! { event;
         TaskEvent::Spawned { task, owner: None, place, .. } =>
-            "task {} spawned from outside{}", names.task(*task), location(place);
+            "task {} spawned from outside{}", name(*task), location(place);
         TaskEvent::Spawned { task, owner: Some(owner), place, .. } =>
-            "task {} spawned by {}{}", names.task(*task), names.task(*owner), location(place);
-        TaskEvent::Ended { task, end } => "task {} ended: {}", names.task(*task), OneLine(end);
+            "task {} spawned by {}{}", name(*task), name(*owner), location(place);
+        TaskEvent::Ended { task, end } => "task {} ended: {}", name(*task), OneLine(end);
         TaskEvent::Foreign { count } => "task found that the runtime did not start, {count} in all";
     }
 }
@@ -52,16 +59,17 @@ pub(super) fn net(event: &NetEvent) -> String {
     }
 }
 
-pub(super) fn disk(event: &DiskEvent) -> String {
+pub(super) fn disk(style: Style<'_>, event: &DiskEvent) -> String {
     templates! { event;
-        DiskEvent::Done { operation, file, len } => "disk {operation} {}, {len} bytes", Name(file);
+        DiskEvent::Done { operation, file, len } =>
+            "disk {operation} {}, {len} bytes", style.name(file);
         // The reason names the system call of a process host, and its file.
         DiskEvent::Failed { reason, .. } if reason.starts_with('`') => "disk {}", OneLine(reason);
         DiskEvent::Failed { operation, file, reason } =>
-            "disk {operation} {} failed: {}", Name(file), OneLine(reason);
+            "disk {operation} {} failed: {}", style.name(file), OneLine(reason);
         DiskEvent::Lost { file, len, torn } =>
             "disk lost {len} bytes of {} in the crash{}",
-            Name(&file.to_string()), flag(*torn, ", a torn tail is left");
+            style.name(&file.to_string()), flag(*torn, ", a torn tail is left");
     }
 }
 
