@@ -261,6 +261,7 @@ impl<'a> Host<'a> {
             if self.can_plan()
                 && let Some(key) = self.due.pop_first()
                 && !self.release_unseen(&key)
+                && self.is_visible
             {
                 self.reconcile(now, &key);
             }
@@ -278,13 +279,18 @@ impl<'a> Host<'a> {
         let search_at = self.start_search(now, lagging_since);
         self.poll_search(task);
         self.complete_round();
-        let end_at = self.end_at(now).min(self.abandon_at);
+        let end_at = if search_at.is_some() {
+            self.abandon_at
+        } else {
+            self.end_at(now).min(self.abandon_at)
+        };
         if now >= end_at {
             return Poll::Ready(());
         }
         let next_timer = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
         let deadline = next_timer.min(self.moves.deadline()).min(self.rebalance_at);
-        let deadline = deadline.min(self.contact_at).min(search_at).min(end_at);
+        let deadline = deadline.min(self.contact_at).min(end_at);
+        let deadline = deadline.min(search_at.unwrap_or(Timestamp::MAX));
         if self.timer.poll(runtime, deadline, task).is_ready()
             || self.can_plan() && !self.due.is_empty()
         {
@@ -294,19 +300,21 @@ impl<'a> Host<'a> {
     }
 
     /// Starts the search for unseen children if it is due, or else returns the time at which it is.
-    fn start_search(&mut self, now: Timestamp, lagging_since: Option<Timestamp>) -> Timestamp {
-        let Some(search_at) = lagging_since.and_then(|since| self.unseen.search_at(since)) else {
-            return Timestamp::MAX;
-        };
+    fn start_search(
+        &mut self,
+        now: Timestamp,
+        lagging_since: Option<Timestamp>,
+    ) -> Option<Timestamp> {
+        let search_at = self.unseen.search_at(lagging_since?)?;
         if self.leaving.is_none() || self.is_withdrawn() {
-            return Timestamp::MAX;
+            return None;
         }
         if now < search_at {
-            return search_at;
+            return Some(search_at);
         }
         let store = self.settings.directory.store().clone();
         self.unseen.search(store, self.record.clone());
-        Timestamp::MAX
+        None
     }
 
     fn poll_search(&mut self, task: &mut std::task::Context<'_>) {
@@ -384,7 +392,7 @@ impl<'a> Host<'a> {
     }
 
     fn can_plan(&self) -> bool {
-        self.is_visible && self.writes.has_room()
+        (self.is_visible || self.unseen.has_children()) && self.writes.has_room()
     }
 
     /// Returns the time at which a leaving host ends. Until its view shows its own writes, it may
@@ -409,7 +417,7 @@ impl<'a> Host<'a> {
     fn is_withdrawn(&self) -> bool {
         let view = self.settings.directory.view.lock();
         let record = view.hosts.record(self.session.id());
-        record.is_none_or(|record| record.child_types.is_empty())
+        record.map_or(self.is_visible, |record| record.child_types.is_empty())
     }
 
     /// Returns `true` if the view shows that this host accepts no child, and owns none.

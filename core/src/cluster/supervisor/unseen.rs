@@ -63,7 +63,11 @@ impl Unseen {
 
     /// Returns `true` while the search runs, or a child that it has found is not released.
     pub(super) fn is_pending(&self) -> bool {
-        matches!(self.search, Search::Running(_)) || !self.owned.is_empty()
+        matches!(self.search, Search::Running(_)) || self.has_children()
+    }
+
+    pub(super) fn has_children(&self) -> bool {
+        !self.owned.is_empty()
     }
 
     /// Returns the children that the search has found, once, when it ends.

@@ -1,5 +1,7 @@
 //! A host that leaves while its view of the store does not advance.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll};
@@ -9,11 +11,11 @@ use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use crate::process::Node;
 use crate::store::interceptor::Interceptor;
 use crate::store::{
-    Changes, Compare, Engine, LocalOptions, LocalStore, Operation, Pending, Revision,
-    TransactError, Transacted, Transaction, Watch, WatchError, WatchFrom, WatchSource,
+    Changes, Compare, Engine, LocalOptions, LocalStore, Operation, Pending, Revision, Store,
+    TransactError, Transacted, Transaction, Value, Watch, WatchError, WatchFrom, WatchSource,
 };
 use crate::system::System;
-use crate::testing::run;
+use crate::testing::{TestRuntime, run};
 
 const SEEN: &str = "steadfast-cluster/children/brief/seen";
 const UNSEEN: &str = "steadfast-cluster/children/brief/unseen";
@@ -88,14 +90,19 @@ impl WatchSource for Freezable {
     }
 }
 
-/// Assigns a child to a host whose view is frozen, and calls `leave`. Returns whether the host has
-/// released the child.
-fn is_released(conflicts: u32, leave: impl AsyncFnOnce(&System)) -> bool {
-    run(0, async |node| {
+/// A system whose view can be frozen, and its store.
+struct Fixture {
+    system: System,
+    store: Store,
+    is_frozen: Arc<AtomicBool>,
+}
+
+impl Fixture {
+    async fn start(node: &Node<TestRuntime>, conflicts: u32, is_frozen: bool) -> Self {
         // The store has a node of its own, so that it outlives the system.
         let other = Node::new(node.runtime().clone());
         let store = LocalStore::start(&other, "store", LocalOptions::default()).unwrap();
-        let is_frozen = Arc::new(AtomicBool::new(false));
+        let is_frozen = Arc::new(AtomicBool::new(is_frozen));
         let lagging = store.clone().wrapped(|inner| {
             Arc::new(Lagging {
                 inner,
@@ -104,36 +111,72 @@ fn is_released(conflicts: u32, leave: impl AsyncFnOnce(&System)) -> bool {
             })
         });
         let builder = System::builder().store_from(move |_| lagging.clone());
-        let system = builder.actors::<Brief>().start_on(&node).await.unwrap();
-        let actor = system.actor::<Brief>("seen").unwrap();
-        actor.call(false).await.unwrap();
+        let system = builder.actors::<Brief>().start_on(node).await.unwrap();
+        Self {
+            system,
+            store,
+            is_frozen,
+        }
+    }
 
-        is_frozen.store(true, Ordering::Relaxed);
-        let assigned = store.get(SEEN).await.unwrap().unwrap().value;
-        store.put(UNSEEN, assigned.clone()).await.unwrap();
-        leave(&system).await;
+    async fn call(&self, stops: bool) {
+        let actor = self.system.actor::<Brief>("seen").unwrap();
+        actor.call(stops).await.unwrap();
+    }
 
-        store.get(UNSEEN).await.unwrap().unwrap().value != assigned
-    })
+    async fn record(&self, key: &str) -> Value {
+        self.store.get(key).await.unwrap().unwrap().value
+    }
+
+    /// Assigns a child to the host behind its view, and returns the child's record.
+    async fn assign_unseen(&self) -> Value {
+        self.call(false).await;
+        self.is_frozen.store(true, Ordering::Relaxed);
+        let assigned = self.record(SEEN).await;
+        self.store.put(UNSEEN, assigned.clone()).await.unwrap();
+        assigned
+    }
 }
 
 #[test]
 fn stopping_host_releases_a_child_that_its_view_does_not_show() {
     for conflicts in [0, 3] {
-        let stop = async |system: &System| assert!(system.stop().await);
-        assert!(is_released(conflicts, stop), "{conflicts} conflicts");
+        run(0, async |node| {
+            let fixture = Fixture::start(&node, conflicts, false).await;
+            let assigned = fixture.assign_unseen().await;
+            assert!(fixture.system.stop().await);
+            assert_ne!(fixture.record(UNSEEN).await, assigned, "{conflicts}");
+        });
     }
 }
 
 #[test]
 fn lagging_host_releases_a_child_that_its_view_does_not_show() {
     for conflicts in [0, 3] {
-        // The host detects the lag when its view does not show the exit of the actor.
-        let lag = async |system: &System| {
-            let actor = system.actor::<Brief>("seen").unwrap();
-            actor.call(true).await.unwrap();
+        run(0, async |node| {
+            let fixture = Fixture::start(&node, conflicts, false).await;
+            let assigned = fixture.assign_unseen().await;
+            // The host detects the lag when its view does not show the exit of the actor.
+            fixture.call(true).await;
+            let system = &fixture.system;
             system.sleep(system.config().session_ttl * 2).await;
-        };
-        assert!(is_released(conflicts, lag), "{conflicts} conflicts");
+            assert_ne!(fixture.record(UNSEEN).await, assigned, "{conflicts}");
+        });
     }
+}
+
+#[test]
+fn stopping_host_releases_a_child_although_its_view_never_showed_the_host() {
+    // The host has the same lease in both runs.
+    let assigned = run(0, async |node| {
+        let fixture = Fixture::start(&node, 0, false).await;
+        fixture.assign_unseen().await
+    });
+    run(0, async |node| {
+        let fixture = Fixture::start(&node, 0, true).await;
+        fixture.system.sleep(Duration::from_millis(100)).await;
+        fixture.store.put(UNSEEN, assigned.clone()).await.unwrap();
+        assert!(fixture.system.stop().await);
+        assert_ne!(fixture.record(UNSEEN).await, assigned);
+    });
 }
