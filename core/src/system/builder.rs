@@ -467,13 +467,14 @@ impl SystemBuilder {
             };
             let components = Box::pin(self.start_components(&node, &mut guard));
             let result = match either(interrupt.as_mut(), components).await {
-                Either::Left(output) => return Ok(Either::Left(output)),
                 Either::Right(Ok(system)) => self.start_application(system, interrupt).await,
                 Either::Right(Err(error)) => {
-                    if let Some(supervisor) = &guard.supervisor {
-                        node.stop_root(supervisor.id(), limit).await;
-                    }
+                    guard.stop(limit).await;
                     Err(error)
+                }
+                Either::Left(output) => {
+                    guard.stop(limit).await;
+                    Ok(Either::Left(output))
                 }
             };
             guard.supervisor = None;
@@ -549,7 +550,7 @@ impl SystemBuilder {
                 system.roll_back().await;
                 Err(SystemError::start("application", error))
             }
-            Either::Right(output) => match join(application, system.try_stop()).await {
+            Either::Right(output) => match join(application, system.stop_and_end()).await {
                 (Ok(_) | Err(StartError::Exited(ExitReason::Shutdown(None))), stopped) => {
                     stopped.map(|()| Either::Left(output))
                 }

@@ -379,6 +379,15 @@ pub(super) struct StartGuard {
     pub(super) supervisor: Option<SupervisorRef>,
 }
 
+impl StartGuard {
+    /// Stops the components that have started.
+    pub(super) async fn stop(&self, limit: Duration) {
+        if let Some(supervisor) = &self.supervisor {
+            self.node.stop_root(supervisor.id(), limit).await;
+        }
+    }
+}
+
 impl Drop for StartGuard {
     fn drop(&mut self) {
         if let Some(supervisor) = &self.supervisor {

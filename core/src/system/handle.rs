@@ -406,8 +406,8 @@ impl System {
         self.try_stop().await.is_ok()
     }
 
-    /// Stops a system whose start has failed, in the same steps as [`stop`](Self::stop). The node
-    /// stays usable.
+    /// Stops a system whose application has failed to start, and so has already exited, as
+    /// [`stop`](Self::stop) would. The node stays usable.
     pub(super) async fn roll_back(&self) {
         let root = self.0.components.supervisor.id();
         let limit = self.0.config.stop_limit;
@@ -417,6 +417,12 @@ impl System {
     /// Like [`stop`](Self::stop), but returns what was lost.
     pub(super) async fn try_stop(&self) -> Result<(), SystemError> {
         self.__stop(self.0.config.stop_limit).await.1
+    }
+
+    /// Like [`try_stop`](Self::try_stop), but also fails if a supervision tree has given up.
+    pub(super) async fn stop_and_end(&self) -> Result<(), SystemError> {
+        self.try_stop().await?;
+        self.ended().await
     }
 
     /// Stops the node with `limit` in place of `stop_limit`. Returns whether it stopped in time, and

@@ -69,15 +69,17 @@ impl SystemBuilder {
         };
         let system = match self.start_until(node.clone(), termination.as_mut()).await {
             Ok(Either::Right(system)) => system,
-            Ok(Either::Left(requested)) => return requested,
+            Ok(Either::Left(requested)) => {
+                close(&node).await;
+                return requested;
+            }
             Err(error) => {
                 close(&node).await;
                 return Err(error);
             }
         };
         let ended = first(termination, system.ended()).await;
-        let stopped = system.try_stop().await;
-        ended.and(stopped)
+        ended.and(system.stop_and_end().await)
     }
 }
 

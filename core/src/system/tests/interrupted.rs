@@ -114,6 +114,32 @@ async fn failure_of_the_application_after_the_signal_is_returned() {
     assert!(format!("{error:?}").contains("no tea"), "{error:?}");
 }
 
+#[tokio::test]
+async fn signal_does_not_hide_that_the_application_has_given_up() {
+    let shared = Arc::new(Shared::default());
+    let signal = shared.clone();
+    // The supervisor stops this worker when it gives up.
+    let slow = ChildSpec::worker("slow", move |context: Context| {
+        let signal = signal.clone();
+        async move {
+            let reason = context.exit_requested().await;
+            signal.terminate();
+            context.sleep(Duration::from_millis(10)).await;
+            reason
+        }
+    });
+    let failing = async |context: Context| {
+        context.sleep(Duration::from_millis(1)).await;
+        Err::<(), _>("no tea")
+    };
+
+    let builder = System::builder().child(slow.trap_exit(true));
+    let builder = builder.worker("failing", failing);
+    let error = builder.run_until(shared.termination()).await.unwrap_err();
+
+    assert!(matches!(error, SystemError::GaveUp { .. }), "{error:?}");
+}
+
 /// An actor that calls the singleton when it stops, and records a response.
 struct Caller(Arc<AtomicBool>);
 
