@@ -161,7 +161,7 @@ fn voters_become_learners_despite_a_crash_during_the_change() {
         restarts.into_iter().chain([crash]).collect()
     };
     systems("learners_reconfigured", Setup::Reconfigured)
-        .seeds(0..12)
+        .seeds(steadfast_tests::seeds(0..12))
         .faults(faults)
         .run(|world| async move { reconfigure(&world).await });
 }

@@ -9,9 +9,15 @@ use std::ops::Range;
 /// sums over its seeds, needs all of them.
 #[must_use]
 pub fn seeds(all: Range<u64>) -> Range<u64> {
+    few_or_all(all.start..all.end.min(all.start + 2), all)
+}
+
+/// Returns `few`, or `all` if `STEADFAST_ALL_SEEDS` is set.
+#[must_use]
+pub fn few_or_all<T>(few: T, all: T) -> T {
     match std::env::var_os("STEADFAST_ALL_SEEDS") {
         Some(_) => all,
-        None => all.start..all.end.min(all.start + 2),
+        None => few,
     }
 }
 

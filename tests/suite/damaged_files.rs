@@ -9,6 +9,7 @@ use proptest::sample::Index;
 use steadfast_sim::trace::file::{self, TraceFileError};
 use steadfast_sim::trace::{Record, digest_of};
 use steadfast_sim::{Capsule, Outcome};
+use steadfast_tests::few_or_all;
 
 fn released(name: &str) -> Vec<u8> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
@@ -49,7 +50,7 @@ fn damage() -> impl Strategy<Value = Vec<(Index, Index, u8)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: few_or_all(100, 1_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn damaged_capsule_causes_no_panic(damage in damage()) {

@@ -2,7 +2,8 @@
 //! batch in another process. Every scenario must also pass that run.
 //!
 //! One seed each, since this build is slow; `.ci/run` compares more seeds, with one and
-//! with two jobs.
+//! with two jobs. Unless `STEADFAST_ALL_SEEDS` is set, every scenario runs in the batch, but
+//! only the first few scenarios and specimens are compared.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -15,6 +16,7 @@ use steadfast_sim::isolation::{Separation, relay};
 use steadfast_sim::sweep::{Keep, Seeds, Source, Sweep, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
 use steadfast_sim::{Outcome, Scenario};
+use steadfast_tests::few_or_all;
 
 /// Number of seeds per scenario and specimen.
 const SEEDS: u64 = 1;
@@ -26,12 +28,18 @@ fn watchdog() -> Watchdog {
     Watchdog::new(Duration::from_secs(120))
 }
 
-/// Runs each seed in its own inner process.
+/// Returns the scenarios that run both alone and in a sweep.
+fn compared(mut scenarios: Vec<Arc<dyn Scenario>>) -> Vec<Arc<dyn Scenario>> {
+    scenarios.truncate(few_or_all(3, usize::MAX));
+    scenarios
+}
+
+/// Runs each seed of the compared scenarios in its own inner process.
 fn run_separately(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);
         let mut runs = Vec::new();
-        for scenario in scenarios() {
+        for scenario in compared(scenarios()) {
             for seed in 0..SEEDS {
                 let source = Source::Seed(seed);
                 let planned = run_isolated(&*scenario, source, Keep::Report, watchdog()).unwrap();
@@ -65,16 +73,21 @@ fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec
     .unwrap()
 }
 
-/// Compares the runs of `scenarios`, and returns them.
+/// Compares the runs of `scenarios`, and returns those of the sweep.
 fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
     let expected = run_separately(scenarios);
-    assert_eq!(expected.len() as u64, scenarios().len() as u64 * SEEDS);
     assert_eq!(
-        run_in_a_sweep(scenarios, 2),
+        expected.len() as u64,
+        compared(scenarios()).len() as u64 * SEEDS
+    );
+    let swept = run_in_a_sweep(scenarios, 2);
+    assert_eq!(swept.len() as u64, scenarios().len() as u64 * SEEDS);
+    assert_eq!(
+        swept[..expected.len()],
         expected,
         "in another process, in a batch, with two jobs"
     );
-    expected
+    swept
 }
 
 #[test]
@@ -88,6 +101,6 @@ fn scenarios_pass_with_the_same_digest_alone_and_in_a_sweep() {
 fn specimen_digests_match_alone_and_in_a_sweep() {
     compare(|| {
         let specimens = specimens().into_iter();
-        specimens.map(|specimen| specimen.scenario).collect()
+        compared(specimens.map(|specimen| specimen.scenario).collect())
     });
 }

@@ -7,6 +7,7 @@ use steadfast::{Context, SystemBuilder, SystemError};
 use steadfast_sim::trace::StableTrace;
 use steadfast_sim::trace::render::Domain;
 use steadfast_sim::{Test, TestError, assert_trace_snapshot, test};
+use steadfast_tests::seeds;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -147,7 +148,7 @@ fn broad_selections_give_one_text_on_every_seed() {
     for form in [all(), registry, all().domain(Domain::Coordination)] {
         let competition = || test("competition").system(service).stable(form.clone());
         let expected = competition().event_log(0);
-        for seed in 1..8 {
+        for seed in seeds(1..8) {
             assert_eq!(competition().event_log(seed), expected, "{form:?}, {seed}");
         }
     }

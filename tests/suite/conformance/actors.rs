@@ -415,7 +415,7 @@ fn actors_that_message_each_other_or_themselves_during_a_stop_keep_their_states(
 
 #[test]
 fn actor_with_checkpoints_is_linearizable_under_faults() {
-    let test = steadfast_sim::test("with_checkpoints").seeds(0..3);
+    let test = steadfast_sim::test("with_checkpoints").seeds(steadfast_tests::seeds(0..3));
     test.run_actor::<Account>(Request::Deposit);
 }
 
