@@ -13,7 +13,7 @@ use crate::coordination::{
 use crate::process::Node;
 use crate::runtime::{Clock as _, Entropy as _, EntropyStream, timeout};
 use crate::store::Store;
-use crate::testing::{TestRuntime, run};
+use crate::testing::{TestRuntime, few_or_all, run};
 
 const CONTENDERS: u64 = 4;
 const ROUNDS: u64 = 6;
@@ -158,6 +158,7 @@ fn indeterminate_requests_cause_no_double_grant_or_leak() {
 
 #[test]
 fn repeatedly_expiring_sessions_preserve_mutual_exclusion() {
-    let (granted, _) = run_contenders(100..140, Duration::from_millis(300));
-    assert!(granted > 200, "{granted}");
+    let (seeds, threshold) = few_or_all((100..105, 5), (100..140, 200));
+    let (granted, _) = run_contenders(seeds, Duration::from_millis(300));
+    assert!(granted > threshold, "{granted}");
 }

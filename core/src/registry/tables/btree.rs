@@ -259,6 +259,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(crate::testing::few_or_all(32, 256)))]
+
         #[test]
         fn tree_matches_a_reference_set_and_clones_are_unaffected(
             steps in proptest::collection::vec((any::<bool>(), 0_u16..1500, 0_u8..60), 0..3000),

@@ -309,6 +309,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(crate::testing::few_or_all(32, 256)))]
+
         #[test]
         fn inserts_and_removals_match_a_reference_map(
             steps in proptest::collection::vec((any::<bool>(), 0_u16..600), 0..2500),

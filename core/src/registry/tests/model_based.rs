@@ -16,7 +16,7 @@ use crate::registry::data::{
     Key, Keys, Metadata, MetadataUpdate, Query, RegistryChange, RegistryEntry, RegistryError,
     Removal, Update,
 };
-use crate::testing::{TestRuntime, run};
+use crate::testing::{TestRuntime, few_or_all, run};
 
 fn query(filter: &Filter) -> Query {
     let mut query = Query::all();
@@ -290,7 +290,7 @@ impl Harness {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: few_or_all(30, 300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn every_backend_matches_the_model(

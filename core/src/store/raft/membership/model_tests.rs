@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::rules::{Edit, Leader, Refusal, next_voters};
+use crate::testing::few_or_all;
 
 /// A set of nodes, one bit each.
 type Nodes = u8;
@@ -270,11 +271,12 @@ const BUDGETS: [[u8; 3]; 2] = [[2, 2, 0], [1, 2, 1]];
 
 #[test]
 fn changes_neither_lose_commits_nor_deadlock() {
-    for (voters, targets) in [
+    let changes = [
         ([0b0111, 0b1000], [0b0111, 0b1000, 0b0011]),
         ([0b0011, 0b1100], [0b0011, 0b1100, 0b0110]),
         ([0b0001, 0b0001], [0b0001, 0b0010, 0b1110]),
-    ] {
+    ];
+    for (voters, targets) in changes.into_iter().take(few_or_all(1, changes.len())) {
         for budget in BUDGETS {
             let problems = search(voters, &targets, Ignored::Nothing, budget);
             assert_eq!(problems, [].into(), "{voters:?} with {budget:?}");
