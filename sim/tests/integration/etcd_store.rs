@@ -108,6 +108,14 @@ impl Harness for OneMember {
     }
 }
 
+/// Returns `few`, or `all` if `STEADFAST_ALL_SEEDS` is set.
+fn few_or_all<T>(few: T, all: T) -> T {
+    match std::env::var_os("STEADFAST_ALL_SEEDS") {
+        Some(_) => all,
+        None => few,
+    }
+}
+
 /// Number of schedules per case.
 const SCHEDULES: u64 = 3;
 
@@ -116,7 +124,7 @@ fn etcd_engine_satisfies_the_store_contract() {
     let count = cases::<OneMember>().len() as u64;
     test("etcd_contract")
         .nodes(2)
-        .seeds(0..count * SCHEDULES)
+        .seeds(0..count * few_or_all(1, SCHEDULES))
         .plan(|plan| plan.limits.safety = Duration::from_secs(180))
         .run(|world| async move {
             let cases = cases::<OneMember>();
@@ -348,11 +356,11 @@ fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
 const WORKLOAD: Duration = Duration::from_secs(10);
 const DEADLINE: Duration = Duration::from_secs(16);
 
-/// Returns a test of three members and a client.
+/// Returns a test of three members and a client. By default, it runs only the first seed.
 fn cluster_test(name: &'static str, seeds: u64) -> Test {
     test(name)
         .nodes(4)
-        .seeds(0..seeds)
+        .seeds(0..few_or_all(1, seeds))
         .watchdog(WATCHDOG)
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
 }

@@ -46,6 +46,14 @@ fn check_writes(
     }
 }
 
+/// Returns `few`, or `all` if `STEADFAST_ALL_SEEDS` is set.
+fn few_or_all<T>(few: T, all: T) -> T {
+    match std::env::var_os("STEADFAST_ALL_SEEDS") {
+        Some(_) => all,
+        None => few,
+    }
+}
+
 /// Returns a test with two crashes that tear writes. The first may interrupt the server's start.
 fn crashing(server: Process, client: fn() -> Checked) -> Option<Test> {
     let faults = |seed| {
@@ -58,7 +66,10 @@ fn crashing(server: Process, client: fn() -> Checked) -> Option<Test> {
         vec![torn, crash(0), crash(1_600_000)]
     };
     (!is_missing(&server, "install the server")).then(|| {
-        let test = test().seeds(seeds(2)).duration(120 * SECOND).faults(faults);
+        let test = test()
+            .seeds(seeds(few_or_all(1, 2)))
+            .duration(120 * SECOND)
+            .faults(faults);
         test.process_host("server", server)
             .process_client("client", Process::new(client))
     })

@@ -43,8 +43,16 @@ fn readable<M: Model>(model: &M, bytes: &[u8]) {
     }
 }
 
+/// Returns `few`, or `all` if `STEADFAST_ALL_SEEDS` is set.
+fn few_or_all<T>(few: T, all: T) -> T {
+    match std::env::var_os("STEADFAST_ALL_SEEDS") {
+        Some(_) => all,
+        None => few,
+    }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: few_or_all(50, 500), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn arbitrary_bytes_are_parsed_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
