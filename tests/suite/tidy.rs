@@ -518,6 +518,10 @@ fn banned_patterns_are_absent() {
             if !banned || excused || (ban.pattern == "tokio" && source.is_test()) {
                 continue;
             }
+            // Splitting every file into lines for every pattern is slow.
+            if !source.text.contains(ban.pattern) {
+                continue;
+            }
             for (line, code) in source.code() {
                 if code.contains(ban.pattern) {
                     violations.push(format!(
