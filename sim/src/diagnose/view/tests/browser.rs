@@ -11,9 +11,8 @@ use serde::de::DeserializeOwned;
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
 /// Opens a page with a script appended and returns its `result`, or `None` if there is no
-/// browser. Scripts may wait, because time is virtual. With `real_time`, the machine's
-/// clock is used and they must not wait.
-pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str, real_time: bool) -> Option<R> {
+/// browser. Scripts may wait, because time is virtual.
+pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str) -> Option<R> {
     let program = browser()?;
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("page.html");
@@ -31,9 +30,7 @@ pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str, real_time: bo
     command.args(["--disable-background-networking", "--no-first-run"]);
     command.args(["--window-size=1400,900", "--enable-logging=stderr"]);
     command.arg(format!("--user-data-dir={}", folder.path().display()));
-    if !real_time {
-        command.arg("--virtual-time-budget=5000");
-    }
+    command.arg("--virtual-time-budget=5000");
     let output = command
         .arg("--dump-dom")
         .arg(format!("file://{}", path.display()))

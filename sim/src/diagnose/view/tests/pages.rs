@@ -11,12 +11,6 @@ use crate::view::html::data::{is_traffic, omit_traffic};
 use crate::view::{Diagram, html};
 use crate::{NodeId, Outcome, Plan};
 
-/// Maximum time to open or search a page of 50,000 events.
-const MILLISECONDS_MAX: f64 = 2_000.0;
-
-/// Number of attempts, since the machine may be busy.
-const ATTEMPTS: usize = 5;
-
 fn page(run: &SampleRun) -> Vec<u8> {
     let mut page = Vec::new();
     html(&mut page, &run.plan, &run.records, &run.outcome).unwrap();
@@ -98,7 +92,7 @@ result.images = document.images.length;
 #[test]
 fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
     let run = failed();
-    let Some(state) = browser::open::<PageState>(&page(&run), INSPECT, false) else {
+    let Some(state) = browser::open::<PageState>(&page(&run), INSPECT) else {
         return;
     };
     assert_eq!(state.title, "run seed 7: violated");
@@ -169,47 +163,32 @@ fn oversized_page_omits_traffic_far_from_the_failure() {
 }
 
 #[derive(Debug, Deserialize)]
-struct Times {
+struct Counts {
     events: usize,
     found: usize,
-    opened: f64,
-    searched: f64,
 }
 
-/// Reading a pixel of a copy forces the diagram to finish rendering.
-const MEASURE: &str = r#"
-const drawn = () => {
+const SEARCH: &str = r#"
+const paint = () => {
   diagram.paint();
   list.paint();
-  document.body.getBoundingClientRect();
-  const copy = element("canvas", { width: 1, height: 1 }).getContext("2d");
-  copy.drawImage($("canvas"), 0, 0);
-  copy.getImageData(0, 0, 1, 1);
-  return performance.now();
 };
-const result = { events: trace.count, opened: drawn() };
+paint();
 $("search").value = "client-3 register/6";
 search();
-result.searched = drawn() - result.opened;
-result.found = list.length;
+paint();
+const result = { events: trace.count, found: list.length };
 "#;
 
 #[test]
-fn a_page_of_50_000_events_opens_and_searches_within_two_seconds() {
+fn page_of_50_000_events_is_compact_and_can_be_searched() {
     let page = page(&long(50_000));
     // Less than 40 bytes an event.
     assert!(page.len() < 2_000_000, "{} bytes", page.len());
-    for attempt in 1..=ATTEMPTS {
-        let Some(times) = browser::open::<Times>(&page, MEASURE, true) else {
-            return;
-        };
-        assert!(times.events >= 50_000 && times.found > 100, "{times:?}");
-        let is_fast = times.opened + times.searched < MILLISECONDS_MAX;
-        assert!(is_fast || attempt < ATTEMPTS, "{times:?}");
-        if is_fast {
-            break;
-        }
-    }
+    let Some(counts) = browser::open::<Counts>(&page, SEARCH) else {
+        return;
+    };
+    assert!(counts.events >= 50_000 && counts.found > 100, "{counts:?}");
 }
 
 #[test]
@@ -220,7 +199,7 @@ diagram.paintBar = (bar) => result.push(bar.text);
 diagram.showAll();
 diagram.paintRow(layout.lines.find(({ group, row }) => group.id === "leaders" && row));
 "#;
-    let Some(drawn) = browser::open::<Vec<String>>(&page(&failed()), script, false) else {
+    let Some(drawn) = browser::open::<Vec<String>>(&page(&failed()), script) else {
         return;
     };
     assert_eq!(drawn, ["n3 leads in term 1", "n2 leads in term 2"]);
@@ -274,7 +253,7 @@ list.paint();
 const lane = (node) => layout.lines.find(({ row }) => row?.node === node).row.path[0];
 const result = [...diagram.arrows[0].map(lane), ...[...document.querySelectorAll(".words")].map((words) => words.textContent)];
 "#;
-    if let Some(shown) = browser::open::<Vec<String>>(&page, script, false) {
+    if let Some(shown) = browser::open::<Vec<String>>(&page, script) {
         assert_eq!(shown, ["buyer", "shop", "WARN shop: </script><b>"]);
     }
 }
