@@ -24,8 +24,12 @@ async fn coordinator(server: &Server, node: &Node<TokioRuntime>) -> Coordinator<
 }
 
 /// A session on a node of its own.
-async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRuntime> {
-    let options = SessionOptions::ttl(Duration::from_secs(2));
+async fn session(
+    server: &Server,
+    node: &Node<TokioRuntime>,
+    ttl: Duration,
+) -> Session<TokioRuntime> {
+    let options = SessionOptions::ttl(ttl);
     let coordinator = coordinator(server, node).await;
     coordinator.session(options).await.unwrap()
 }
@@ -35,8 +39,8 @@ fn lock_has_one_holder_and_increasing_tokens() {
     with_etcd(async {
         let server = Server::start();
         let nodes = [node(), node()];
-        let one = session(&server, &nodes[0]).await;
-        let two = session(&server, &nodes[1]).await;
+        let one = session(&server, &nodes[0], TIMEOUT).await;
+        let two = session(&server, &nodes[1], TIMEOUT).await;
         let first = Mutex::new(&one, "a");
         let second = Mutex::new(&two, "a");
         let held = first.lock(TIMEOUT).await.unwrap();
@@ -57,12 +61,13 @@ fn lock_survives_a_server_restart() {
     with_etcd(async {
         let mut server = Server::start();
         let nodes = [node(), node()];
-        let one = session(&server, &nodes[0]).await;
-        let two = session(&server, &nodes[1]).await;
+        let ttl = Duration::from_secs(2);
+        let one = session(&server, &nodes[0], ttl).await;
+        let two = session(&server, &nodes[1], ttl).await;
         let held = Mutex::new(&one, "a").lock(TIMEOUT).await.unwrap();
         server.kill();
         server.run();
-        let wait = Mutex::new(&two, "a").lock(Duration::from_secs(4)).await;
+        let wait = Mutex::new(&two, "a").lock(2 * ttl).await;
         assert!(matches!(wait, Err(LockError::TimedOut { .. })), "{wait:?}");
         assert!(held.is_held(), "the restart released the lock");
         // The holder stops renewing; the lock is released when its lease expires.
@@ -82,7 +87,7 @@ fn election_and_counter_work() {
         let server = Server::start();
         let node = node();
         let coordinator = coordinator(&server, &node).await;
-        let options = SessionOptions::ttl(Duration::from_secs(2));
+        let options = SessionOptions::ttl(TIMEOUT);
         let session = coordinator.session(options).await.unwrap();
         let election = Election::new(&session, "leader");
         let leadership = election.campaign("me", TIMEOUT).await.unwrap();
