@@ -43,7 +43,8 @@ fn passing_run_returns_the_requested_data() {
 
 #[test]
 fn hung_run_is_stalled_by_the_wall_clock() {
-    let planned = run(Behavior::Hang, Keep::Report, Duration::from_millis(300));
+    // The limit also applies to the process that recovers the plan, which must not time out.
+    let planned = run(Behavior::Hang, Keep::Report, Duration::from_secs(3));
     let stalled = matches!(
         &planned.run.report.outcome,
         Outcome::Stalled { bound, .. } if bound == WALL_CLOCK
