@@ -158,7 +158,7 @@ fn indeterminate_requests_cause_no_double_grant_or_leak() {
 
 #[test]
 fn repeatedly_expiring_sessions_preserve_mutual_exclusion() {
-    let (seeds, threshold) = few_or_all((100..105, 5), (100..140, 200));
+    let (seeds, threshold) = few_or_all((100..105, 25), (100..140, 200));
     let (granted, _) = run_contenders(seeds, Duration::from_millis(300));
     assert!(granted > threshold, "{granted}");
 }
