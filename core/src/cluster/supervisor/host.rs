@@ -318,12 +318,12 @@ impl<'a> Host<'a> {
     }
 
     fn poll_search(&mut self, task: &mut std::task::Context<'_>) {
-        let has_instance = |key: &Key| self.instances.by_key.contains_key(key);
-        match self.unseen.poll(task, has_instance) {
+        match self.unseen.poll(task) {
             None => {}
             Some(Ok(found)) => {
+                let has_unseen = found.iter().any(|key| !self.has_work(key));
                 let runtime = self.context.runtime();
-                runtime.sometimes("steadfast.cluster.unseen_child_is_found", !found.is_empty());
+                runtime.sometimes("steadfast.cluster.unseen_child_is_found", has_unseen);
                 self.due.extend(found);
             }
             Some(Err(error)) => self.report(HostError::Search(error), Severity::Warning),
@@ -338,12 +338,19 @@ impl<'a> Host<'a> {
         let view = self.settings.directory.view.lock();
         let seen = view.children.get(key).map(|seen| seen.modified);
         drop(view);
-        if seen >= Some(found) || self.instances.by_key.contains_key(key) {
+        if seen >= Some(found) || self.has_work(key) {
             self.unseen.forget(key);
             return false;
         }
         self.unseen.release(key, &mut self.writes);
         true
+    }
+
+    /// Returns `true` if this host has yet to record a child's exit, or to handle its messages.
+    fn has_work(&self, key: &Key) -> bool {
+        let instance = self.instances.by_key.get(key);
+        instance.is_some_and(|instance| !instance.is_settled)
+            || self.instances.leftovers.contains_key(key)
     }
 
     /// Returns the reason why a child hands over.

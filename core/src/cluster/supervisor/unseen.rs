@@ -74,7 +74,6 @@ impl Unseen {
     pub(super) fn poll(
         &mut self,
         task: &mut Context<'_>,
-        has_instance: impl Fn(&Key) -> bool,
     ) -> Option<Result<Vec<Key>, TransactError>> {
         let Search::Running(search) = &mut self.search else {
             return None;
@@ -85,7 +84,6 @@ impl Unseen {
         self.search = Search::Ended;
         Some(result.map(|owned| {
             self.owned = owned;
-            self.owned.retain(|key, _| !has_instance(key));
             self.owned.keys().cloned().collect()
         }))
     }
@@ -95,7 +93,7 @@ impl Unseen {
         self.owned.get(key).map(|stored| stored.modified)
     }
 
-    /// Leaves a child to the host, whose view now shows it.
+    /// Leaves a child to the host, which sees or runs it.
     pub(super) fn forget(&mut self, key: &Key) {
         self.owned.remove(key);
     }

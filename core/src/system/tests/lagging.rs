@@ -166,6 +166,19 @@ fn lagging_host_releases_a_child_that_its_view_does_not_show() {
 }
 
 #[test]
+fn stopping_host_releases_a_child_that_was_assigned_again_after_its_exit() {
+    run(0, async |node| {
+        let fixture = Fixture::start(&node, 0, false).await;
+        let assigned = fixture.assign_unseen().await;
+        fixture.call(true).await;
+        fixture.system.sleep(Duration::from_millis(100)).await;
+        fixture.store.put(SEEN, assigned.clone()).await.unwrap();
+        assert!(fixture.system.stop().await);
+        assert_ne!(fixture.record(SEEN).await, assigned);
+    });
+}
+
+#[test]
 fn stopping_host_releases_a_child_although_its_view_never_showed_the_host() {
     // The host has the same lease in both runs.
     let assigned = run(0, async |node| {
