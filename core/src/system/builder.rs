@@ -407,7 +407,8 @@ impl SystemBuilder {
     /// # Errors
     ///
     /// Returns [`SystemError`] if a setting is invalid or a component fails to start.
-    /// Components already started are stopped.
+    /// Components already started are stopped. Before another attempt on the same node, drop the
+    /// handles that the failed one has passed to its workers, because they keep Raft's port bound.
     ///
     /// # Cancel safety
     ///
@@ -473,8 +474,11 @@ impl SystemBuilder {
                     Err(error)
                 }
                 Either::Left(output) => {
-                    guard.stop(limit).await;
-                    Ok(Either::Left(output))
+                    if guard.stop(limit).await {
+                        Ok(Either::Left(output))
+                    } else {
+                        Err(SystemError::UncleanStop)
+                    }
                 }
             };
             guard.supervisor = None;

@@ -380,10 +380,11 @@ pub(super) struct StartGuard {
 }
 
 impl StartGuard {
-    /// Stops the components that have started.
-    pub(super) async fn stop(&self, limit: Duration) {
-        if let Some(supervisor) = &self.supervisor {
-            self.node.stop_root(supervisor.id(), limit).await;
+    /// Stops the components that have started. Returns `false` if they had to be killed.
+    pub(super) async fn stop(&self, limit: Duration) -> bool {
+        match &self.supervisor {
+            Some(supervisor) => self.node.stop_root(supervisor.id(), limit).await,
+            None => true,
         }
     }
 }

@@ -422,7 +422,8 @@ impl System {
     /// Like [`try_stop`](Self::try_stop), but also fails if a supervision tree has given up.
     pub(super) async fn stop_and_end(&self) -> Result<(), SystemError> {
         self.try_stop().await?;
-        self.ended().await
+        self.ended().await?;
+        ended(SYSTEM, self.0.components.supervisor.ended().await)
     }
 
     /// Stops the node with `limit` in place of `stop_limit`. Returns whether it stopped in time, and

@@ -11,6 +11,8 @@ use crate::cluster::Child;
 use crate::process::{Context, ExitReason};
 use crate::supervision::ChildSpec;
 use crate::sync::Notify;
+use crate::system::builder::APPLICATION;
+use crate::system::components::SYSTEM;
 use crate::system::{System, SystemBuilder, SystemError};
 use crate::testing::run;
 
@@ -115,29 +117,42 @@ async fn failure_of_the_application_after_the_signal_is_returned() {
 }
 
 #[tokio::test]
-async fn signal_does_not_hide_that_the_application_has_given_up() {
-    let shared = Arc::new(Shared::default());
-    let signal = shared.clone();
-    // The supervisor stops this worker when it gives up.
-    let slow = ChildSpec::worker("slow", move |context: Context| {
-        let signal = signal.clone();
-        async move {
-            let reason = context.exit_requested().await;
-            signal.terminate();
-            context.sleep(Duration::from_millis(10)).await;
-            reason
-        }
-    });
-    let failing = async |context: Context| {
-        context.sleep(Duration::from_millis(1)).await;
-        Err::<(), _>("no tea")
-    };
+async fn signal_does_not_hide_that_a_tree_has_given_up() {
+    for name in [APPLICATION, SYSTEM] {
+        let shared = Arc::new(Shared::default());
+        let signal = shared.clone();
+        // The supervisor stops this worker when it gives up.
+        let slow = ChildSpec::worker("slow", move |context: Context| {
+            let signal = signal.clone();
+            async move {
+                let reason = context.exit_requested().await;
+                signal.terminate();
+                context.sleep(Duration::from_millis(10)).await;
+                reason
+            }
+        });
+        let failing = ChildSpec::worker("failing", async |_: Context| Err::<(), _>("no tea"));
+        let add_children = move |context: Context| {
+            let children = [slow.clone().trap_exit(true), failing.clone()];
+            async move {
+                let system = context.system()?;
+                let supervisor = match name {
+                    SYSTEM => &system.0.components.supervisor,
+                    _ => system.supervisor()?,
+                };
+                for child in children {
+                    supervisor.start_child(child).await?;
+                }
+                pending::<ActorResult>().await
+            }
+        };
 
-    let builder = System::builder().child(slow.trap_exit(true));
-    let builder = builder.worker("failing", failing);
-    let error = builder.run_until(shared.termination()).await.unwrap_err();
+        let builder = System::builder().worker("setup", add_children);
+        let error = builder.run_until(shared.termination()).await.unwrap_err();
 
-    assert!(matches!(error, SystemError::GaveUp { .. }), "{error:?}");
+        let has_given_up = matches!(error, SystemError::GaveUp { tree, .. } if tree == name);
+        assert!(has_given_up, "{name}: {error:?}");
+    }
 }
 
 /// An actor that calls the singleton when it stops, and records a response.
