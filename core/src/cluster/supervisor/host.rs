@@ -299,7 +299,7 @@ impl<'a> Host<'a> {
         Poll::Pending
     }
 
-    /// Starts the search for unseen children if it is due, or else returns the time at which it is.
+    /// Starts the search for unseen children if it is due, and otherwise returns its start time.
     fn start_search(
         &mut self,
         now: Timestamp,
@@ -350,7 +350,7 @@ impl<'a> Host<'a> {
     fn has_work(&self, key: &Key) -> bool {
         let instance = self.instances.by_key.get(key);
         instance.is_some_and(|instance| !instance.is_settled)
-            || self.instances.leftovers.contains_key(key)
+            || self.can_flush() && self.instances.leftovers.contains_key(key)
     }
 
     /// Returns the reason why a child hands over.
@@ -394,7 +394,11 @@ impl<'a> Host<'a> {
             return instance.round == self.instances.round;
         }
         let directory = &self.settings.directory;
-        let is_wanted = directory.view.lock().closing.wanted.contains(key);
+        let view = directory.view.lock();
+        let modified = view.children.get(key).map(|seen| seen.modified);
+        let seen = modified.or(view.revision);
+        let is_wanted = view.closing.wanted.contains(key) && !self.unseen.may_release(key, seen);
+        drop(view);
         is_wanted && (directory.is_stopping() || Outbox::has_dependents(self.settings.hub(), key))
     }
 
@@ -512,6 +516,7 @@ impl<'a> Host<'a> {
         let Some(instance) = self.instances.by_key.get_mut(key) else {
             return;
         };
+        let was_settled = instance.is_settled;
         match written {
             Written::Conflict(Some(found))
                 if found.record.owner == Some(own) && found.start() == instance.start =>
@@ -528,7 +533,7 @@ impl<'a> Host<'a> {
             }
             Written::Confirmed { settles: false } | Written::Failed => {}
         }
-        if instance.is_settled {
+        if instance.is_settled && !was_settled {
             self.moves.record_progress(now);
             self.record_progress(now);
         }

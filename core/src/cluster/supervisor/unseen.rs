@@ -35,6 +35,8 @@ pub(super) struct Unseen {
     search: Search,
     /// The children that the search has found, until their release is confirmed.
     owned: Owned,
+    /// The latest revision of each record for which a release was sent.
+    released: SortedMap<Key, Revision>,
 }
 
 impl Unseen {
@@ -43,11 +45,12 @@ impl Unseen {
             lease,
             search: Search::NotStarted,
             owned: Owned::new(),
+            released: SortedMap::new(),
         }
     }
 
-    /// Returns the time at which a view that has lagged since `since` calls for the search, or
-    /// `None` if that has started.
+    /// Returns the time at which the search is due if the view has lagged since `since`, or `None`
+    /// if the search has started.
     pub(super) fn search_at(&self, since: Timestamp) -> Option<Timestamp> {
         matches!(self.search, Search::NotStarted).then(|| since + SEARCH_AFTER)
     }
@@ -93,13 +96,13 @@ impl Unseen {
         self.owned.get(key).map(|stored| stored.modified)
     }
 
-    /// Leaves a child to the host, which sees or runs it.
+    /// Forgets a child that is in the view, or whose instance has work left.
     pub(super) fn forget(&mut self, key: &Key) {
         self.owned.remove(key);
     }
 
     /// Writes the release of a child, unless that is in flight.
-    pub(super) fn release(&self, key: &Key, writes: &mut Writes) {
+    pub(super) fn release(&mut self, key: &Key, writes: &mut Writes) {
         if let Some(stored) = self.owned.get(key)
             && !writes.is_pending(key, stored.modified, false)
         {
@@ -107,7 +110,15 @@ impl Unseen {
             record.owner = None;
             record.extension.is_recalled = false;
             writes.write(key, stored.modified, Some(&record), false);
+            self.released.insert(key.clone(), stored.modified);
         }
+    }
+
+    /// Returns `true` if a release may replace the record that the view has at the revision `seen`,
+    /// or a later one. The child must then not start.
+    pub(super) fn may_release(&self, key: &Key, seen: Option<Revision>) -> bool {
+        let released = self.released.get(key);
+        released.is_some_and(|released| seen <= Some(*released))
     }
 
     /// Applies the result of a write. The host retries the release of a child that it still owns.
@@ -119,8 +130,9 @@ impl Unseen {
             Written::Conflict(Some(found)) if found.record.owner == Some(self.lease) => {
                 *stored = found.clone();
             }
-            Written::Conflict(_) | Written::Confirmed { .. } => self.forget(key),
-            Written::Failed => {}
+            Written::Conflict(_) => self.forget(key),
+            Written::Confirmed { .. } if self.released.contains_key(key) => self.forget(key),
+            Written::Confirmed { .. } | Written::Failed => {}
         }
     }
 }

@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use crate::actor::{Actor, ActorContext, ActorResult, ClusterActor};
 use crate::process::Node;
+use crate::runtime::timeout;
 use crate::store::interceptor::Interceptor;
 use crate::store::{
     Changes, Compare, Engine, LocalOptions, LocalStore, Operation, Pending, Revision, Store,
-    TransactError, Transacted, Transaction, Value, Watch, WatchError, WatchFrom, WatchSource,
+    TransactError, Transacted, Transaction, Unavailable, Value, Watch, WatchError, WatchFrom,
+    WatchSource,
 };
 use crate::system::System;
 use crate::testing::{TestRuntime, run};
@@ -45,6 +47,8 @@ impl ClusterActor for Brief {
 struct Lagging {
     inner: Arc<dyn Engine>,
     is_frozen: Arc<AtomicBool>,
+    /// Whether the host's writes of [`SEEN`] fail.
+    is_full: Arc<AtomicBool>,
     conflicts: AtomicU32,
 }
 
@@ -58,6 +62,11 @@ impl Interceptor for Lagging {
         mut transaction: Transaction,
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
+        let reads_seen = transaction.failure.contains(&Operation::read(SEEN));
+        if reads_seen && self.is_full.load(Ordering::Relaxed) {
+            let reason = "no space".to_owned();
+            return Box::pin(async { Err(Unavailable::Failed { reason }.into()) });
+        }
         let reads_unseen = transaction.failure.contains(&Operation::read(UNSEEN));
         if reads_unseen && self.conflicts.load(Ordering::Relaxed) > 0 {
             self.conflicts.fetch_sub(1, Ordering::Relaxed);
@@ -95,6 +104,7 @@ struct Fixture {
     system: System,
     store: Store,
     is_frozen: Arc<AtomicBool>,
+    is_full: Arc<AtomicBool>,
 }
 
 impl Fixture {
@@ -103,10 +113,12 @@ impl Fixture {
         let other = Node::new(node.runtime().clone());
         let store = LocalStore::start(&other, "store", LocalOptions::default()).unwrap();
         let is_frozen = Arc::new(AtomicBool::new(is_frozen));
+        let is_full = Arc::new(AtomicBool::new(false));
         let lagging = store.clone().wrapped(|inner| {
             Arc::new(Lagging {
                 inner,
                 is_frozen: is_frozen.clone(),
+                is_full: is_full.clone(),
                 conflicts: AtomicU32::new(conflicts),
             })
         });
@@ -116,6 +128,7 @@ impl Fixture {
             system,
             store,
             is_frozen,
+            is_full,
         }
     }
 
@@ -134,6 +147,15 @@ impl Fixture {
         self.is_frozen.store(true, Ordering::Relaxed);
         let assigned = self.record(SEEN).await;
         self.store.put(UNSEEN, assigned.clone()).await.unwrap();
+        assigned
+    }
+
+    /// Stops the actor, and then assigns it to the host again behind its view.
+    async fn assign_again(&self) -> Value {
+        let assigned = self.assign_unseen().await;
+        self.call(true).await;
+        self.system.sleep(Duration::from_millis(100)).await;
+        self.store.put(SEEN, assigned.clone()).await.unwrap();
         assigned
     }
 }
@@ -169,12 +191,22 @@ fn lagging_host_releases_a_child_that_its_view_does_not_show() {
 fn stopping_host_releases_a_child_that_was_assigned_again_after_its_exit() {
     run(0, async |node| {
         let fixture = Fixture::start(&node, 0, false).await;
-        let assigned = fixture.assign_unseen().await;
-        fixture.call(true).await;
-        fixture.system.sleep(Duration::from_millis(100)).await;
-        fixture.store.put(SEEN, assigned.clone()).await.unwrap();
+        let assigned = fixture.assign_again().await;
         assert!(fixture.system.stop().await);
         assert_ne!(fixture.record(SEEN).await, assigned);
+    });
+}
+
+#[test]
+fn stop_is_bounded_if_a_release_keeps_failing() {
+    run(0, async |node| {
+        let fixture = Fixture::start(&node, 0, false).await;
+        let assigned = fixture.assign_again().await;
+        fixture.is_full.store(true, Ordering::Relaxed);
+        let limit = fixture.system.config().stop_limit * 2;
+        let stopped = timeout(node.runtime(), limit, fixture.system.stop()).await;
+        assert_eq!(stopped.ok(), Some(true));
+        assert_eq!(fixture.record(SEEN).await, assigned);
     });
 }
 
