@@ -189,7 +189,7 @@ pub enum ChildError {
     States(Label),
     /// The states of a type of actors are in a database that does not implement
     /// [`list`](crate::actor::CheckpointStore::list).
-    #[error("the `CheckpointStore` lacks `list`, so states can be moved to it, but not checked")]
+    #[error("cannot visit the actors' states: implement `CheckpointStore::list`")]
     ListUnsupported,
 }
 

@@ -470,16 +470,10 @@ impl SystemBuilder {
             let result = match either(interrupt.as_mut(), components).await {
                 Either::Right(Ok(system)) => self.start_application(system, interrupt).await,
                 Either::Right(Err(error)) => {
-                    guard.stop(limit).await;
+                    guard.roll_back(limit).await;
                     Err(error)
                 }
-                Either::Left(output) => {
-                    if guard.stop(limit).await {
-                        Ok(Either::Left(output))
-                    } else {
-                        Err(SystemError::UncleanStop)
-                    }
-                }
+                Either::Left(output) => guard.stop(limit).await.map(|()| Either::Left(output)),
             };
             guard.supervisor = None;
             if let Ok(Either::Right(system)) = &result {
@@ -529,7 +523,7 @@ impl SystemBuilder {
         Ok(System::new(node.clone(), config, components, cluster))
     }
 
-    /// Starts the cluster supervisor and the application. Stops the system unless it returns it.
+    /// Starts the cluster supervisor and the application. Stops the system on failure or interrupt.
     async fn start_application<T>(
         self,
         system: System,

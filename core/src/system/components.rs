@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
+use super::handle::{ended, stop_result};
 #[cfg(feature = "raft")]
 use super::identity;
 use super::{etcd, status, store_checks};
@@ -380,11 +381,20 @@ pub(super) struct StartGuard {
 }
 
 impl StartGuard {
-    /// Stops the components that have started. Returns `false` if they had to be killed.
-    pub(super) async fn stop(&self, limit: Duration) -> bool {
+    /// Stops the components that have started, and leaves the node usable.
+    pub(super) async fn roll_back(&self, limit: Duration) {
+        if let Some(supervisor) = &self.supervisor {
+            self.node.stop_root(supervisor.id(), limit).await;
+        }
+    }
+
+    /// Stops the node. Fails if a component fails meanwhile, or their supervisor has given up.
+    pub(super) async fn stop(&self, limit: Duration) -> Result<(), SystemError> {
+        let is_in_time = self.node.stop(limit).await;
+        stop_result(&self.node, is_in_time)?;
         match &self.supervisor {
-            Some(supervisor) => self.node.stop_root(supervisor.id(), limit).await,
-            None => true,
+            Some(supervisor) => ended(SYSTEM, supervisor.ended().await),
+            None => Ok(()),
         }
     }
 }

@@ -414,12 +414,12 @@ impl System {
         self.0.node.roll_back(root, &*self.0, limit).await;
     }
 
-    /// Like [`stop`](Self::stop), but returns what was lost.
+    /// Like [`stop`](Self::stop), but returns the losses.
     pub(super) async fn try_stop(&self) -> Result<(), SystemError> {
         self.__stop(self.0.config.stop_limit).await.1
     }
 
-    /// Like [`try_stop`](Self::try_stop), but also fails if a supervision tree has given up.
+    /// Like [`try_stop`](Self::try_stop), but also fails if a tree has exceeded its intensity.
     pub(super) async fn stop_and_end(&self) -> Result<(), SystemError> {
         self.try_stop().await?;
         self.ended().await?;
@@ -427,31 +427,14 @@ impl System {
     }
 
     /// Stops the node with `limit` in place of `stop_limit`. Returns whether it stopped in time, and
-    /// what was lost. For the simulator.
+    /// the losses. For the simulator.
     #[doc(hidden)]
     pub async fn __stop(&self, limit: Duration) -> (bool, Result<(), SystemError>) {
         let runtime = self.0.node.runtime();
         let started_at = runtime.now();
         telemetry::system::stopping(runtime);
         let is_in_time = self.0.node.stop(limit).await;
-        let result = match self.0.node.stopping().losses() {
-            Losses {
-                states: 0,
-                messages: 0,
-                processes: 0,
-            } if is_in_time => Ok(()),
-            Losses {
-                states: 0,
-                messages: 0,
-                ..
-            } => Err(SystemError::UncleanStop),
-            Losses {
-                states, messages, ..
-            } => Err(SystemError::StateLost {
-                children: states,
-                messages,
-            }),
-        };
+        let result = stop_result(&self.0.node, is_in_time);
         #[cfg(feature = "tokio")]
         super::production::close(&self.0.node).await;
         telemetry::system::stopped(runtime, result.is_ok(), runtime.now().since(started_at));
@@ -468,7 +451,29 @@ fn required<T>(
     component.ok_or(SystemError::Missing { part, method })
 }
 
-fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
+/// Returns the result of a node's stop.
+pub(super) fn stop_result(node: &Node, is_in_time: bool) -> Result<(), SystemError> {
+    match node.stopping().losses() {
+        Losses {
+            states: 0,
+            messages: 0,
+            processes: 0,
+        } if is_in_time => Ok(()),
+        Losses {
+            states: 0,
+            messages: 0,
+            ..
+        } => Err(SystemError::UncleanStop),
+        Losses {
+            states, messages, ..
+        } => Err(SystemError::StateLost {
+            children: states,
+            messages,
+        }),
+    }
+}
+
+pub(super) fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
     if matches!(reason, ExitReason::Normal | ExitReason::Shutdown(None)) {
         Ok(())
     } else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{LIMIT, Ping, pong};
+use super::{LIMIT, Ping, custom_store, pong};
 use crate::actor::{Actor, ActorContext, ActorResult};
 use crate::cluster::Child;
 use crate::process::{Context, ExitReason};
@@ -90,6 +90,19 @@ async fn signal_during_the_start_of_the_application_lets_children_hand_over() {
 }
 
 #[tokio::test]
+async fn signal_before_the_store_is_ready_ends_the_run_without_an_error() {
+    let shared = Arc::new(Shared::default());
+    let signal = shared.clone();
+    let builder = System::builder().store_from(move |node| {
+        signal.terminate();
+        custom_store(node)
+    });
+
+    let builder = builder.worker("failing", async |_: Context| Err::<(), _>("no tea"));
+    builder.run_until(shared.termination()).await.unwrap();
+}
+
+#[tokio::test]
 async fn signal_during_a_rollback_hides_no_error_and_kills_no_child() {
     let shared = Arc::new(Shared::default());
     let worker = starting_worker(|_| async { Err("no tea".into()) });
@@ -117,7 +130,7 @@ async fn failure_of_the_application_after_the_signal_is_returned() {
 }
 
 #[tokio::test]
-async fn signal_does_not_hide_that_a_tree_has_given_up() {
+async fn run_returns_gave_up_if_the_signal_follows_an_exceeded_intensity() {
     for name in [APPLICATION, SYSTEM] {
         let shared = Arc::new(Shared::default());
         let signal = shared.clone();

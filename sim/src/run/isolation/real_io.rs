@@ -124,7 +124,7 @@ impl Monitor {
     pub(crate) fn take_remarks(&self) -> Vec<String> {
         let warnings = self.warnings();
         if let Some(file) = &self.warnings {
-            // After a failure, a report also has the warnings of other runs.
+            // If this fails, a report also has the warnings of other runs.
             drop(file.set_len(0));
         }
         let warnings = warnings.iter().map(|text| format!("warning: {text}"));
