@@ -225,6 +225,9 @@ impl Driver {
         let Role::Member(protocol) = &mut self.role else {
             return Ok(());
         };
+        if protocol.compensate_pause(now) {
+            self.hub.count(|counts| counts.stood_still += 1);
+        }
         let mut effects = Effects::default();
         let result = step(protocol, now, &mut effects);
         if let Some(identity) = effects.renewed {
@@ -232,9 +235,6 @@ impl Driver {
         }
         self.hub
             .publish(&self.context, &protocol.table().collect::<Vec<_>>());
-        if effects.was_paused {
-            self.hub.count(|counts| counts.stood_still += 1);
-        }
         if let Err(error) = result {
             self.report(ProtocolError(error), Severity::Error);
         }

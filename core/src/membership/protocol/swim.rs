@@ -46,8 +46,6 @@ pub(crate) struct Effects {
     pub(crate) sends: Vec<(NodeId, Vec<u8>)>,
     /// The new identity, if it was renewed.
     pub(crate) renewed: Option<Identity>,
-    /// Whether the node was found to have been paused.
-    pub(crate) was_paused: bool,
     /// Whether this node was declared dead.
     defunct: bool,
     /// Whether no active peer remains.
@@ -338,6 +336,12 @@ impl Protocol {
         Ok(())
     }
 
+    /// Postpones the timers if the node was paused, and returns whether it was. This must precede
+    /// every input, because it would also postpone the timers that were set after the pause.
+    pub(crate) fn compensate_pause(&mut self, now: Timestamp) -> bool {
+        self.timers.compensate_pause(now, self.config.probe_timeout)
+    }
+
     /// Fires the timers that are due.
     ///
     /// # Errors
@@ -348,7 +352,6 @@ impl Protocol {
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        effects.was_paused = self.timers.compensate_pause(now, self.config.probe_timeout);
         let mut result = Ok(());
         while let Some(timer) = self.timers.take(now) {
             let done = match timer {
