@@ -68,7 +68,7 @@ pub(super) struct Disturbances {
 }
 
 /// Returns the time `margin` before `time`.
-fn before(time: u64, margin: Duration) -> u64 {
+pub(super) fn before(time: u64, margin: Duration) -> u64 {
     time.saturating_sub(margin.as_nanos() as u64)
 }
 

@@ -15,7 +15,7 @@ use steadfast::runtime::audit::Evidence;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-use super::disturbances::Disturbances;
+use super::disturbances::{Disturbances, before};
 use super::misbehaviour::{Misbehaviour, NEXT_POLL_NANOS, path_of};
 use super::notes::{Excuse, Note, Topic};
 use super::suspects::Suspects;
@@ -26,6 +26,12 @@ crate::common::invariants! {
 
 /// The time for which a call with short timeouts excuses incidents.
 const HURRY: Duration = Duration::from_secs(1);
+
+/// The call that reads a node's readiness. Unlike the others, it does not wait for a recovery.
+const PROBE: &str = "store.probe";
+
+/// The time of the two checks after which a host publishes that it reaches the others again.
+const READINESS_DELAY: Duration = Duration::from_secs(2);
 
 /// Reports the complaints and incidents that have no excuse.
 #[derive(Default)]
@@ -43,6 +49,15 @@ impl Excuses {
     /// Returns the cause that a complaint lacks, if it is not excused.
     fn missing_cause(&self, now: u64, topic: &Topic, excuse: Excuse) -> Option<&'static str> {
         let began = self.began.get(topic).copied().unwrap_or(now);
+        let is_probe = matches!(topic, Topic::Call(_, action, _) if action == PROBE);
+        let began = before(
+            began,
+            if is_probe {
+                READINESS_DELAY
+            } else {
+                Duration::ZERO
+            },
+        );
         let disturbances = &self.disturbances;
         let (is_excused, remark) = match excuse {
             Excuse::Nothing => (false, ""),

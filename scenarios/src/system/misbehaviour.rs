@@ -5,7 +5,7 @@
 
 use steadfast::Label;
 use steadfast::collections::{SortedMap, SortedSet};
-use steadfast::event::{Event, FailureEvent, ProcessEvent};
+use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::failure::FailureId;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::registry::RegistryKey;
@@ -32,6 +32,8 @@ pub(super) struct Misbehaviour {
     failures: SortedSet<FailureId>,
     /// The time at which one of them was last killed under each parent.
     killed_at: SortedMap<ProcessId, u64>,
+    /// The supervisors that have yet to settle the unexpected kill of one of them.
+    unsettled: SortedSet<ProcessId>,
     /// The last time at which one was involved.
     pub(super) involved_at: Option<u64>,
 }
@@ -73,6 +75,16 @@ impl Misbehaviour {
             {
                 self.killed_at.insert(parent, now);
             }
+        } else if let Event::Supervision(SupervisionEvent::ChildExited {
+            supervisor,
+            process,
+            reason: ExitReason::Killed,
+            expected: false,
+            ..
+        }) = event
+            && self.includes(*process)
+        {
+            self.unsettled.insert(*supervisor);
         } else if let Event::Failure(FailureEvent::Delivered {
             failure,
             process: Some(holder),
@@ -96,7 +108,10 @@ impl Misbehaviour {
             from.is_some_and(|from| self.includes(from))
         } else if let Evidence::Failure(FailureEvidence::Settling { by: Some(by), .. }) = evidence {
             let killed_at = self.killed_at.get(by);
-            self.includes(*by) || killed_at.is_some_and(|at| now <= at + NEXT_POLL_NANOS)
+            let was_unsettled = self.unsettled.remove(by);
+            was_unsettled
+                || self.includes(*by)
+                || killed_at.is_some_and(|at| now <= at + NEXT_POLL_NANOS)
         } else {
             false
         };
