@@ -52,24 +52,25 @@
 //! | file | contents |
 //! |---|---|
 //! | `handle.rs`, `address.rs`, `monitor.rs`, `error.rs` | the public API |
-//! | `message.rs`, `shape.rs` | message types, and the encoding and structure of users' values |
+//! | `message.rs`, `encoding/` | message types, and the encoding and structure of users' values |
 //! | `deadline.rs`, `jobs.rs` | lazy timers, and a set of futures that one task polls |
 //! | `messaging/` | links, flow control and delivery between nodes |
 //! | `supervisor/` | the cluster supervisor |
 
 mod address;
 mod deadline;
+pub(crate) mod encoding;
 mod error;
 mod handle;
 mod jobs;
 mod message;
 mod messaging;
 mod monitor;
-mod shape;
 mod supervisor;
 
 pub use address::ClusterAddress;
 pub(crate) use deadline::Timer;
+pub(crate) use encoding::shape::Shape;
 pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError};
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
@@ -78,7 +79,6 @@ pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, trunc
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
-pub(crate) use shape::Shape;
 pub(crate) use supervisor::{
     Activity, Body, Departure, Deployment, Directory, Ending, Fence, Leftover, STATE_LEN_MAX,
     STOP_GRACE, StartArgs, Survey, batch_len_max, encode_loadable, encode_state,

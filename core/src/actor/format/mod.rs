@@ -13,7 +13,6 @@
 
 #[cfg(all(unix, feature = "control"))]
 pub(super) mod edit;
-mod fields;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +26,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::definition::{ActorResult, ClusterActor};
+pub(super) use crate::cluster::encoding::Layout;
+use crate::cluster::encoding::fields;
 use crate::cluster::{self, STATE_LEN_MAX, Shape, catch_errors, encode_loadable, encode_state};
 use crate::label::Label;
 use crate::process::remote_reply;
@@ -62,18 +63,6 @@ enum Body {
     Positional(Option<u64>),
     /// `Named`, as an LZ4 block. Contains its original length.
     Lz4(usize),
-}
-
-/// The way in which a state is stored, compared with how this node would store it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Layout {
-    Current,
-    /// The current format, but without field names.
-    Positional,
-    /// Version 1 of the format.
-    Legacy,
-    /// Other fields, or another state version.
-    Other,
 }
 
 /// A stored state of another [version](ClusterActor::STATE_VERSION), for

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::directory::Directory;
 use super::record;
 use super::view::StoredRecord;
+use crate::cluster::encoding::shape::Shape;
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
 use crate::cluster::message;
-use crate::cluster::shape::Shape;
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::store::{

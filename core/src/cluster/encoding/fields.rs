@@ -318,7 +318,7 @@ fn lost_field_counts(before: &[Field<'_>], after: &[Field<'_>]) -> SortedMap<Str
 ///
 /// Fails if a field is unknown, with the message that `describe` builds from its name, or if either
 /// input is not exactly one MessagePack value.
-pub(super) fn compare(
+pub(crate) fn compare(
     stored: &[u8],
     encoded: &[u8],
     decodes_alike: &dyn Fn(&[u8]) -> bool,

@@ -7,7 +7,7 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::message::catch_errors;
+use crate::cluster::message::catch_errors;
 use crate::collections::SortedSet;
 use crate::label::Label;
 
