@@ -1,17 +1,23 @@
 //! The choice of the calls that an overloaded actor rejects. Performs no I/O.
 //!
 //! Skipping expired calls is not enough: the oldest remaining call is then always about to expire,
-//! so its reply is late. An actor therefore predicts when it would reply to each queued call. It
-//! does so only after a call has expired in its mailbox, so that a wrong prediction cannot affect a
-//! program in which no call times out.
+//! so its reply is late. An actor therefore also rejects the calls that it predicts to be late. A
+//! prediction can be wrong, so it is restrained in three ways:
+//!
+//! - Nothing is predicted until a call has expired in the mailbox.
+//! - A call waits until it has no time left for even the next turn. Only a full mailbox, which holds
+//!   up other senders, is cleared of the calls that would be late in their own turn.
+//! - The number of rejections in one turn starts at zero, and grows only with the calls that have
+//!   really been late.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::cluster::Caller;
 use crate::runtime::Timestamp;
 
 /// The numbers of intervals from which the pace is computed.
-const SAMPLES_MIN: usize = 3;
+const SAMPLES_MIN: usize = 2;
 const SAMPLES_MAX: usize = 32;
 /// The time without a rejection after which an actor with an empty mailbox has recovered.
 const RECOVERY: Duration = Duration::from_secs(10);
@@ -19,6 +25,8 @@ const RECOVERY: Duration = Duration::from_secs(10);
 const IDLE_MAX: Duration = Duration::from_secs(1);
 /// The factor by which the last message before a pause must beat the pace to replace it.
 const SPEEDUP: u32 = 4;
+/// The factor by which a late reply raises the number of rejections in one turn.
+const GROWTH: usize = 8;
 /// The pause after a review of the mailbox for each of its messages, which bounds the overhead.
 const REVIEW_PAUSE: Duration = Duration::from_nanos(500);
 
@@ -28,6 +36,10 @@ pub(super) struct Overload {
     /// The latest intervals between two messages, while the actor was busy.
     intervals: VecDeque<Duration>,
     taken_at: Option<Timestamp>,
+    /// The deadline of the message that was taken then.
+    deadline: Timestamp,
+    /// The number of calls that one review may reject before they have expired.
+    allowance: usize,
     emptied_at: Option<Timestamp>,
     rejected_at: Timestamp,
     review_at: Timestamp,
@@ -39,28 +51,38 @@ impl Overload {
     }
 
     /// Records that the actor begins to handle a message from its mailbox.
-    pub(super) fn taken(&mut self, now: Timestamp) {
-        self.end_interval(now);
+    pub(super) fn taken(&mut self, now: Timestamp, deadline: Timestamp) {
+        self.handled(now);
+        self.deadline = deadline;
         self.taken_at = Some(now);
         self.emptied_at = None;
     }
 
-    fn end_interval(&mut self, now: Timestamp) {
+    /// Records that the actor has handled the message that it took last.
+    pub(super) fn handled(&mut self, now: Timestamp) {
         if let Some(earlier) = self.taken_at.take() {
             self.intervals.truncate(SAMPLES_MAX - 1);
             self.intervals.push_front(now.since(earlier));
+            if now >= self.deadline && self.intervals.len() >= SAMPLES_MIN {
+                self.allowance = self.allowance.max(1).saturating_mul(GROWTH);
+            }
         }
     }
 
     /// Records that the mailbox is empty.
     pub(super) fn emptied(&mut self, now: Timestamp) {
-        let last = self.taken_at.map(|taken_at| now.since(taken_at));
-        // The actor has become much faster, and is idle because it has rejected too much.
-        if last.is_some_and(|last| Some(last * SPEEDUP) < self.pace()) {
-            self.intervals.clear();
+        self.handled(now);
+        // The actor is idle because it has rejected too much.
+        if self.has_sped_up() {
+            self.intervals.truncate(1);
         }
-        self.end_interval(now);
         self.emptied_at.get_or_insert(now);
+    }
+
+    /// Returns `true` if the last message was much faster than the pace.
+    fn has_sped_up(&self) -> bool {
+        let last = self.intervals.front();
+        last.is_some_and(|last| Some(*last * SPEEDUP) < self.pace())
     }
 
     /// Returns `true` if the overload has ended.
@@ -82,15 +104,23 @@ impl Overload {
     }
 
     /// Returns a forecast for a review of the mailbox, if one is due.
-    pub(super) fn forecast(&self, now: Timestamp) -> Option<Forecast> {
+    pub(super) fn forecast(&self, now: Timestamp, is_full: bool) -> Option<Forecast> {
         if now < self.review_at {
             return None;
         }
         let pace = self.pace()?;
+        let is_reliable = self.intervals.len() == SAMPLES_MAX && !self.has_sped_up();
         Some(Forecast {
-            pace,
+            now,
+            delay: if is_full && is_reliable {
+                pace
+            } else {
+                Duration::ZERO
+            },
             // The next handler may take twice as long as usual.
             replies_at: now + pace * 2,
+            allowance: self.allowance,
+            expired: 0,
             reviewed: 0,
             has_kept: false,
         })
@@ -98,6 +128,7 @@ impl Overload {
 
     pub(super) fn reviewed(&mut self, now: Timestamp, forecast: &Forecast) {
         self.review_at = now + REVIEW_PAUSE * forecast.reviewed;
+        self.allowance = self.allowance.saturating_add(forecast.expired);
     }
 }
 
@@ -124,22 +155,33 @@ impl Throttle {
 
 /// The predicted times of the replies to the messages of a mailbox.
 pub(super) struct Forecast {
-    pace: Duration,
+    now: Timestamp,
+    /// The time by which each message that is kept is assumed to delay the later ones.
+    delay: Duration,
     replies_at: Timestamp,
+    allowance: usize,
+    expired: usize,
     reviewed: u32,
     has_kept: bool,
 }
 
 impl Forecast {
-    /// Returns `true` if the next message must be rejected. The last one is kept if the actor
-    /// would otherwise be idle.
-    pub(super) fn rejects(&mut self, reply_by: Timestamp, is_last: bool) -> bool {
+    /// Returns `true` if the next message must be rejected. Only a call has a caller. The last
+    /// message is kept if the actor would otherwise be idle.
+    pub(super) fn rejects(&mut self, caller: Option<&Caller>, is_last: bool) -> bool {
         self.reviewed = self.reviewed.saturating_add(1);
-        if self.replies_at > reply_by && (self.has_kept || !is_last) {
+        let caller = caller.unwrap_or(&Caller::UNLIMITED);
+        if self.now >= caller.deadline {
+            self.expired += 1;
+            return true;
+        }
+        let is_late = self.replies_at > caller.reply_by;
+        if is_late && self.allowance > 0 && (self.has_kept || !is_last) {
+            self.allowance -= 1;
             return true;
         }
         self.has_kept = true;
-        self.replies_at = self.replies_at + self.pace;
+        self.replies_at = self.replies_at + self.delay;
         false
     }
 }
@@ -152,39 +194,73 @@ mod tests {
         Timestamp::ZERO + Duration::from_millis(milliseconds)
     }
 
-    /// Returns the deadlines that are kept at 5 s, after messages at 10 ms intervals and one stall.
-    fn kept(deadlines: &[u64]) -> Vec<u64> {
+    /// Returns an actor that has handled `count` messages of 10 ms until 5 s. The last `late` of
+    /// them have missed their deadlines.
+    fn after(count: u64, late: u64) -> Overload {
         let mut overload = Overload::default();
-        for time in [0, 10, 20, 4_990, 5_000] {
-            overload.taken(at(time));
+        for left in (1..=count).rev() {
+            let deadline = if left <= late { at(0) } else { Timestamp::MAX };
+            overload.taken(at(5_000 - 10 * left), deadline);
         }
-        let mut forecast = overload.forecast(at(5_000)).unwrap();
-        let numbered = deadlines.iter().zip(1..);
-        let kept = numbered.filter(|(deadline, number)| {
-            !forecast.rejects(at(**deadline), *number == deadlines.len())
-        });
-        kept.map(|(deadline, _)| *deadline).collect()
+        overload.handled(at(5_000));
+        overload
+    }
+
+    /// Returns the deadlines that a review at 5 s keeps.
+    fn kept(overload: &mut Overload, is_full: bool, deadlines: &[u64]) -> Vec<u64> {
+        overload.review_at = at(0);
+        let mut forecast = overload.forecast(at(5_000), is_full).unwrap();
+        let mut kept = Vec::new();
+        for (deadline, number) in deadlines.iter().zip(1..) {
+            let caller = Caller {
+                deadline: at(*deadline),
+                reply_by: at(*deadline),
+                trace: None,
+            };
+            if !forecast.rejects(Some(&caller), number == deadlines.len()) {
+                kept.push(*deadline);
+            }
+        }
+        overload.reviewed(at(5_000), &forecast);
+        kept
     }
 
     #[test]
-    fn only_calls_that_would_be_late_behind_the_kept_ones_are_rejected() {
+    fn call_waits_for_its_last_turn_unless_the_mailbox_is_full_and_the_pace_is_known() {
+        let deadlines = [5_010, 5_020, 5_025, 5_030];
+        assert_eq!(kept(&mut after(40, 1), false, &deadlines), deadlines[1..]);
+        assert_eq!(kept(&mut after(4, 1), true, &deadlines), deadlines[1..]);
+        assert_eq!(kept(&mut after(40, 1), true, &deadlines), [5_020, 5_030]);
+    }
+
+    #[test]
+    fn rejections_grow_with_the_calls_that_were_late() {
+        let rejected = |overload: &mut _| 100 - kept(overload, false, &[5_010; 100]).len();
         assert_eq!(
-            kept(&[5_010, 5_020, 5_025, 5_030, 9_000]),
-            [5_020, 5_030, 9_000]
+            [0, 1, 2].map(|late| rejected(&mut after(4, late))),
+            [0, 8, 64]
         );
+        let mut overload = after(4, 0);
+        assert_eq!(kept(&mut overload, false, &[4_000, 5_000, 5_010]), [5_010]);
+        assert_eq!(rejected(&mut overload), 2);
+    }
+
+    #[test]
+    fn one_stall_does_not_change_the_pace() {
+        let mut overload = after(4, 0);
+        overload.taken(at(5_000), Timestamp::MAX);
+        overload.handled(at(9_000));
+        assert_eq!(overload.pace(), Some(Duration::from_millis(10)));
     }
 
     #[test]
     fn slow_pace_is_forgotten_after_a_quick_message_or_a_pause() {
-        let mut overload = Overload::default();
-        for time in [0, 400, 800, 1_200] {
-            overload.taken(at(time));
-        }
-        assert!(overload.forecast(at(1_200)).is_some());
-        overload.emptied(at(1_201));
-        assert!(overload.forecast(at(1_500)).is_none());
-        assert!(!overload.has_ended(at(1_500)));
-        assert!(overload.has_ended(at(2_500)));
+        let mut overload = after(4, 0);
+        overload.taken(at(5_000), Timestamp::MAX);
+        overload.emptied(at(5_001));
+        assert!(overload.forecast(at(5_500), false).is_none());
+        assert!(!overload.has_ended(at(5_500)));
+        assert!(overload.has_ended(at(6_500)));
     }
 
     #[test]
@@ -196,6 +272,6 @@ mod tests {
 
     #[test]
     fn last_call_is_kept_if_the_actor_would_be_idle() {
-        assert_eq!(kept(&[5_001, 5_002]), [5_002]);
+        assert_eq!(kept(&mut after(4, 1), false, &[5_001, 5_002]), [5_002]);
     }
 }

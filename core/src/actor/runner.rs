@@ -300,11 +300,13 @@ impl<A: Actor> Runner<A> {
             };
             let is_repeat = self.repeats > 0 && matches!(received, Poll::Ready(Some(_)));
             self.repeats -= usize::from(is_repeat);
+            let mut deadline = Timestamp::MAX;
             let request = match received {
                 Poll::Ready(Some(Envelope::Call(message, reply, caller))) => {
                     let Some(reply) = self.admit(reply, &caller) else {
                         continue;
                     };
+                    deadline = caller.deadline;
                     Request {
                         message,
                         reply,
@@ -329,7 +331,7 @@ impl<A: Actor> Runner<A> {
             };
             self.has_taken = true;
             if let Some(overload) = &mut self.overload {
-                overload.taken(self.context.runtime().now());
+                overload.taken(self.context.runtime().now(), deadline);
             }
             if let Some(activity) = &self.activity {
                 activity.is_repeat.store(is_repeat, Ordering::Relaxed);
@@ -378,15 +380,16 @@ impl<A: Actor> Runner<A> {
         let Some(overload) = &mut self.overload else {
             return;
         };
-        let Some(mut forecast) = overload.forecast(now) else {
+        overload.handled(now);
+        let Some(mut forecast) = overload.forecast(now, self.mailbox.is_full()) else {
             return;
         };
         let late = self.mailbox.extract_if(|envelope, is_last| {
-            let reply_by = match envelope {
-                Envelope::Call(.., caller) => caller.reply_by,
-                Envelope::Send(_) | Envelope::Stop => Timestamp::MAX,
+            let caller = match envelope {
+                Envelope::Call(.., caller) => Some(caller),
+                Envelope::Send(_) | Envelope::Stop => None,
             };
-            forecast.rejects(reply_by, is_last)
+            forecast.rejects(caller, is_last)
         });
         overload.reviewed(now, &forecast);
         runtime.sometimes("steadfast.actor.call_is_shed", !late.is_empty());

@@ -188,6 +188,50 @@ fn overloaded_actor_replies_at_its_capacity_and_sheds_no_send() {
 }
 
 #[test]
+fn expired_probe_and_slow_messages_do_not_cost_the_quick_calls_behind_them() {
+    clerks("probe", 120).run(async |world| {
+        for clerk in every_route(&world).await? {
+            // The second burst exceeds the mailbox, and the third has little time to spare.
+            for (count, seconds) in [(500, 30), (1_500, 30), (500, 5)] {
+                clerk.send(Job::Work(SECOND)).await?;
+                clerk.within(TENTH).call(QUICK).await.unwrap_err();
+                for _ in 0..3 {
+                    clerk.send(Job::Work(SECOND)).await?;
+                }
+                let patient = clerk.within(SECOND * seconds);
+                let results =
+                    join_all((0..count).map(|_| patient.call(Job::Work(PACE / 20)))).await;
+                let failed = results.iter().filter(|result| result.is_err()).count();
+                assert_eq!(failed, 0, "of {count} with {seconds} s");
+                world.sleep(SECOND * 2).await;
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn overloaded_actor_with_slow_handlers_keeps_replying() {
+    clerks("slow_overload", 120).run(async |world| {
+        let [clerk, ..] = every_route(&world).await?;
+        for pace in [TENTH * 3, TENTH * 6] {
+            // It could handle 40 of these calls.
+            let results = paced(
+                &world,
+                &clerk.within(SECOND),
+                (400, pace / 10),
+                Job::Work(pace),
+            )
+            .await;
+            let replied = results.iter().filter(|result| result.is_ok()).count();
+            assert!(replied >= 35, "{replied} at {pace:?}");
+            world.sleep(SECOND * 3).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn expired_call_is_skipped_but_one_whose_future_was_dropped_is_handled() {
     clerks("expired", 30).run(async |world| {
         for clerk in every_route(&world).await? {

@@ -128,6 +128,11 @@ impl<M> Mailbox<M> {
         self.queue.extract_if(select)
     }
 
+    /// Returns `true` if it has reached its capacity, or senders wait for room.
+    pub(crate) fn is_full(&self) -> bool {
+        self.queue.status().is_full
+    }
+
     /// Returns the number of queued messages, excluding those of waiting senders.
     #[must_use]
     pub fn len(&self) -> usize {
