@@ -7,6 +7,7 @@
 //! | `local` | sends within one node, through each kind of address |
 //! | `children COUNT` | a rolling restart and a `SIGKILL` of three nodes with children |
 //! | `actors COUNT` | memory, latency, checkpoints, a rolling restart and a join, with actors |
+//! | `checkpoints BASELINE` | checkpoints per second, against another build of this program |
 //! | `overload` | the replies of an actor at 1, 3 and 10 times its capacity |
 //! | `flood SECONDS` | memory and elections while a receiver does not read its mailbox |
 
@@ -19,6 +20,7 @@
 )]
 
 mod actors;
+mod checkpoints;
 mod children;
 mod overload;
 mod report;
@@ -125,6 +127,7 @@ async fn node(id: u32, nodes: Nodes) {
         let body = move |context, child| children::child(context, child, log.clone());
         builder = builder.child_type(ChildType::new(children::TYPE, body));
         builder = builder.actors::<actors::Account>();
+        builder = builder.actors::<checkpoints::Order>();
         builder = builder.actors::<overload::Worker>();
     }
     let builder = builder
@@ -219,6 +222,8 @@ fn main() {
             runtime.block_on(children::run(data().path(), count.parse().unwrap()));
         }
         ["actors", count] => runtime.block_on(actors::run(data().path(), count.parse().unwrap())),
+        ["checkpoints", baseline] => checkpoints::compare(Path::new(baseline)),
+        ["checkpoint-rounds"] => checkpoints::serve_rounds(&runtime, data().path()),
         ["overload"] => runtime.block_on(overload::run(data().path())),
         ["flood", seconds] => {
             let length = Duration::from_secs(seconds.parse().unwrap());
@@ -232,7 +237,8 @@ fn main() {
             runtime.block_on(node(id.parse().unwrap(), nodes));
         }
         _ => println!(
-            "usage: cluster loopback | local | children COUNT | actors COUNT | overload | flood SECONDS"
+            "usage: cluster loopback | local | children COUNT | actors COUNT | checkpoints BASELINE | \
+             overload | flood SECONDS"
         ),
     }
 }
