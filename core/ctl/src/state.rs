@@ -17,6 +17,9 @@ use crate::text::hex;
 pub(crate) struct Document {
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<u32>,
+    /// Whether types have their compact serde forms.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    compact: bool,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     state: Option<Json<Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,9 +35,12 @@ impl Document {
     /// Returns the state with its names, or the reason why that is impossible.
     pub(crate) fn named(state: &ActorState) -> Result<Self, String> {
         let (version, bytes) = state.decoded.as_ref().map_err(ToString::to_string)?;
+        let compact = bytes.strip_prefix(&[ActorState::COMPACT]);
+        let state = decode(compact.unwrap_or(bytes)).ok_or("it is not valid MessagePack")?;
         Ok(Self {
             version: Some(*version),
-            state: Some(Json(decode(bytes).ok_or("it is not valid MessagePack")?)),
+            compact: compact.is_some(),
+            state: Some(Json(state)),
             stored: None,
         })
     }
@@ -71,7 +77,13 @@ pub(crate) fn parse(json: &[u8]) -> Result<(Option<u32>, Vec<u8>), String> {
     let document: Document =
         serde_json::from_slice(json).map_err(|error| format!("{error}: {usage}"))?;
     match (document.version, document.state, document.stored) {
-        (Some(version), Some(Json(state)), None) => Ok((Some(version), encode(&state))),
+        (Some(version), Some(Json(state)), None) => {
+            let mark = document.compact.then_some(ActorState::COMPACT);
+            Ok((
+                Some(version),
+                mark.into_iter().chain(encode(&state)).collect(),
+            ))
+        }
         (None, None, Some(stored)) => Ok((None, unhex(&stored).ok_or("invalid hex digits")?)),
         _ => Err(usage.to_owned()),
     }

@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{self, Poll, ready};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use tracing::Instrument as _;
 
 use super::definition::{Actor, ClusterActor};
 use super::evidence::{check_encoding, request_failed};
 use super::watch::Watch;
 use crate::cluster::{
-    Caller, Cluster, ClusterAddress, Interruption, Message, ReceiverError, Rejection, RemoteError,
-    Timer,
+    Caller, Cluster, ClusterAddress, Encoding, Interruption, Message, ReceiverError, Rejection,
+    RemoteError, Timer, remote_reply, wire,
 };
 use crate::failure::Severity;
 use crate::label::Label;
@@ -33,11 +33,15 @@ use crate::types::Key;
 pub type ActorError = RemoteError;
 
 /// The contents of an actor's mailbox.
-// Sent between nodes: the order of the variants is part of the protocol.
+// Sent between nodes: the order and the names of the variants are part of the protocol.
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "A: ClusterActor")]
 pub(super) enum Envelope<A: Actor> {
-    Call(A::Message, Reply<Response<A>>, Caller),
+    Call(
+        A::Message,
+        #[serde(deserialize_with = "reply::<A, _>")] Reply<Response<A>>,
+        Caller,
+    ),
     Send(A::Message),
     Stop,
 }
@@ -45,12 +49,25 @@ pub(super) enum Envelope<A: Actor> {
 impl<A: ClusterActor> Message for Envelope<A> {
     const NAME: &'static str = A::NAME;
     const VERSION: u32 = A::VERSION;
+    const ENCODING: Encoding = A::ENCODING;
+
+    fn __type_name() -> &'static str {
+        type_name::<A::Message>()
+    }
+}
+
+/// Decodes the reply channel of a call. Unlike that of other messages, its type can be decoded, so
+/// each reply can be checked before it is sent.
+fn reply<'de, A: ClusterActor, D: Deserializer<'de>>(
+    input: D,
+) -> Result<Reply<Response<A>>, D::Error> {
+    remote_reply::receive(input, wire::encode_reply::<Envelope<A>, _>)
 }
 
 pub(super) type Response<A> = Result<<A as Actor>::Reply, NoResult>;
 
 /// The reason why a call that a mailbox has accepted has no reply.
-// Sent between nodes: the order of the variants is part of the protocol.
+// Sent between nodes: the order and the names of the variants are part of the protocol.
 #[derive(Serialize, Deserialize)]
 pub(super) enum NoResult {
     /// The actor failed while it handled the call.
@@ -130,9 +147,9 @@ impl<A: ClusterActor> Remote<A> for ClusterAddress<Envelope<A>> {
         caller: Caller,
     ) -> Sending<'_, Response<A>> {
         check_encoding::<A, _>(self.runtime(), &message);
-        Box::pin(self.call_as(Some(caller.clone()), limit, |reply| {
-            Envelope::Call(message, reply, caller)
-        }))
+        let sent = Some(caller.clone());
+        let envelope = |reply| Envelope::Call(message, reply, caller);
+        Box::pin(self.call_as(sent, limit, envelope, wire::decode))
     }
 
     fn send(&self, limit: Duration, envelope: Envelope<A>) -> Sending<'_, ()> {

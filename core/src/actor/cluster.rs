@@ -1,7 +1,7 @@
 //! The settings of a type of cluster actors.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::checkpoint::{CheckpointStore, Database};
@@ -92,6 +92,7 @@ impl<A: ClusterActor> ActorType<A> {
                 saver,
                 idle_limit: self.idle_limit,
                 prepare: self.prepare.clone(),
+                first_default: OnceLock::new(),
                 has_reported_legacy: false.into(),
                 has_reported_unstored: false.into(),
             });

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::address::Envelope;
 use super::context::ActorContext;
 use super::format::StoredState;
+use crate::cluster::Encoding;
 use crate::process::Address;
 
 /// The result of a handler, a hook or a worker. `?` accepts any error, including those of this
@@ -103,7 +104,8 @@ pub trait Actor: Sized + Send + 'static {
 /// is passivated when it is idle. The state is stored then, whenever the actor moves, and at each
 /// [checkpoint](ActorContext::checkpoint).
 ///
-/// Messages and replies are encoded like a [`Message`](crate::cluster::Message). A state has at most
+/// Messages and replies are encoded like a [`Message`](crate::cluster::Message), by default by
+/// position. A state has at most
 /// 128 KiB, and is stored with the names of its fields and variants, so these can be reordered, and
 /// a field with a default can be added. A node refuses a state with a field that it does not know.
 ///
@@ -162,6 +164,9 @@ pub trait ClusterActor:
 
     /// The version of its messages and replies. Nodes reject any other.
     const VERSION: u32 = 1;
+
+    /// The encoding of its messages and replies. [`Encoding::Named`] lets them gain fields.
+    const ENCODING: Encoding = Encoding::Positional;
 
     /// The version of its state. Raise it to remove a field, or to change one's type or meaning.
     const STATE_VERSION: u32 = 1;

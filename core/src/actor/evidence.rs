@@ -9,8 +9,9 @@ use tracing::Level;
 
 use super::address::ActorError;
 use super::context::ActorContext;
-use super::definition::Actor;
-use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode};
+use super::definition::{Actor, ClusterActor};
+use crate::cluster::encoding::Draft;
+use crate::cluster::{MESSAGE_LEN_MAX, ReceiverError, Rejection, decode, wire};
 use crate::process::Context;
 use crate::runtime::audit::{ActorEvidence, EncodedValue, Evidence, STEPS_TARGET};
 use crate::runtime::{AnyRuntime, Observer as _};
@@ -25,8 +26,20 @@ pub(super) fn started<A>(context: &Context) {
 }
 
 /// Attests the encoding of a message or reply, even if it stays on its node.
-pub(super) fn check_encoding<A, T: Serialize + DeserializeOwned>(runtime: &AnyRuntime, value: &T) {
+pub(super) fn check_encoding<A: ClusterActor, T: Serialize + DeserializeOwned>(
+    runtime: &AnyRuntime,
+    value: &T,
+) {
     if !runtime.is_audited() {
+        return;
+    }
+    if const { A::ENCODING.is_named() } {
+        // A skipped variant may be meant only for messages to the actor itself.
+        if let Err(cause) = wire::encode_named(value, 0)
+            && Draft::new(value).is_ok()
+        {
+            unsendable::<A>(runtime, &format_args!("`{}`: {cause}", type_name::<T>()));
+        }
         return;
     }
     let bytes = postcard::to_stdvec(value);

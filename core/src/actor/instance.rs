@@ -5,8 +5,8 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,12 +15,13 @@ use super::cluster::Prepare;
 use super::context::{ActorContext, Identity, Resumed, Save};
 use super::definition::{ActorResult, ClusterActor};
 use super::evidence::{Step, check_encoding};
-use super::format::{self, Draft, Layout};
+use super::format::{self, Draft, Layout, Readers};
 use super::runner::{Inheritance, Request, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
 use super::storage::{Storage, Write, boxed};
-use crate::cluster::{Activity, Body, Ending, Shape, StartArgs, Timer};
+use crate::cluster::encoding::Shape;
+use crate::cluster::{Activity, Body, Ending, StartArgs, Timer};
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Address, Context, DeliveryError, ExitReason, FullPolicy};
@@ -44,6 +45,31 @@ pub(super) struct Shared<A> {
     pub(super) has_reported_unstored: AtomicBool,
     pub(super) idle_limit: Duration,
     pub(super) prepare: Option<Prepare<A>>,
+    /// The fingerprint of the first default state that [`is_default`](Self::is_default) created.
+    pub(super) first_default: OnceLock<Option<u128>>,
+}
+
+impl<A: ClusterActor> Shared<A> {
+    fn prepare(&self, actor: &mut A) {
+        if let Some(prepare) = &self.prepare {
+            prepare(actor);
+        }
+    }
+
+    /// Returns `true` if every default state has this fingerprint, as far as two of them show. One
+    /// with a random ID or the time must be stored like any other state.
+    fn is_default(&self, state: u128) -> bool {
+        let sample = || {
+            let mut actor = A::default();
+            self.prepare(&mut actor);
+            fingerprint(&actor)
+        };
+        *self.first_default.get_or_init(sample) == Some(state) && sample() == Some(state)
+    }
+}
+
+fn fingerprint(actor: &impl ClusterActor) -> Option<u128> {
+    Draft::new(actor).ok().map(|draft| draft.fingerprint())
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -86,6 +112,7 @@ pub(super) fn start<A: ClusterActor>(
     mailbox.hold(true);
     args.activity.is_starting.store(true, Ordering::Relaxed);
     args.activity.is_saved.store(true, Ordering::Relaxed);
+    let is_restart = args.fence.is_of_restart();
     let slot = Slot::new(
         shared.saver.clone(),
         args.directory,
@@ -97,11 +124,18 @@ pub(super) fn start<A: ClusterActor>(
         context,
         ActorRef::in_cluster(&args.cluster, args.name.clone()),
     );
+    let is_default = {
+        let shared = shared.clone();
+        Box::new(move |state| shared.is_default(state))
+    };
+    let mut storage = Storage::new(slot, is_default, args.activity.clone());
+    // A predecessor leaves no trace of a deletion.
+    storage.may_be_deleted = is_restart;
     let identity = Identity {
         key: args.name,
         token: args.token,
         resumed: Resumed::New,
-        storage: Some(Storage::new(slot, args.activity.clone())),
+        storage: Some(storage),
     };
     let context = ActorContext::new(Some(process), Some(identity));
     let mut runner = Runner::new(A::NAME, context, mailbox, Some(args.activity.clone()));
@@ -211,15 +245,15 @@ impl<A: ClusterActor> Instance<A> {
             .attest(&self.runner.context);
         let mut loaded = Shape::default();
         if self.storage().layout.is_some() {
-            loaded = Shape::of(&self.actor).unwrap_or_default();
+            loaded = self.shape();
             self.storage().saved = self.fingerprint();
-            self.prepare();
+            self.shared.prepare(&mut self.actor);
         } else {
             self.prepare_default();
         }
         if self.storage().saved.is_none() {
             // An actor that can never be stored must not accept messages.
-            Shape::of(&self.actor).map_err(boxed)?;
+            Draft::new(&self.actor).map_err(boxed)?;
         }
         let runtime = self.runner.context.runtime().clone();
         {
@@ -234,7 +268,7 @@ impl<A: ClusterActor> Instance<A> {
         let started = self.fingerprint();
         let layout = self.storage().layout;
         if started != self.storage().saved && layout.is_some() {
-            let shape = Shape::of(&self.actor).unwrap_or_default();
+            let shape = self.shape();
             let has_other_data =
                 |one: &Shape, other| one.other_variants(other).any(|has_data| has_data);
             let has_new_variant =
@@ -330,7 +364,7 @@ impl<A: ClusterActor> Instance<A> {
             self.activity.is_repeat.store(false, Ordering::Relaxed);
         }
         // One save has shown that the store works, and another could delay the move indefinitely.
-        self.is_ready_to_move = self.is_ready_to_move && format::encode(&self.actor).is_ok();
+        self.is_ready_to_move = self.is_ready_to_move && self.can_be_stored();
         if request.reply.has_caller()
             && let Ok(reply) = &result
         {
@@ -348,20 +382,23 @@ impl<A: ClusterActor> Instance<A> {
         Step::new(&self.runner.context)
     }
 
-    fn prepare(&mut self) {
-        if let Some(prepare) = &self.shared.prepare {
-            prepare(&mut self.actor);
-        }
-    }
-
     /// Prepares a default state, which is equivalent to a missing one.
     fn prepare_default(&mut self) {
-        self.prepare();
+        self.shared.prepare(&mut self.actor);
         self.storage().saved = self.fingerprint();
     }
 
     fn fingerprint(&self) -> Option<u128> {
-        Draft::new(&self.actor).fingerprint
+        fingerprint(&self.actor)
+    }
+
+    fn shape(&self) -> Shape {
+        let shape = Draft::new(&self.actor).and_then(|draft| draft.shape(&self.actor));
+        shape.unwrap_or_default()
+    }
+
+    fn can_be_stored(&self) -> bool {
+        format::encode(&self.actor, Readers::All).is_ok()
     }
 
     fn is_stored(&mut self) -> bool {
@@ -382,7 +419,7 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     /// Stores or deletes the state.
-    async fn save(&mut self, draft: Option<Draft>, urgency: Urgency) -> ActorResult {
+    async fn save(&mut self, draft: Option<Result<Draft, Label>>, urgency: Urgency) -> ActorResult {
         self.storage().awaited = 0;
         let context = &mut self.runner.context;
         let write = match draft {
@@ -398,7 +435,7 @@ impl<A: ClusterActor> Instance<A> {
         match std::mem::replace(&mut self.runner.context.save, Save::Nothing) {
             Save::Nothing => {}
             Save::Checkpoint => {
-                let draft = Draft::new(&self.actor);
+                let draft = format::draft(&self.actor);
                 Box::pin(self.save(Some(draft), Urgency::Checkpoint)).await?;
             }
             Save::Delete => {
@@ -411,8 +448,11 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     async fn save_if_changed(&mut self, urgency: Urgency) -> ActorResult {
-        let draft = Draft::new(&self.actor);
-        if !self.storage().is_stored(draft.fingerprint) {
+        let draft = format::draft(&self.actor);
+        if !self
+            .storage()
+            .is_stored(draft.as_ref().ok().map(Draft::fingerprint))
+        {
             return self.save(Some(draft), urgency).await;
         }
         self.activity.is_saved.store(true, Ordering::Relaxed);
@@ -446,7 +486,7 @@ impl<A: ClusterActor> Instance<A> {
         };
         self.step().text(step).attest(&self.runner.context);
         // The hook may fail or hang. It may also shrink a state that is too large to store.
-        if self.activity.is_saved.load(Ordering::Relaxed) || format::encode(&self.actor).is_ok() {
+        if self.activity.is_saved.load(Ordering::Relaxed) || self.can_be_stored() {
             self.save_for_handover().await?;
         }
         self.activity.steps.fetch_add(1, Ordering::Relaxed);

@@ -51,7 +51,7 @@
 //! | `watch.rs` | the busiest and the stuck actors of a node |
 //! | `local.rs`, `spawned.rs` | an actor as the child of a supervisor, and the stop of spawned actors |
 //! | `cluster.rs`, `instance.rs` | an actor as a cluster child that a message starts |
-//! | `format/` | the encoding of a state |
+//! | `format/` | the stored format of a state |
 //! | `storage.rs`, `slot.rs`, `saver.rs`, `checkpoint.rs` | the stored state of one instance, the batching of saves, and a user's database |
 //! | `survey.rs`, `repair.rs` | the check and conversion of all states of a type, and an operator's access to one |
 //! | `evidence.rs`, `model.rs` | the facts that the simulator checks and reports, and an actor as its own sequential model |
@@ -93,6 +93,6 @@ pub(crate) use watch::Watch;
 pub use watch::{ActorStatus, ActorTypeStatus, ActorsStatus};
 #[cfg(all(unix, feature = "control"))]
 pub(crate) use {
-    format::edit::Replacement,
+    format::edit::{COMPACT, Replacement},
     repair::{Actors, Repair, RepairError},
 };

@@ -38,6 +38,6 @@ pub fn replay<A: ClusterActor>(
     let Poll::Ready(reply) = pin!(actor.handle(message, &mut context)).poll(&mut task) else {
         panic!("an actor that waits cannot be its own model: use `Clients` instead");
     };
-    let state = format::encode(&actor).ok()?.to_vec();
+    let state = format::encode(&actor, format::Readers::All).ok()?.to_vec();
     Some(((context.save != Save::Delete).then_some(state), reply.ok()?))
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use super::checkpoint::Database;
 use super::definition::ClusterActor;
-use super::format;
 use super::format::edit::{self, Named, Replacement};
+use super::format::{self, Readers};
 use super::saver::Saver;
 use super::slot::{MOVING, Slot, Urgency};
 use super::survey::{self, Item, PAGE_LEN};
@@ -41,7 +41,7 @@ pub(super) struct Codec {
     saver: Arc<Saver>,
     check: fn(&[u8]) -> Result<(), Label>,
     names: fn(&[u8]) -> Result<Named, Label>,
-    accept: fn(&Replacement, bool) -> Result<Value, Label>,
+    accept: fn(&Replacement, Readers) -> Result<Value, Label>,
 }
 
 impl Codec {
@@ -241,7 +241,7 @@ impl Actors {
             key,
             replacement,
         };
-        repair.value(false)?;
+        repair.value(Readers::All)?;
         Ok(repair)
     }
 }
@@ -261,8 +261,8 @@ pub(crate) struct Loaded {
 }
 
 impl Repair<'_> {
-    fn value(&self, prefers_legacy: bool) -> Result<Option<Value>, RepairError> {
-        let accept = |replacement| (self.codec.accept)(replacement, prefers_legacy);
+    fn value(&self, readers: Readers) -> Result<Option<Value>, RepairError> {
+        let accept = |replacement| (self.codec.accept)(replacement, readers);
         let value = self.replacement.map(accept).transpose();
         value.map_err(RepairError::Rejected)
     }
@@ -278,9 +278,8 @@ impl Repair<'_> {
     }
 
     pub(crate) async fn save(&self, mut loaded: Loaded) -> Result<(), RepairError> {
-        // As for an instance, a state stays readable by release 0.1.3 while a host has that.
         let is_legacy = loaded.previous.is_none_or(|value| value.starts_with(&[1]));
-        let value = self.value(is_legacy && loaded.slot.deployment().has_old_host)?;
+        let value = self.value(loaded.slot.deployment().readers(is_legacy))?;
         let saved = loaded.slot.save(value, Urgency::Checkpoint).await;
         saved.map_err(|error| RepairError::Save(ErrorCause::new(&error)))
     }

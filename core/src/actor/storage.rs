@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::context::ActorContext;
 use super::definition::{ActorResult, ClusterActor};
 use super::evidence::Step;
-use super::format::{Draft, Layout};
+use super::format::{self, Draft, Layout, Readers};
 use super::slot::{Slot, SlotError, Urgency};
 use crate::cluster::{Activity, STATE_LEN_MAX};
 use crate::failure::Severity;
@@ -30,6 +30,9 @@ const PROGRESS_MAX: u32 = 16;
 )]
 struct NearLimit(&'static str, Label, usize);
 
+/// Returns whether an instance without a stored state would start with this fingerprint.
+pub(super) type IsDefault = Box<dyn Fn(u128) -> bool + Send + Sync>;
+
 pub(super) struct Storage {
     pub(super) slot: Slot,
     /// The fingerprint of a state that need not be stored, if one is known.
@@ -39,6 +42,10 @@ pub(super) struct Storage {
     pub(super) converted: Option<u128>,
     /// The layout of the stored state, if there is one.
     pub(super) layout: Option<Layout>,
+    /// Whether a missing state may have been deleted since the actor's activation. Otherwise the
+    /// first checkpoint creates one, even without a change.
+    pub(super) may_be_deleted: bool,
+    is_default: IsDefault,
     activity: Arc<Activity>,
     is_large: bool,
     /// The number of checkpoints that the current handler or hook has awaited.
@@ -46,12 +53,14 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) const fn new(slot: Slot, activity: Arc<Activity>) -> Self {
+    pub(super) fn new(slot: Slot, is_default: IsDefault, activity: Arc<Activity>) -> Self {
         Self {
             slot,
             saved: None,
             converted: None,
             layout: None,
+            may_be_deleted: false,
+            is_default,
             activity,
             is_large: false,
             awaited: 0,
@@ -60,6 +69,15 @@ impl Storage {
 
     pub(super) fn is_stored(&self, fingerprint: Option<u128>) -> bool {
         fingerprint.is_some() && [self.saved, self.converted].contains(&fingerprint)
+    }
+
+    /// Returns `true` if the next instance would load this state without a conversion.
+    fn has_exactly(&self, fingerprint: u128) -> bool {
+        self.saved == Some(fingerprint)
+            && match self.layout {
+                Some(layout) => layout == Layout::Current,
+                None => self.may_be_deleted && (self.is_default)(fingerprint),
+            }
     }
 
     async fn save(
@@ -83,8 +101,8 @@ pub(super) enum Write {
     Unchanged,
     Put {
         value: Value,
-        fingerprint: Option<u128>,
-        layout: Option<Layout>,
+        fingerprint: u128,
+        layout: Layout,
         step: Step,
     },
     Delete,
@@ -119,7 +137,7 @@ impl<A: ClusterActor> ActorContext<A> {
         state: &A,
     ) -> impl Future<Output = ActorResult> + Send + use<'a, A> {
         let has_storage = self.has_storage();
-        let write = has_storage.then(|| self.prepare_write(state, Draft::new(state)));
+        let write = has_storage.then(|| self.prepare_write(state, format::draft(state)));
         async move {
             let Some(write) = write else { return Ok(()) };
             let storage = self.storage();
@@ -129,22 +147,25 @@ impl<A: ClusterActor> ActorContext<A> {
     }
 
     /// Encodes `actor`, whose draft is given, unless the store has it.
-    pub(super) fn prepare_write(&mut self, actor: &A, draft: Draft) -> ActorResult<Write> {
+    pub(super) fn prepare_write(
+        &mut self,
+        actor: &A,
+        draft: Result<Draft, Label>,
+    ) -> ActorResult<Write> {
+        let draft = draft.map_err(boxed)?;
         let storage = self.storage();
-        let fingerprint = draft.fingerprint;
-        let is_current = storage.layout == Some(Layout::Current);
-        if is_current && fingerprint.is_some() && storage.saved == fingerprint {
+        let fingerprint = draft.fingerprint();
+        if storage.has_exactly(fingerprint) {
             return Ok(Write::Unchanged);
         }
-        let prefers_legacy = matches!(storage.layout, None | Some(Layout::Legacy))
-            && storage.slot.deployment().has_old_host;
-        let layout = if prefers_legacy {
-            storage.layout
-        } else {
-            Some(Layout::Current)
+        let is_legacy = matches!(storage.layout, None | Some(Layout::Legacy));
+        let readers = storage.slot.deployment().readers(is_legacy);
+        let layout = match readers {
+            Readers::Legacy => Layout::Legacy,
+            Readers::WithoutCompact | Readers::All => Layout::Current,
         };
         let len = draft.len_above(actor, LARGE);
-        let value = draft.encode(actor, prefers_legacy).map_err(boxed)?;
+        let value = format::encode_draft(actor, draft, readers).map_err(boxed)?;
         if !std::mem::replace(&mut storage.is_large, len.is_some())
             && let Some(len) = len
         {
@@ -177,8 +198,8 @@ impl<A: ClusterActor> ActorContext<A> {
                 let len = value.len();
                 let started_at = self.runtime().now();
                 let storage = self.storage();
-                storage.layout = layout;
-                let saved = storage.save(Some(value), fingerprint, urgency).await;
+                storage.layout = Some(layout);
+                let saved = storage.save(Some(value), Some(fingerprint), urgency).await;
                 let metrics = self.node().reporter().actor_metrics(A::NAME);
                 if let Some(metrics) = metrics {
                     metrics.count_save(len, self.runtime().now().since(started_at));
@@ -189,6 +210,7 @@ impl<A: ClusterActor> ActorContext<A> {
                 let step = Step::new(self).text("has deleted its state");
                 let storage = self.storage();
                 storage.layout = None;
+                storage.may_be_deleted = true;
                 let deleted = storage.save(None, None, urgency).await;
                 deleted.map(|()| Some(step))
             }

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
 use super::definition::{ActorResult, ClusterActor};
-use super::format::{self, Layout};
+use super::format::{self, Layout, Readers};
 use super::saver::Saver;
 use super::slot::{MOVING, Slot};
 use crate::cluster::{ChildError, Cluster, Deployment, Directory, Fence, StateReport, Survey};
@@ -39,8 +39,8 @@ pub(super) fn new<A: ClusterActor>(saver: Arc<Saver>) -> Survey {
                 cluster,
                 directory,
                 saver: saver.clone(),
-                inspect: |value| format::decode::<A>(value).map(|(_, layout)| layout),
-                convert: |value| format::encode(&format::decode::<A>(value)?.0),
+                inspect: format::inspect::<A>,
+                convert: |value, readers| format::encode(&format::decode::<A>(value)?.0, readers),
             };
             Box::pin(surveyor.run(converts))
         }),
@@ -128,8 +128,8 @@ struct Surveyor {
     cluster: Cluster,
     directory: Arc<Directory>,
     saver: Arc<Saver>,
-    inspect: fn(&[u8]) -> Result<Layout, Label>,
-    convert: fn(&[u8]) -> Result<Value, Label>,
+    inspect: fn(&[u8], Readers) -> Result<Layout, Label>,
+    convert: fn(&[u8], Readers) -> Result<Value, Label>,
 }
 
 impl Surveyor {
@@ -193,12 +193,18 @@ impl Surveyor {
         page(&self.directory, actor_type, database, after, PAGE_LEN).await
     }
 
+    fn readers(&self) -> Readers {
+        Deployment::of(&self.directory, &self.saver.actor_type).readers(false)
+    }
+
     fn must_move(&self, item: &Item) -> bool {
         matches!(item, Item::Entry(..)) && self.saver.database.is_some()
     }
 
     fn count(&self, item: &Item, failure: Option<Label>, report: &mut StateReport) {
-        let layout = item.state().map(self.inspect);
+        let layout = item
+            .state()
+            .map(|state| (self.inspect)(state, self.readers()));
         report.unnamed += usize::from(layout == Some(Ok(Layout::Legacy)));
         let (count, problem) = match layout {
             None => return,
@@ -206,7 +212,7 @@ impl Surveyor {
             Some(Ok(_)) if self.must_move(item) => (&mut report.outdated, failure),
             Some(Ok(Layout::Legacy | Layout::Other)) => (&mut report.outdated, failure),
             Some(Ok(Layout::Positional)) => (&mut report.positional, None),
-            Some(Ok(Layout::Current)) => (&mut report.current, None),
+            Some(Ok(Layout::Current | Layout::Reordered)) => (&mut report.current, None),
         };
         *count += 1;
         if report.problems.len() < PROBLEMS_MAX {
@@ -224,9 +230,13 @@ impl Surveyor {
                 let moved = Box::pin(self.move_to_database(item.key(), fence)).await;
                 return moved.map_err(|error| ErrorCause::new(&*error).to_string().into());
             }
-            Some(state) => match (self.inspect)(state)? {
-                Layout::Current | Layout::Positional => return Ok(()),
-                Layout::Legacy | Layout::Other => Some((self.convert)(state)?),
+            Some(state) if (self.inspect)(state, self.readers())? == Layout::Current => {
+                return Ok(());
+            }
+            // The other layouts can hide a conversion, even if they do not count as outdated.
+            Some(state) => match (self.convert)(state, self.readers())? {
+                converted if *converted == *state => return Ok(()),
+                converted => Some(converted),
             },
             None => None,
         };

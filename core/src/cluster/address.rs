@@ -13,10 +13,11 @@ use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
 use super::handle::Cluster;
 use super::jobs::Jobs;
-use super::message::{self, Message};
+use super::message::Message;
 use super::messaging::{
     Caller, Delivered, Destination, Envelope, Holder, Lane, Letter, Mode, Outbox, Parcel, QueueId,
 };
+use super::wire;
 use crate::collections::CompactSort;
 use crate::process::{DeliveryError, Node, ProcessId, Reply};
 use crate::registry::RegistryError;
@@ -46,13 +47,6 @@ struct Name {
     queue: QueueId,
     /// Whether the name is that of a child that a message starts.
     is_on_demand: bool,
-}
-
-/// The result of a successful request.
-enum Response {
-    Local(ProcessId),
-    /// It is empty if the request has no reply.
-    Encoded(Vec<u8>),
 }
 
 impl Destination for Name {
@@ -88,10 +82,6 @@ fn invalid_name(error: Option<RegistryError>) -> Rejection {
         Some(error) => error.to_string().into(),
         None => "this system has no registry: add `.names(…)` to its builder".into(),
     })
-}
-
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, RemoteError> {
-    message::decode(body).map_err(|error| RemoteError::Failed(ReceiverError::InvalidResult(error)))
 }
 
 impl<M: Message> ClusterAddress<M> {
@@ -157,8 +147,7 @@ impl<M: Message> ClusterAddress<M> {
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn send(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
         let deadline = self.deadline(limit);
-        let sent = self.deliver(&deadline, None, Mode::Send, Some(message), None);
-        sent.await.map(drop)
+        self.post(&deadline, None, Mode::Send, message).await
     }
 
     /// Sends a message without waiting for another node to confirm it. Waits only while the
@@ -178,8 +167,7 @@ impl<M: Message> ClusterAddress<M> {
     /// If the future is dropped, the message may or may not be delivered.
     pub async fn cast(&self, limit: Duration, message: M) -> Result<(), RemoteError> {
         let deadline = self.deadline(limit);
-        let sent = self.deliver(&deadline, None, Mode::Cast, Some(message), None);
-        sent.await.map(drop)
+        self.post(&deadline, None, Mode::Cast, message).await
     }
 
     /// Sends the message that `message` builds from a [`Reply`], and waits for the reply.
@@ -196,22 +184,24 @@ impl<M: Message> ClusterAddress<M> {
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> M,
     ) -> Result<T, RemoteError> {
-        self.call_as(None, limit, message).await
+        self.call_as(None, limit, message, wire::decode_any).await
     }
 
     /// Like [`call`](Self::call). Another node also receives `caller`, for the message to contain.
-    pub(crate) async fn call_as<T: DeserializeOwned>(
+    pub(crate) async fn call_as<T>(
         &self,
         caller: Option<Caller>,
         limit: Duration,
         message: impl FnOnce(Reply<T>) -> M,
+        decode: wire::Decode<T>,
     ) -> Result<T, RemoteError> {
         let deadline = self.deadline(limit);
         let (reply, local_reply) = Reply::channel();
         let sent = self.deliver(&deadline, None, Mode::Call, Some(message(reply)), caller);
         match sent.await? {
-            Response::Encoded(body) => decode(&body),
-            Response::Local(_) => match deadline.run(local_reply).await {
+            Delivered::Remote(pending) => pending.result::<M, T>(&deadline, decode).await,
+            Delivered::Queued => unreachable!("only a send or a cast is queued"),
+            Delivered::Local(_) => match deadline.run(local_reply).await {
                 Some(reply) => reply.ok_or(RemoteError::Failed(ReceiverError::NoReply)),
                 None => Err(RemoteError::Unknown(Interruption::TimedOut(limit))),
             },
@@ -251,9 +241,8 @@ impl<M: Message> ClusterAddress<M> {
             let message = message.clone();
             let send = async move {
                 let deadline = address.deadline(limit);
-                let sent =
-                    address.deliver(&deadline, Some(process), Mode::Send, Some(message), None);
-                (process, sent.await.map(drop))
+                let sent = address.post(&deadline, Some(process), Mode::Send, message);
+                (process, sent.await)
             };
             jobs.insert(id, Box::pin(send));
         }
@@ -285,13 +274,34 @@ impl<M: Message> ClusterAddress<M> {
             .deliver(&deadline, None, Mode::Locate, None, None)
             .await?
         {
-            Response::Local(process) => Ok(process),
-            Response::Encoded(body) => decode(&body),
+            Delivered::Local(process) => Ok(process),
+            Delivered::Queued => unreachable!("only a send or a cast is queued"),
+            Delivered::Remote(pending) => {
+                let decode = |body: &[u8], _| super::decode(body);
+                pending.result::<M, _>(&deadline, decode).await
+            }
         }
     }
 
     fn deadline(&self, limit: Duration) -> Deadline<'_> {
         Deadline::new(self.runtime(), limit)
+    }
+
+    /// Delivers a message that has no reply.
+    async fn post(
+        &self,
+        deadline: &Deadline<'_>,
+        member: Option<ProcessId>,
+        mode: Mode,
+        message: M,
+    ) -> Result<(), RemoteError> {
+        match self
+            .deliver(deadline, member, mode, Some(message), None)
+            .await?
+        {
+            Delivered::Queued | Delivered::Local(_) => Ok(()),
+            Delivered::Remote(pending) => pending.until(deadline).await.map(drop),
+        }
     }
 
     /// Delivers to `member`, or else to the holder of the name.
@@ -302,7 +312,7 @@ impl<M: Message> ClusterAddress<M> {
         mode: Mode,
         mut message: Option<M>,
         caller: Option<Caller>,
-    ) -> Result<Response, RemoteError> {
+    ) -> Result<Delivered, RemoteError> {
         let name = &self.name;
         let hub = &name.cluster.0.hub;
         let (queue, holder) = match member {
@@ -318,19 +328,16 @@ impl<M: Message> ClusterAddress<M> {
             && hub.outbox.is_clear(queue)
             && let Some(receiver) = self.try_locally(holder, mode, &mut message)
         {
-            return Ok(Response::Local(receiver));
+            return Ok(Delivered::Local(receiver));
         }
         let mut letter = Letter::new(name.clone(), member, mode, Parcel::new(message));
         letter.caller = caller;
-        if is_remote {
+        if let Some(holder) = holder.filter(|_| is_remote) {
             // Encoding it here keeps the outbox unlocked.
-            letter.encode().map_err(RemoteError::NotDelivered)?;
+            let encoded = letter.encode(hub, holder.node());
+            encoded.map_err(RemoteError::NotDelivered)?;
         }
-        match Outbox::deliver(hub, queue, letter, deadline).await? {
-            Delivered::Queued => Ok(Response::Encoded(Vec::new())),
-            Delivered::Local(receiver) => Ok(Response::Local(receiver)),
-            Delivered::Remote(pending) => pending.until(deadline).await.map(Response::Encoded),
-        }
+        Outbox::deliver(hub, queue, letter, deadline).await
     }
 
     /// Takes the message if a mailbox of this node accepts it at once, and returns the receiver.

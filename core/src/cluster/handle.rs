@@ -9,13 +9,14 @@ use serde::Serialize;
 
 use super::address::ClusterAddress;
 use super::deadline::Deadline;
-use super::error::{ChildError, ReceiverError, Rejection, RemoteError};
-use super::message::{self, Message};
-use super::messaging::{Counts, Endpoint, Hub, Lane, Request, Task, TaskType, run_driver};
+use super::error::{ChildError, Rejection, RemoteError};
+use super::message::Message;
+use super::messaging::{Counts, Endpoint, Hub, Lane, Task, TaskType, run_driver};
 use super::monitor::Monitor;
 use super::supervisor::{
     self, ChildType, ClusterChild, Departure, Directory, HostSettings, Requests, StateReport,
 };
+use super::wire;
 use crate::collections::SortedSet;
 use crate::coordination::Coordinator;
 use crate::label::Label;
@@ -255,21 +256,23 @@ impl Cluster {
         &self,
         node: NodeId,
         limit: Duration,
-        task: T,
+        mut task: T,
     ) -> Result<T::Output, RemoteError> {
         let hub = &self.0.hub;
         let mut deadline = Deadline::new(hub.runtime(), limit);
-        let input = message::encode(&task, 0).map_err(RemoteError::NotDelivered)?;
-        let request = Request::Task(T::NAME, T::VERSION);
-        let output = loop {
-            match hub.request(node, request, &input, &deadline).await {
+        loop {
+            let result = match hub.request_task(node, &mut task, &deadline).await {
+                Ok(pending) => pending.result::<T, _>(&deadline, wire::decode).await,
+                Err(cause) => Err(RemoteError::NotDelivered(cause)),
+            };
+            let is_unreachable = matches!(
+                result,
                 Err(RemoteError::NotDelivered(Rejection::Unreachable(_)))
-                    if deadline.back_off().await => {}
-                outcome => break outcome?,
+            );
+            if !is_unreachable || !deadline.back_off().await {
+                return result;
             }
-        };
-        let invalid = |error| RemoteError::Failed(ReceiverError::InvalidResult(error));
-        message::decode(&output).map_err(invalid)
+        }
     }
 
     fn directory(&self) -> Result<&Directory, ChildError> {

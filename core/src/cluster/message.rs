@@ -1,5 +1,6 @@
 //! Message types and the encoding of users' values.
 
+use std::any::type_name;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -7,22 +8,64 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::Rejection;
+use super::remote_reply;
 use crate::label::Label;
-use crate::process::{EncodedReply, remote_reply};
 use crate::runtime::panic_text;
 
 /// The maximum encoded length of a message or a result.
 pub(crate) const LEN_MAX: usize = 1 << 20;
+
+/// The way in which messages and their replies are sent to other nodes.
+///
+/// A node accepts both, so a type can switch in a rolling upgrade. That release must not also change
+/// the type.
+///
+/// # Examples
+///
+/// ```
+/// use serde::{Deserialize, Serialize};
+/// use steadfast::cluster::{Encoding, Message};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Order {
+///     item: String,
+///     // Earlier releases of the program omit this field, and ignore it.
+///     #[serde(default)]
+///     is_gift: bool,
+/// }
+///
+/// impl Message for Order {
+///     const NAME: &str = "order";
+///     const ENCODING: Encoding = Encoding::Named;
+/// }
+/// ```
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Encoding {
+    /// postcard, which identifies fields and variants by position. It is the fastest. The only
+    /// compatible change is a new variant at the end of an enum. It does not support
+    /// `serde_json::Value`, `tag`, `untagged`, `flatten` or `skip_serializing_if`.
+    #[default]
+    Positional,
+    /// MessagePack with the names of fields and variants, as for an actor's state. They can be
+    /// reordered and added. A receiver ignores an unknown field, and rejects a message with an
+    /// unknown variant or without a field that has no default.
+    Named,
+}
+
+impl Encoding {
+    pub(crate) const fn is_named(self) -> bool {
+        matches!(self, Self::Named)
+    }
+}
 
 /// A type whose values can be sent to other nodes.
 ///
 /// The message of a [call](super::ClusterAddress::call) contains one
 /// [`Reply`](crate::process::Reply), as it does for a local mailbox.
 ///
-/// Messages are encoded with postcard, which identifies fields and variants by position.
-/// Serde attributes that need a self-describing format, such as `untagged`, `flatten` and
-/// `skip_serializing_if`, are not supported. Nodes of different builds stay compatible if
-/// new variants are added at the end of an enum and existing variants are unchanged.
+/// Its [`Encoding`] decides which serde attributes it can use, and how it can change between
+/// releases.
 pub trait Message: Serialize + DeserializeOwned + Send + 'static {
     /// The name that identifies the type between nodes.
     const NAME: &'static str;
@@ -30,6 +73,16 @@ pub trait Message: Serialize + DeserializeOwned + Send + 'static {
     /// The version of the type. A receiver rejects any other version, so increase it with
     /// each incompatible change.
     const VERSION: u32 = 1;
+
+    /// The encoding of the messages that this node sends, and of their replies.
+    const ENCODING: Encoding = Encoding::Positional;
+
+    /// Returns the name of the user's type, for errors.
+    #[doc(hidden)]
+    #[must_use]
+    fn __type_name() -> &'static str {
+        type_name::<Self>()
+    }
 }
 
 /// The message type of a [`Child`](super::Child) that receives no messages.
@@ -50,21 +103,28 @@ pub(crate) fn catch_errors<T, E: Display>(code: impl FnOnce() -> Result<T, E>) -
     }
 }
 
-/// Encodes a value that contains exactly `replies` reply channels.
+/// Encodes by position a value that contains exactly `replies` reply channels.
 pub(super) fn encode<T: Serialize>(value: &T, replies: usize) -> Result<Vec<u8>, Rejection> {
     let (bytes, found) = remote_reply::encoding(|| catch_errors(|| postcard::to_stdvec(value)));
     let bytes = bytes.map_err(Rejection::Unencodable)?;
-    if found != replies {
-        let problem = "a `Reply` reaches another node only as the one reply of a `call`";
-        return Err(Rejection::Unencodable(problem.into()));
+    check_replies(found, replies)?;
+    check_len(bytes.len())?;
+    Ok(bytes)
+}
+
+pub(super) fn check_replies(found: usize, expected: usize) -> Result<(), Rejection> {
+    let problem = "a `Reply` reaches another node only as the one reply of a `call`";
+    (found == expected)
+        .then_some(())
+        .ok_or_else(|| Rejection::Unencodable(problem.into()))
+}
+
+pub(super) const fn check_len(len: usize) -> Result<(), Rejection> {
+    if len > LEN_MAX {
+        let len_max = LEN_MAX;
+        return Err(Rejection::TooLarge { len, len_max });
     }
-    match bytes.len() {
-        len if len > LEN_MAX => Err(Rejection::TooLarge {
-            len,
-            len_max: LEN_MAX,
-        }),
-        _ => Ok(bytes),
-    }
+    Ok(())
 }
 
 /// Decodes a value that spans all of `bytes`.
@@ -73,20 +133,6 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
         (value, []) => Ok(value),
         (_, rest) => Err(format!("{} bytes follow the value", rest.len()).into()),
     }
-}
-
-/// Decodes a message, and returns it with the future of its reply if it is a call.
-pub(super) fn decode_message<M: Message>(
-    bytes: &[u8],
-    is_call: bool,
-) -> Result<(M, Option<EncodedReply>), Rejection> {
-    let (message, mut replies) = remote_reply::decoding(|| decode(bytes));
-    let message = message.map_err(Rejection::Undecodable)?;
-    if replies.len() != usize::from(is_call) {
-        let problem = "the sender and the receiver disagree on whether it has a `Reply`";
-        return Err(Rejection::Undecodable(problem.into()));
-    }
-    Ok((message, replies.pop()))
 }
 
 /// Checks that a sender's type name and version are those of `M`.

@@ -52,7 +52,8 @@
 //! | file | contents |
 //! |---|---|
 //! | `handle.rs`, `address.rs`, `monitor.rs`, `error.rs` | the public API |
-//! | `message.rs`, `encoding/` | message types, and the encoding and structure of users' values |
+//! | `message.rs`, `wire.rs`, `remote_reply.rs` | message types, their bodies, and the reply channels in them |
+//! | `encoding/` | the self-describing encoding of messages and states |
 //! | `deadline.rs`, `jobs.rs` | lazy timers, and a set of futures that one task polls |
 //! | `messaging/` | links, flow control and delivery between nodes |
 //! | `supervisor/` | the cluster supervisor |
@@ -66,22 +67,25 @@ mod jobs;
 mod message;
 mod messaging;
 mod monitor;
+pub(crate) mod remote_reply;
 mod supervisor;
+pub(crate) mod wire;
 
 pub use address::ClusterAddress;
 pub(crate) use deadline::Timer;
-pub(crate) use encoding::shape::Shape;
 pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError};
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
-pub use message::Message;
+pub use message::{Encoding, Message};
 pub(crate) use message::{LEN_MAX as MESSAGE_LEN_MAX, catch_errors, decode, truncated};
 pub(crate) use messaging::Caller;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
+#[cfg(test)]
+pub(crate) use supervisor::encode_loadable;
 pub(crate) use supervisor::{
     Activity, Body, Departure, Deployment, Directory, Ending, Fence, Leftover, STATE_LEN_MAX,
-    STOP_GRACE, StartArgs, Survey, batch_len_max, encode_loadable, encode_state,
+    STOP_GRACE, StartArgs, Survey, batch_len_max,
 };
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild, StateReport};
 #[cfg(all(unix, feature = "control"))]

@@ -353,6 +353,12 @@ pub struct ActorState {
     pub problem: Option<Label>,
 }
 
+impl ActorState {
+    /// The byte that precedes the MessagePack of a state in which types have their compact serde
+    /// forms, here and in [`Change::ReplaceState`].
+    pub const COMPACT: u8 = crate::actor::COMPACT;
+}
+
 /// The result of a change or a backup.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Outcome {

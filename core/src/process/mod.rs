@@ -35,7 +35,6 @@ pub use crate::types::{ErrorCause, ExitReason, IntoExit};
 pub use context::{Context, ProcessSpec};
 pub(crate) use control::Start;
 pub use control::StartInfo;
-pub(crate) use mailbox::remote_reply::{self, EncodedReply};
 pub use mailbox::{
     Address, CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Mailbox, Next, Reply,
     mailbox,

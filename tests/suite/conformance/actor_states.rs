@@ -1,8 +1,8 @@
 //! The stored states of actors and children through the releases of a service.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 use steadfast::actor::{Actor, ActorContext, ActorError, ActorResult, ClusterActor, StoredState};
 use steadfast::cluster::{Child, ChildError, ChildType};
@@ -11,7 +11,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{Operation, Transaction};
 use steadfast::{System, SystemBuilder};
 use steadfast_sim::fault::{ExtendedFault, Target};
-use steadfast_sim::{Test, World};
+use steadfast_sim::{Test, TestError, World};
 
 use super::actors::is_reported;
 use super::cluster_moves::{LIMIT, on_note, shared, short, systems};
@@ -309,6 +309,153 @@ fn conversion_in_start_is_stored_only_on_request_unlike_other_changes() {
             assert_eq!(all[0].store()?.get(KEY).await? != before, is_stored);
         }
         assert!(is_reported(&world, "changes of `start` are not stored"));
+        Ok(())
+    });
+}
+
+/// Exact in its compact form, and rounded to thousands in its readable one.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Size(pub(super) u64);
+
+impl Serialize for Size {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        let unit = if output.is_human_readable() { 1_000 } else { 1 };
+        output.serialize_u64(self.0 / unit)
+    }
+}
+
+impl<'de> Deserialize<'de> for Size {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        let unit = if input.is_human_readable() { 1_000 } else { 1 };
+        Ok(Self(u64::deserialize(input)? * unit))
+    }
+}
+
+/// Returns another number each time, like a random ID.
+fn next_number() -> u64 {
+    shared::<AtomicU64>().fetch_add(1, Relaxed)
+}
+
+fn number_if_null<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
+    Ok(Option::deserialize(input)?.unwrap_or_else(next_number))
+}
+
+/// Replies with its state after a checkpoint. With `IS_RANDOM`, each default state has another ID.
+#[derive(Serialize, Deserialize)]
+struct Disk<const IS_RANDOM: bool> {
+    #[serde(deserialize_with = "number_if_null")]
+    id: u64,
+    used: Size,
+}
+
+impl<const IS_RANDOM: bool> Default for Disk<IS_RANDOM> {
+    fn default() -> Self {
+        let id = if IS_RANDOM { next_number() } else { 0 };
+        Self { id, used: Size(0) }
+    }
+}
+
+impl<const IS_RANDOM: bool> Actor for Disk<IS_RANDOM> {
+    /// The number of bytes to add, or `None` to delete the state.
+    type Message = Option<u64>;
+    type Reply = (u64, u64);
+
+    async fn handle(
+        &mut self,
+        bytes: Option<u64>,
+        context: &mut ActorContext<Self>,
+    ) -> ActorResult<(u64, u64)> {
+        self.used.0 += bytes.unwrap_or(0);
+        match bytes {
+            Some(_) => context.checkpoint(),
+            None => context.delete(),
+        }
+        Ok((self.id, self.used.0))
+    }
+}
+
+impl<const IS_RANDOM: bool> ClusterActor for Disk<IS_RANDOM> {
+    const NAME: &str = "customers";
+}
+
+fn disks<const IS_RANDOM: bool>(name: &'static str) -> Test {
+    let test = short(name, 20).nodes(1).end_early();
+    test.system(SystemBuilder::actors::<Disk<IS_RANDOM>>)
+}
+
+async fn restart(system: &System) -> Result<(), TestError> {
+    Ok(system
+        .cluster()?
+        .restart_child("customers", "ann", LIMIT)
+        .await?)
+}
+
+#[test]
+fn each_checkpoint_of_a_state_with_a_rounded_readable_form_loads_exactly() {
+    disks::<false>("rounded").run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let disk = system.actor::<Disk<false>>("ann")?;
+        for bytes in [1_234_567, 1, 1] {
+            let before = system.store()?.get(KEY).await?;
+            disk.call(Some(bytes)).await?;
+            assert_ne!(system.store()?.get(KEY).await?, before);
+        }
+        restart(&system).await?;
+        assert_eq!(disk.call(Some(0)).await?, (0, 1_234_569));
+        let report = system.cluster()?.check_states("customers", LIMIT).await?;
+        assert_eq!(report.current, 1, "{report:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn value_that_decoding_has_converted_is_stored_by_a_checkpoint_or_a_conversion() {
+    disks::<false>("decoded").run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let (store, cluster) = (system.store()?, system.cluster()?);
+        let with_null = b"\x02\x01\x00\x82\xa2id\xc0\xa4used\x00".to_vec();
+        let inactive = format!("{KEY}e");
+        store.put(KEY, with_null.clone()).await?;
+        store.put(&inactive, with_null.clone()).await?;
+        let disk = system.actor::<Disk<false>>("ann")?;
+        let acknowledged = disk.call(Some(0)).await?;
+        restart(&system).await?;
+        assert_eq!(disk.call(Some(0)).await?, acknowledged);
+        assert_eq!(cluster.check_states("customers", LIMIT).await?.outdated, 1);
+        assert_eq!(cluster.convert_states("customers", LIMIT).await?.current, 2);
+        assert_ne!(*store.get(inactive).await?.unwrap().value, with_null);
+        Ok(())
+    });
+}
+
+#[test]
+fn deleted_actor_stays_deleted_until_its_state_changes() {
+    disks::<false>("deleted").run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let disk = system.actor::<Disk<false>>("ann")?;
+        disk.call(Some(1)).await?;
+        disk.call(None).await?;
+        for _ in 0..2 {
+            disk.call(Some(0)).await?;
+            let report = system.cluster()?.check_states("customers", LIMIT).await?;
+            assert_eq!(report.current, 0);
+            restart(&system).await?;
+        }
+        disk.call(Some(1)).await?;
+        assert!(system.store()?.get(KEY).await?.is_some());
+        Ok(())
+    });
+}
+
+#[test]
+fn default_state_that_differs_each_time_is_stored_by_a_checkpoint_after_a_deletion() {
+    disks::<true>("random_default").run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let disk = system.actor::<Disk<true>>("ann")?;
+        disk.call(None).await?;
+        let acknowledged = disk.call(Some(0)).await?;
+        restart(&system).await?;
+        assert_eq!(disk.call(Some(0)).await?, acknowledged);
         Ok(())
     });
 }

@@ -7,7 +7,7 @@
 //! (`cases_on_threads!`). A case that no macro lists is reported as dead code.
 //!
 //! Each module covers the module of `steadfast` with the same name, except that `tasks`,
-//! `distributed_registry` and `cluster_moves` cover parts of `supervision`, `registry` and
+//! `distributed_registry`, `cluster_moves` and `encodings` cover parts of `supervision`, `registry` and
 //! `cluster`. `harness` runs the cases.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -22,6 +22,7 @@ mod cluster;
 mod cluster_moves;
 mod coordination;
 mod distributed_registry;
+mod encodings;
 mod harness;
 mod membership;
 mod process;

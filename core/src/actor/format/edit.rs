@@ -3,10 +3,9 @@
 use rmpv::{Integer, Value as Tree};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{
-    Body, Draft, Header, StoredState, UNKNOWN_FORMAT, check_fields, decode, from_named, to_named,
-};
+use super::{Readers, StoredState, decode, encode};
 use crate::actor::definition::ClusterActor;
+use crate::cluster::encoding::{Body, Encoded, Form, check_fields, from_named, to_named};
 use crate::cluster::{catch_errors, truncated};
 use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
@@ -15,7 +14,11 @@ use crate::store::Value;
 /// The maximum depth of a replacement, in which each container counts twice.
 const DEPTH_MAX: usize = 272;
 
-/// A state version, and MessagePack with names.
+/// The byte that precedes MessagePack in which types have their compact forms. MessagePack does not
+/// use it, so an earlier release rejects such a state instead of misreading it.
+pub(crate) const COMPACT: u8 = 0xc1;
+
+/// A state version, and MessagePack with names, which may follow [`COMPACT`].
 pub(crate) type Named = (u32, Vec<u8>);
 
 /// A state that an operator supplies.
@@ -27,52 +30,50 @@ pub(crate) struct Replacement {
 
 /// Returns the names and values of a stored state without its type, or `None` if it is positional.
 pub(in crate::actor) fn stored_names(value: &[u8]) -> Result<Option<Named>, Label> {
-    let stored = StoredState::parse(value).ok_or(UNKNOWN_FORMAT)?;
-    if let Body::Positional(_) = stored.header.body {
-        return Ok(None);
-    }
-    Ok(Some((stored.version(), stored.inflate()?.into_owned())))
+    let StoredState { version, encoded } = StoredState::parse(value)?;
+    let mark = match encoded.form {
+        Form::Readable => &[][..],
+        Form::Compact => &[COMPACT],
+    };
+    let named = encoded.inflate()?;
+    Ok(named.map(|named| (version, [mark, &named].concat())))
 }
 
 /// Returns the names that a type gives to a stored state, unless that would lose a part of it.
 pub(in crate::actor) fn typed_names<A: ClusterActor>(value: &[u8]) -> Result<Named, Label> {
     let (actor, _) = decode::<A>(value)?;
-    Draft::new(&actor).named_body::<A>()?;
-    Ok((A::STATE_VERSION, to_named(&actor)?))
+    let problem = "it has a value such as `Some(None)`, or is too large with its names";
+    stored_names(&encode(&actor, Readers::All)?)?.ok_or_else(|| problem.into())
 }
 
 /// Returns the value to store for a replacement, unless the type would reject or alter it.
 pub(in crate::actor) fn accept<A: ClusterActor>(
     replacement: &Replacement,
-    prefers_legacy: bool,
+    readers: Readers,
 ) -> Result<Value, Label> {
-    let bytes = &replacement.bytes;
-    let Some(state_version) = replacement.version else {
-        let (actor, _) = decode::<A>(bytes)?;
-        return super::encode(&actor).map(|_| bytes.clone());
+    let Some(version) = replacement.version else {
+        let (actor, _) = decode::<A>(&replacement.bytes)?;
+        return encode(&actor, readers).map(|_| replacement.bytes.clone());
+    };
+    let (form, bytes) = match &*replacement.bytes {
+        [COMPACT, bytes @ ..] => (Form::Compact, bytes),
+        bytes => (Form::Readable, bytes),
     };
     let given = tree(bytes)?;
-    let actor: A = if state_version == A::STATE_VERSION {
-        let actor = from_named(bytes)?;
-        check_fields(bytes, &actor, |name| format!("it has no field {name:?}"))?;
-        if let Some(path) = altered(&given, &tree(&to_named(&actor)?)?) {
-            return Err(format!(
-                "it would alter or drop a value at state{}",
-                truncated(&path)
-            )
-            .into());
-        }
-        actor
-    } else {
-        let header = Header {
-            state_version,
-            body: Body::Named,
-        };
-        let mut value = catch_errors(|| postcard::to_extend(&header, vec![2]))?;
-        value.extend_from_slice(bytes);
-        decode(&value)?.0
-    };
-    Draft::new(&actor).encode(&actor, prefers_legacy)
+    if version != A::STATE_VERSION {
+        let body = Body::Named;
+        let encoded = Encoded { form, body, bytes };
+        return encode::<A>(&StoredState { version, encoded }.load()?.0, readers);
+    }
+    let actor: A = from_named(bytes, form)?;
+    if let Some(name) = check_fields(bytes, form, &actor)?.dropped {
+        return Err(format!("it has no field {name:?}").into());
+    }
+    if let Some(path) = altered(&given, &tree(&to_named(&actor, form)?)?) {
+        let path = truncated(&path);
+        return Err(format!("it would alter or drop a value at state{path}").into());
+    }
+    encode(&actor, readers)
 }
 
 fn tree(mut bytes: &[u8]) -> Result<Tree, Label> {

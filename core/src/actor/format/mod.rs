@@ -4,48 +4,38 @@
 //! |---|---|
 //! | 1 | `1`, postcard |
 //! | 2 | `2`, a [`Header`] in postcard, and the body that the header names |
+//! | 3 | `3`, and then the same, but types have their compact serde forms |
 //!
-//! The usual body is MessagePack with the names of fields and variants. Types use their
-//! human-readable forms, because serde assumes those inside flattened fields and tagged enums. LZ4
-//! removes repeated names in less time than their replication takes. Two other bodies exist so that
-//! every state of version 1 can be stored: DEFLATE, which is smaller but slower, and postcard
-//! with the digest of the state's [`Shape`], which a changed type does not match.
+//! Version 3 is written only for a state that version 2 could not keep with its names, so that
+//! release 0.1.4 can read all others. [`encoding`](crate::cluster::encoding) describes the bodies.
 
 #[cfg(all(unix, feature = "control"))]
 pub(super) mod edit;
 #[cfg(test)]
+mod generated;
+#[cfg(test)]
 mod tests;
 
 use std::any::type_name;
-use std::borrow::Cow;
 use std::fmt;
 
-use rmp::Marker;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::definition::{ActorResult, ClusterActor};
-pub(super) use crate::cluster::encoding::Layout;
-use crate::cluster::encoding::fields;
-use crate::cluster::{self, STATE_LEN_MAX, Shape, catch_errors, encode_loadable, encode_state};
+use crate::cluster::encoding::{Body, Encoded, Form};
+pub(super) use crate::cluster::encoding::{Draft, Layout, Readers};
+use crate::cluster::{STATE_LEN_MAX, catch_errors};
 use crate::label::Label;
-use crate::process::remote_reply;
 use crate::store::Value;
 use crate::types::ErrorCause;
 
-/// The first byte of a value in version 1 of the format, which is unrelated to the state version.
+/// The first byte of a value in each version of the format, which is unrelated to the state version.
 const FORMAT_V1: u8 = 1;
-/// The first byte of a value in version 2 of the format.
 const FORMAT_V2: u8 = 2;
+const FORMAT_V3: u8 = 3;
 /// The maximum length of a body, which is just below that of a value in the store.
 const BODY_LEN_MAX: usize = 255 << 10;
-/// The maximum length of a body before it is compressed.
-const INFLATED_LEN_MAX: usize = 32 << 20;
-/// The length up to which a body is not compressed.
-const PLAIN_LEN_MAX: usize = 200;
-const DEFLATE_LEVEL: u8 = 3;
-const UNKNOWN_FORMAT: &str = "it has an unknown format; upgrade this node";
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Header {
@@ -53,31 +43,19 @@ struct Header {
     body: Body,
 }
 
-// The order of the variants is part of the format.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-enum Body {
-    Named,
-    /// `Named`, compressed with DEFLATE.
-    Deflate,
-    /// Contains the digest, except in version 1.
-    Positional(Option<u64>),
-    /// `Named`, as an LZ4 block. Contains its original length.
-    Lz4(usize),
-}
-
 /// A stored state of another [version](ClusterActor::STATE_VERSION), for
 /// [`ClusterActor::migrate_state`].
 #[derive(Clone, Copy)]
 pub struct StoredState<'a> {
-    header: Header,
-    body: &'a [u8],
+    version: u32,
+    encoded: Encoded<&'a [u8]>,
 }
 
 impl<'a> StoredState<'a> {
     /// Returns the [`STATE_VERSION`](ClusterActor::STATE_VERSION) of the release that stored it.
     #[must_use]
     pub const fn version(&self) -> u32 {
-        self.header.state_version
+        self.version
     }
 
     /// Decodes the state as the type that it had in that release.
@@ -86,54 +64,44 @@ impl<'a> StoredState<'a> {
     ///
     /// Fails if the state is not a `T`, or has a field that `T` lacks.
     pub fn decode<T: Serialize + DeserializeOwned>(&self) -> ActorResult<T> {
-        let (state, _) = self.read().map_err(|problem| problem.to_string())?;
+        let (state, _) = self.encoded.load().map_err(|problem| problem.to_string())?;
         Ok(state)
     }
 
-    fn parse(value: &'a [u8]) -> Option<Self> {
-        let (header, body) = match value {
-            [FORMAT_V1, body @ ..] => (
-                Header {
-                    state_version: 1,
-                    body: Body::Positional(None),
-                },
-                body,
-            ),
-            [FORMAT_V2, rest @ ..] => postcard::take_from_bytes(rest).ok()?,
-            _ => return None,
+    fn parse(value: &'a [u8]) -> Result<Self, Label> {
+        let legacy = Header {
+            state_version: 1,
+            body: Body::Positional(None),
         };
-        Some(Self { header, body })
-    }
-
-    /// Returns the body without its compression.
-    fn inflate(&self) -> Result<Cow<'a, [u8]>, Label> {
-        Ok(match self.header.body {
-            Body::Named | Body::Positional(_) => Cow::Borrowed(self.body),
-            Body::Deflate => Cow::Owned(catch_errors(|| {
-                miniz_oxide::inflate::decompress_to_vec_with_limit(self.body, INFLATED_LEN_MAX)
-            })?),
-            Body::Lz4(len) => Cow::Owned(catch_errors(|| {
-                lz4_flex::block::decompress(self.body, len.min(INFLATED_LEN_MAX))
-            })?),
+        let (form, parts) = match value {
+            [FORMAT_V1, bytes @ ..] => (Form::Readable, Some((legacy, bytes))),
+            [FORMAT_V2, rest @ ..] => (Form::Readable, postcard::take_from_bytes(rest).ok()),
+            [FORMAT_V3, rest @ ..] => (Form::Compact, postcard::take_from_bytes(rest).ok()),
+            _ => (Form::Readable, None),
+        };
+        let (header, bytes) = parts.ok_or("it has an unknown format; upgrade this node")?;
+        let body = header.body;
+        Ok(Self {
+            version: header.state_version,
+            encoded: Encoded { form, body, bytes },
         })
     }
 
-    fn read<T: Serialize + DeserializeOwned>(&self) -> Result<(T, Layout), Label> {
-        let named = match self.header.body {
-            Body::Named | Body::Deflate | Body::Lz4(_) => self.inflate()?,
-            Body::Positional(None) => return Ok((cluster::decode(self.body)?, Layout::Legacy)),
-            Body::Positional(Some(digest)) => {
-                let is_same =
-                    |state: &T| Shape::of(state).is_ok_and(|shape| shape.digest == digest);
-                let state = cluster::decode(self.body).ok().filter(is_same);
-                let problem =
-                    "it is stored by position, so a change of its type needs `migrate_state`";
-                return Ok((state.ok_or(problem)?, Layout::Positional));
-            }
-        };
-        let state = from_named(&named)?;
-        let layout = check_fields(&named, &state, dropped_field)?;
-        Ok((state, layout))
+    /// Decodes or migrates the state.
+    fn load<A: ClusterActor>(self) -> Result<(A, Layout), Label> {
+        let (version, own) = (self.version, A::STATE_VERSION);
+        if version == own {
+            let wrong_type =
+                |problem| format!("it is not a {}: {problem}", type_name::<A>()).into();
+            return self.encoded.load().map_err(wrong_type);
+        }
+        match catch_errors(|| A::migrate_state(self).map_err(|error| ErrorCause::new(&*error))) {
+            Ok(actor) => Ok((actor, Layout::Other)),
+            Err(problem) => Err(format!(
+                "cannot migrate it from state version {version} to {own}: {problem}"
+            )
+            .into()),
+        }
     }
 }
 
@@ -145,199 +113,60 @@ impl fmt::Debug for StoredState<'_> {
     }
 }
 
-fn to_named(state: &impl Serialize) -> Result<Vec<u8>, Label> {
-    let mut bytes = Vec::with_capacity(128);
-    let mut serializer = rmp_serde::Serializer::new(&mut bytes)
-        .with_struct_map()
-        .with_human_readable();
-    let (result, replies) =
-        remote_reply::encoding(|| catch_errors(|| state.serialize(&mut serializer)));
-    if replies > 0 {
-        return Err("it contains a `Reply`".into());
-    }
-    result.map(|()| bytes)
-}
-
-fn from_named_quickly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
-    catch_errors(|| T::deserialize(&mut deserializer))
-}
-
-/// Decodes a body. After an error, it does so again to find the path to the field, which is slow.
-fn from_named<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
-    from_named_quickly(bytes)
-        .or_else(|_| catch_errors(|| serde_path_to_error::deserialize(&mut deserializer)))
-}
-
-fn dropped_field(name: &str) -> String {
-    format!(
-        "the stored field {name:?} would be dropped: keep it, or raise `STATE_VERSION` and remove \
-         it in `migrate_state`"
-    )
-}
-
-/// Fails if decoding `stored` as `state` has dropped a field. `describe` returns the error for it.
-fn check_fields<T: Serialize + DeserializeOwned>(
-    stored: &[u8],
-    state: &T,
-    describe: fn(&str) -> String,
-) -> Result<Layout, Label> {
-    let digest = |state: &T| Shape::of(state).map(|shape| shape.digest);
-    let decodes_alike =
-        |bytes: &[u8]| from_named_quickly(bytes).is_ok_and(|other| digest(&other) == digest(state));
-    fields::compare(stored, &to_named(state)?, &decodes_alike, describe)
-}
-
 /// Decodes or migrates a stored value.
 pub(super) fn decode<A: ClusterActor>(value: &[u8]) -> Result<(A, Layout), Label> {
-    let stored = StoredState::parse(value).ok_or(UNKNOWN_FORMAT)?;
-    let version = stored.version();
-    if version == A::STATE_VERSION {
-        let wrong_type = |problem| format!("it is not a {}: {problem}", type_name::<A>()).into();
-        return stored.read().map_err(wrong_type);
-    }
-    match catch_errors(|| A::migrate_state(stored).map_err(|error| ErrorCause::new(&*error))) {
-        Ok(actor) => Ok((actor, Layout::Other)),
-        Err(problem) => {
-            let own = A::STATE_VERSION;
-            Err(
-                format!("cannot migrate it from state version {version} to {own}: {problem}")
-                    .into(),
-            )
-        }
-    }
+    StoredState::parse(value)?.load()
 }
 
-/// A state's contents at one moment, from which its stored value is derived.
-pub(super) struct Draft {
-    /// The number of values such as `Some(None)`, which MessagePack encodes like `None`.
-    nested_nulls: usize,
-    /// The state as MessagePack with field names.
-    named: Result<Vec<u8>, Label>,
-    /// A hash that changes with the state, if there is one.
-    pub(super) fingerprint: Option<u128>,
+/// Like [`decode`], but a state without names is outdated if it could now have them.
+pub(super) fn inspect<A: ClusterActor>(value: &[u8], readers: Readers) -> Result<Layout, Label> {
+    let (actor, layout) = decode::<A>(value)?;
+    let has_names = |value: Value| {
+        StoredState::parse(&value).is_ok_and(|it| !matches!(it.encoded.body, Body::Positional(_)))
+    };
+    let is_outdated = layout == Layout::Positional && encode(&actor, readers).is_ok_and(has_names);
+    Ok(if is_outdated { Layout::Other } else { layout })
 }
 
-impl Draft {
-    pub(super) fn new(actor: &impl ClusterActor) -> Self {
-        let named = to_named(actor);
-        let may_have_null = named
-            .as_ref()
-            .is_ok_and(|bytes| bytes.contains(&Marker::Null.to_u8()));
-        let nested_nulls = if may_have_null {
-            Shape::of(actor).map_or(0, |shape| shape.nested_nulls)
-        } else {
-            0
-        };
-        let fingerprint = fingerprint(actor, named.as_deref().ok(), nested_nulls);
-        Self {
-            nested_nulls,
-            named,
-            fingerprint,
-        }
-    }
-
-    /// Returns the length of the shorter encoding, which counts against the limit. Returns `None` if
-    /// that is at most `least` or above the limit, or if the state cannot be encoded.
-    pub(super) fn len_above(&self, actor: &impl ClusterActor, least: usize) -> Option<usize> {
-        let positional_len = || encode_state(actor).ok().map(|bytes| bytes.len());
-        let len = match self.named.as_ref().map(Vec::len) {
-            Ok(named) if named <= least => return None,
-            Ok(named) => positional_len().map_or(named, |positional| positional.min(named)),
-            Err(_) => positional_len()?,
-        };
-        (least < len && len <= STATE_LEN_MAX).then_some(len)
-    }
-
-    /// Returns a value that [`decode`] accepts. `actor` must be unchanged.
-    pub(super) fn encode<A: ClusterActor>(
-        self,
-        actor: &A,
-        prefers_legacy: bool,
-    ) -> Result<Value, Label> {
-        if prefers_legacy
-            && A::STATE_VERSION == 1
-            && let Ok(body) = encode_loadable(actor)
-        {
-            return Ok([&[FORMAT_V1], &*body].concat().into());
-        }
-        // The limit applies to the shorter encoding, so that names do not count.
-        if let Ok(named) = &self.named
-            && named.len() > STATE_LEN_MAX
-            && encode_state(actor).is_err()
-        {
-            let len = postcard::to_stdvec(actor).map_or(named.len(), |bytes| bytes.len());
-            return Err(
-                format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into(),
-            );
-        }
-        let encoded = self
-            .named_body::<A>()
-            .or_else(|problem| positional_body(actor).ok_or(problem));
-        let (body, bytes) = encoded.map_err(|problem| {
-            format!("the state is not stored, because it could not be loaded: {problem}")
-        })?;
-        let header = Header {
-            state_version: A::STATE_VERSION,
-            body,
-        };
-        let mut value = catch_errors(|| postcard::to_extend(&header, vec![FORMAT_V2]))?;
-        value.extend(bytes);
-        Ok(value.into())
-    }
-
-    fn named_body<A: ClusterActor>(self) -> Result<(Body, Vec<u8>), Label> {
-        let named = self.named?;
-        let copy: A = from_named(&named)?;
-        if self.nested_nulls > 0 && Shape::of(&copy)?.nested_nulls < self.nested_nulls {
-            return Err(
-                "an `Option` that contains a null, as `Some(None)` does, would be `None`".into(),
-            );
-        }
-        check_fields(&named, &copy, dropped_field)?;
-        let len = named.len();
-        compress(named)
-            .ok_or_else(|| format!("it has {len} bytes with the names of its fields").into())
-    }
+fn unloadable(problem: &Label) -> Label {
+    format!("the state is not stored, because it could not be loaded: {problem}").into()
 }
 
-/// Returns a hash of the named encoding, or of the positional one if the named one has failed or
-/// is ambiguous. Returns `None` if neither is usable.
-fn fingerprint(
-    actor: &impl ClusterActor,
-    named: Option<&[u8]>,
-    nested_nulls: usize,
-) -> Option<u128> {
-    match named {
-        Some(bytes) if nested_nulls == 0 => Some(xxh3_128(bytes)),
-        // The hash is inverted because the same bytes mean different states in the two encodings.
-        Some(_) | None => encode_loadable(actor).ok().map(|bytes| !xxh3_128(&bytes)),
-    }
+pub(super) fn draft(actor: &impl ClusterActor) -> Result<Draft, Label> {
+    Draft::new(actor).map_err(|problem| unloadable(&problem))
 }
 
-/// Returns the fastest form of a named body that fits.
-fn compress(named: Vec<u8>) -> Option<(Body, Vec<u8>)> {
-    if named.len() <= PLAIN_LEN_MAX {
-        return Some((Body::Named, named));
-    } else if named.len() > INFLATED_LEN_MAX {
-        return None;
-    }
-    let block = lz4_flex::block::compress(&named);
-    if block.len() <= BODY_LEN_MAX {
-        return Some((Body::Lz4(named.len()), block));
-    }
-    let deflated = miniz_oxide::deflate::compress_to_vec(&named, DEFLATE_LEVEL);
-    (deflated.len() <= BODY_LEN_MAX).then_some((Body::Deflate, deflated))
+/// Returns a value that [`decode`] turns into the same state.
+pub(super) fn encode<A: ClusterActor>(actor: &A, readers: Readers) -> Result<Value, Label> {
+    encode_draft(actor, draft(actor)?, readers)
 }
 
-fn positional_body<A: ClusterActor>(actor: &A) -> Option<(Body, Vec<u8>)> {
-    let bytes = encode_loadable(actor).ok()?;
-    let digest = Shape::of(&cluster::decode::<A>(&bytes).ok()?).ok()?.digest;
-    Some((Body::Positional(Some(digest)), bytes.to_vec()))
-}
-
-/// Encodes a state in the current format.
-pub(super) fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
-    Draft::new(actor).encode(actor, false)
+/// Like [`encode`]. `actor` must be unchanged since its draft.
+pub(super) fn encode_draft<A: ClusterActor>(
+    actor: &A,
+    draft: Draft,
+    readers: Readers,
+) -> Result<Value, Label> {
+    if let Some(len) = draft.len_above(actor, STATE_LEN_MAX) {
+        return Err(format!("the state has {len} bytes, but the limit is {STATE_LEN_MAX}").into());
+    }
+    if readers == Readers::Legacy
+        && A::STATE_VERSION == 1
+        && let Some(body) = draft.encode_by_position(actor, STATE_LEN_MAX)
+    {
+        return Ok([&[FORMAT_V1], &*body].concat().into());
+    }
+    let encoded = draft.encode(actor, readers, BODY_LEN_MAX);
+    let Encoded { form, body, bytes } = encoded.map_err(|problem| unloadable(&problem))?;
+    let format = match form {
+        Form::Readable => FORMAT_V2,
+        Form::Compact => FORMAT_V3,
+    };
+    let header = Header {
+        state_version: A::STATE_VERSION,
+        body,
+    };
+    let mut value = catch_errors(|| postcard::to_extend(&header, vec![format]))?;
+    value.extend(bytes);
+    Ok(value.into())
 }

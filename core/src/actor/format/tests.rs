@@ -1,6 +1,6 @@
 //! States through their encoding, and through changes of their types.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::net::IpAddr;
 
@@ -9,12 +9,16 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
 use crate::actor::{Actor, ActorContext};
+use crate::cluster::encode_loadable;
 
-trait Data: Serialize + DeserializeOwned + Default + Debug + PartialEq + Send + 'static {}
+pub(super) trait Data:
+    Serialize + DeserializeOwned + Default + Debug + PartialEq + Send + 'static
+{
+}
 impl<T: Serialize + DeserializeOwned + Default + Debug + PartialEq + Send + 'static> Data for T {}
 
 #[derive(Default, Serialize, Deserialize)]
-struct State<T>(T);
+pub(super) struct State<T>(pub(super) T);
 
 impl<T: Data> Actor for State<T> {
     type Message = ();
@@ -27,6 +31,60 @@ impl<T: Data> Actor for State<T> {
 
 impl<T: Data> ClusterActor for State<T> {
     const NAME: &str = "state";
+}
+
+/// Exact in its compact form, and rounded to thousands in its readable one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Size(pub(super) u64);
+
+impl Serialize for Size {
+    fn serialize<S: serde::Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        match output.is_human_readable() {
+            true => output.collect_str(&format_args!("{}k", self.0 / 1_000)),
+            false => output.serialize_u64(self.0),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Size {
+    fn deserialize<D: serde::Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        if !input.is_human_readable() {
+            return u64::deserialize(input).map(Self);
+        }
+        let thousands = String::deserialize(input)?.replace('k', "000").parse();
+        thousands.map(Self).map_err(serde::de::Error::custom)
+    }
+}
+
+/// A list whose readable form is sorted.
+#[derive(Debug, Default, PartialEq, Deserialize)]
+struct Steps(Vec<u8>);
+
+impl Serialize for Steps {
+    fn serialize<S: serde::Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        match output.is_human_readable() {
+            true => BTreeSet::from_iter(&self.0).serialize(output),
+            false => self.0.serialize(output),
+        }
+    }
+}
+
+/// Returns another number each time, like a random ID or the clock.
+fn next_number() -> u64 {
+    thread_local!(static LAST: std::cell::Cell<u64> = const { std::cell::Cell::new(0) });
+    LAST.replace(LAST.get() + 1)
+}
+
+fn write_next_number<S: serde::Serializer>(_: &u64, output: S) -> Result<S::Ok, S::Error> {
+    output.serialize_u64(next_number())
+}
+
+fn at_most_nine<'de, D: serde::Deserializer<'de>>(input: D) -> Result<u8, D::Error> {
+    Ok(u8::deserialize(input)?.min(9))
+}
+
+fn encode<A: ClusterActor>(actor: &A) -> Result<Value, Label> {
+    super::encode(actor, Readers::All)
 }
 
 macro_rules! data {
@@ -51,6 +109,14 @@ data! {
     #[serde(untagged)] enum Untagged { #[default] Neither, Short(Replaced), Long(First) }
     #[serde(tag = "t", content = "c")] enum Adjacent<T, U> { #[default] Neither, In(T), Out(U) }
     #[serde(untagged)] enum Loose { X { #[serde(default)] x: u8 }, Y { y: u8 }, #[default] Neither }
+    struct Quota { used: Size }
+    struct Clamped { #[serde(deserialize_with = "at_most_nine")] level: u8 }
+    struct Stamped { #[serde(serialize_with = "write_next_number")] saved_at: u64, debt: u64 }
+    struct Numbered { debt: u64, #[serde(default = "next_number")] id: u64 }
+    struct Pet { name: String }
+    struct Plant { name: String }
+    #[serde(untagged)] enum Owned { #[default] Neither, Pet(Pet), Plant(Plant) }
+    struct Chain { previous: Option<Box<Chain>> }
     enum Door { #[default] #[serde(alias = "Ajar")] Open, Shut }
     enum Gate { #[default] Shut, Open }
     enum Status { #[default] #[serde(skip)] Charging, Paid, Refunded }
@@ -82,13 +148,13 @@ fn assert_refused<T: Debug>(result: Result<T, Label>, text: &str) {
 }
 
 #[test]
-fn both_versions_have_a_fixed_encoding() {
+fn all_versions_have_a_fixed_encoding() {
     let state = State(FIRST);
     assert_eq!(
         *encode(&state).unwrap(),
         *b"\x02\x01\x00\x82\xa6credit\xcd\x03\xe8\xa4debt\x07"
     );
-    let legacy = Draft::new(&state).encode(&state, true).unwrap();
+    let legacy = super::encode(&state, Readers::Legacy).unwrap();
     assert_eq!(*legacy, [1, 0xe8, 7, 7]);
     let (copy, layout) = decode::<State<First>>(&legacy).unwrap();
     assert_eq!((copy.0, layout), (FIRST, Layout::Legacy));
@@ -100,6 +166,8 @@ fn both_versions_have_a_fixed_encoding() {
     let header = [2, 1, 2, 1, 174, 155, 145, 225, 194, 177, 254, 151, 207, 1];
     let body = [1, 0xe8, 7, 7, 1, 1, 1, b'a', 0, 2];
     assert_eq!(*encode(&positional).unwrap(), [&header[..], &body].concat());
+    let compact = State(Quota { used: Size(7) });
+    assert_eq!(*encode(&compact).unwrap(), *b"\x03\x01\x00\x81\xa4used\x07");
     for compressed in [
         &[2, 1, 1, 1, 1, 0, 0xfe, 0xff, 7][..],
         &[2, 1, 3, 1, 0x10, 7],
@@ -217,6 +285,19 @@ fn nested_option_is_kept_by_position_and_refused_by_a_changed_type() {
 fn state_that_would_change_when_it_is_loaded_is_not_encoded() {
     assert_refused(encode(&State(Untagged::Long(FIRST))), "credit");
     assert_refused(encode(&State(Some(json!(null)))), "would be `None`");
+    assert_refused(
+        encode(&State(Clamped { level: 10 })),
+        "field \"level\" would decode to another",
+    );
+    let inner = Quota { used: Size(7) };
+    assert_refused(
+        encode(&State(Flat { id: 1, inner })),
+        "field \"used\" would decode to another",
+    );
+    assert_refused(
+        encode(&State(Owned::Plant(Plant::default()))),
+        "another value",
+    );
     assert_refused(encode_loadable(&Status::Paid), "a variant would change");
     assert_refused(encode_loadable(&Sparse::default()), "omits `address`");
     assert_refused(encode_loadable(&json!(1)), "could not be loaded");
@@ -255,9 +336,106 @@ fn state_with_a_renamed_variant_is_outdated() {
 fn positions_of_variants_and_nested_options_are_distinguished() {
     let doors = (vec![Door::Open, Door::Shut], Some(()));
     assert_refused(reread::<(Vec<Gate>, Option<()>)>(doors), "by position");
-    let fingerprint = |options| Draft::new(&State(options)).fingerprint;
+    let fingerprint = |options| draft(&State(options)).unwrap().fingerprint();
     assert_ne!(
         fingerprint(vec![Some(()), None]),
         fingerprint(vec![None, Some(())])
+    );
+}
+
+#[test]
+fn inexact_readable_form_is_stored_by_position_until_every_host_reads_the_compact_one() {
+    let state = State(Quota { used: Size(1_234) });
+    let value = super::encode(&state, Readers::WithoutCompact).unwrap();
+    assert_eq!(value[0], FORMAT_V2);
+    assert_eq!(decode::<State<Quota>>(&value).unwrap().0.0, state.0);
+    let layouts = [Readers::WithoutCompact, Readers::All]
+        .map(|readers| inspect::<State<Quota>>(&value, readers).unwrap());
+    assert_eq!(layouts, [Layout::Positional, Layout::Other]);
+    assert_kept(Steps(vec![2, 1]), Layout::Current);
+}
+
+#[cfg(all(unix, feature = "control"))]
+#[test]
+fn compact_state_is_unchanged_after_it_is_shown_and_replaced() {
+    let value = encode(&State(Quota { used: Size(1_234) })).unwrap();
+    let (version, bytes) = edit::stored_names(&value).unwrap().unwrap();
+    let (version, bytes) = (Some(version), bytes.into());
+    let replacement = edit::Replacement { version, bytes };
+    assert_eq!(
+        edit::accept::<State<Quota>>(&replacement, Readers::All),
+        Ok(value)
+    );
+}
+
+#[test]
+fn field_that_is_only_written_makes_a_state_neither_unstorable_nor_outdated() {
+    let inner = Sparse {
+        address: None,
+        derived: 5,
+    };
+    let value = encode(&State(vec![Flat { id: 1, inner }; 40])).unwrap();
+    let (copy, layout) = decode::<State<Vec<Flat<Sparse>>>>(&value).unwrap();
+    assert_eq!((copy.0[39].inner.derived, layout), (0, Layout::Current));
+    assert_eq!(
+        reread::<Stamped>(Stamped {
+            saved_at: 0,
+            debt: 7
+        })
+        .unwrap()
+        .debt,
+        7
+    );
+}
+
+#[test]
+fn removed_field_is_refused_beside_a_default_that_differs_each_time() {
+    assert_refused(reread::<Numbered>(FIRST), "credit");
+}
+
+#[test]
+fn removed_field_is_found_among_many_that_an_alias_keeps() {
+    let order = |number: u64| {
+        let credit = number;
+        let line = First {
+            credit,
+            debt: 1_000,
+        };
+        let line = if number == 150 {
+            Adjacent::In(line)
+        } else {
+            Adjacent::Out(line)
+        };
+        json!({ "id": number.to_string(), "line": line })
+    };
+    data!(
+        struct Order {
+            id: String,
+            line: Adjacent<Replaced, Renamed>,
+        }
+    );
+    assert_refused(
+        reread::<Vec<Order>>(Vec::from_iter((1..300).map(order))),
+        "credit",
+    );
+}
+
+#[test]
+fn deep_state_is_stored_up_to_the_limit_and_refused_beyond_it() {
+    let chain = |len| {
+        let link = |previous, _| Chain {
+            previous: Some(Box::new(previous)),
+        };
+        State((0..len).fold(Chain::default(), link))
+    };
+    let value = encode(&chain(4_095)).unwrap();
+    let (copy, _) = decode::<State<Chain>>(&value).unwrap();
+    let links = std::iter::successors(Some(&copy.0), |link| link.previous.as_deref());
+    assert_eq!(links.count(), 4_096);
+    assert_refused(encode(&chain(4_096)), "nested more than 8192 deep");
+    let hostile = [&[FORMAT_V2, 1, 0][..], &[0x91; 100_000]].concat();
+    assert_refused(
+        decode::<State<serde_json::Value>>(&hostile).map(drop),
+        "nested more than",
     );
 }

@@ -1,7 +1,7 @@
 //! The structure of a value as serde sees it, without its data.
 //!
-//! Comparing the shapes of a state and of its decoded copy shows whether an encoding has kept it.
-//! The order of elements is ignored, because that of a hash map differs between copies.
+//! It identifies the type of a value that is encoded by position. The order of elements is ignored,
+//! because that of a hash map differs between copies.
 
 use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
@@ -15,8 +15,6 @@ use crate::label::Label;
 pub(crate) struct Shape {
     /// A hash of the names, positions and types of all parts. It is part of a stored format.
     pub(crate) digest: u64,
-    /// The number of values such as `Some(None)`, which most formats cannot tell from `None`.
-    pub(crate) nested_nulls: usize,
     /// A field that `skip_serializing_if` has omitted.
     pub(crate) skipped: Option<&'static str>,
     /// The names of the variants, each with whether it has data.
@@ -51,8 +49,7 @@ struct Walker<'a> {
     path: u64,
 }
 
-/// Whether a part is encoded as null.
-type Walked = Result<bool, Error>;
+type Walked = Result<(), Error>;
 
 impl Walker<'_> {
     #[inline]
@@ -80,13 +77,13 @@ macro_rules! scalars {
         #[inline]
         fn $method(mut self, _: $type) -> Walked {
             self.step(stringify!($method));
-            Ok(false)
+            Ok(())
         }
     )*};
 }
 
 impl Serializer for Walker<'_> {
-    type Ok = bool;
+    type Ok = ();
     type Error = Error;
     type SerializeSeq = Self;
     type SerializeTuple = Self;
@@ -109,18 +106,16 @@ impl Serializer for Walker<'_> {
     }
 
     fn serialize_none(self) -> Walked {
-        Ok(true)
+        Ok(())
     }
 
     fn serialize_unit(self) -> Walked {
-        Ok(true)
+        Ok(())
     }
 
     fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Walked {
         self.step("some");
-        let is_null = self.part(value)?;
-        self.shape.nested_nulls += usize::from(is_null);
-        Ok(is_null)
+        self.part(value)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Walked {
@@ -129,7 +124,7 @@ impl Serializer for Walker<'_> {
 
     fn serialize_unit_variant(mut self, _: &str, index: u32, variant: &'static str) -> Walked {
         self.variant(index, variant, false);
-        Ok(false)
+        Ok(())
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -140,7 +135,7 @@ impl Serializer for Walker<'_> {
         value: &T,
     ) -> Walked {
         self.variant(index, variant, true);
-        self.part(value).map(|_| false)
+        self.part(value)
     }
 
     fn serialize_seq(mut self, _: Option<usize>) -> Result<Self, Error> {
@@ -193,16 +188,16 @@ impl Serializer for Walker<'_> {
 macro_rules! elements {
     ($($trait:ident { $($method:ident $($step:literal)?),* })*) => {$(
         impl ser::$trait for Walker<'_> {
-            type Ok = bool;
+            type Ok = ();
             type Error = Error;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
                 $(self.step($step);)?
-                self.part(value).map(drop)
+                self.part(value)
             })*
 
             fn end(self) -> Walked {
-                Ok(false)
+                Ok(())
             }
         }
     )*};
@@ -219,7 +214,7 @@ elements! {
 macro_rules! fields {
     ($($trait:ident),*) => {$(
         impl ser::$trait for Walker<'_> {
-            type Ok = bool;
+            type Ok = ();
             type Error = Error;
 
             fn serialize_field<T>(&mut self, name: &'static str, value: &T) -> Result<(), Error>
@@ -227,7 +222,7 @@ macro_rules! fields {
                 T: Serialize + ?Sized,
             {
                 self.step(name);
-                self.part(value).map(drop)
+                self.part(value)
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
@@ -236,7 +231,7 @@ macro_rules! fields {
             }
 
             fn end(self) -> Walked {
-                Ok(false)
+                Ok(())
             }
         }
     )*};

@@ -311,16 +311,19 @@ impl Driver {
                 incoming.last_seen = id;
                 incoming.message(&self.hub, id, envelope, body)?;
             }
-            Frame::Task(id, name, version) => {
+            Frame::Task(id, name, version, encoding) => {
                 incoming.last_seen = id;
                 let from = incoming.from;
-                match self.tasks.start(&self.context, from, (name, version), body) {
+                match self
+                    .tasks
+                    .start(&self.context, from, (name, version), encoding, body)
+                {
                     Ok((process, response)) => {
                         self.hub
                             .attest(|_| ClusterEvidence::TaskStarted { from, id, process });
                         incoming.respond(id, response);
                     }
-                    Err(cause) => incoming.reject(id, Lane::NONE, cause),
+                    Err(cause) => incoming.refuse(&self.hub, id, Lane::NONE, name, cause),
                 }
             }
             Frame::Monitor(id, process) => {

@@ -7,8 +7,10 @@ use std::sync::atomic::AtomicBool;
 use super::frame::{Envelope, Lane, Mode};
 use crate::cluster::error::Rejection;
 use crate::cluster::message::{self, Message};
+use crate::cluster::remote_reply::EncodedReply;
+use crate::cluster::wire;
 use crate::collections::SortedMap;
-use crate::process::{Address, DeliveryError, EncodedReply, ExitHook, ProcessId, QueueStatus};
+use crate::process::{Address, DeliveryError, ExitHook, ProcessId, QueueStatus};
 use crate::runtime::BoxFuture;
 use crate::sync::Mutex;
 use crate::types::Key;
@@ -36,7 +38,8 @@ pub(crate) trait Inlet: Any + Send + Sync {
 impl<M: Message> Inlet for Address<M> {
     fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection> {
         message::check_type::<M>(envelope.type_name, envelope.version)?;
-        let (message, reply) = message::decode_message(body, envelope.mode == Mode::Call)?;
+        let (message, reply) =
+            wire::decode_message(body, envelope.encoding, envelope.mode == Mode::Call)?;
         let waiting = self.start_send(message);
         let waiting = waiting.map_err(|error| rejection(&error))?;
         let waiting = waiting.map(|waiting| -> BoxFuture<'static, _> {

@@ -1,14 +1,18 @@
-//! The frames of a link's byte stream: a 32-bit length, a postcard header and a body.
+//! The frames of a link's byte stream: a 32-bit length, a postcard header and a body. [`NAMED`]
+//! precedes the header of a request whose body has [`Encoding::Named`].
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::error::{ReceiverError, Rejection};
-use crate::cluster::message;
+use crate::cluster::message::{self, Encoding};
 use crate::process::ProcessId;
 use crate::types::Key;
 
 /// The maximum length of a frame's header and body.
 const LEN_MAX: usize = message::LEN_MAX + (64 << 10);
+
+/// A byte that is not the index of any variant of [`Frame`].
+const NAMED: u8 = 0x7f;
 
 /// The unit of ordering and flow control: one receiving process, or one cluster child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,6 +66,8 @@ pub(crate) struct Envelope<'a> {
     pub(crate) name: &'a str,
     pub(crate) type_name: &'a str,
     pub(crate) version: u32,
+    #[serde(skip)]
+    pub(crate) encoding: Encoding,
 }
 
 /// The header of a frame. The number is the ID of a request; a node's IDs increase in
@@ -71,7 +77,7 @@ pub(crate) enum Frame<'a> {
     /// The body is a message.
     Message(u64, #[serde(borrow)] Envelope<'a>),
     /// The body is the input of the task with this name and version.
-    Task(u64, &'a str, u32),
+    Task(u64, &'a str, u32, #[serde(skip)] Encoding),
     /// Requests a `Failed` frame when the process exits.
     Monitor(u64, ProcessId),
     /// The requester has stopped waiting.
@@ -97,10 +103,27 @@ pub(super) const CALLER: u64 = 0;
 pub(crate) struct Malformed;
 
 impl<'a> Frame<'a> {
+    /// Returns the encoding of a request's body.
+    pub(crate) const fn encoding(&self) -> Encoding {
+        match self {
+            Self::Message(_, Envelope { encoding, .. }) | Self::Task(.., encoding) => *encoding,
+            Self::Monitor(..)
+            | Self::Cancel(_)
+            | Self::Accepted(..)
+            | Self::Rejected(..)
+            | Self::Response(_)
+            | Self::Failed(..)
+            | Self::Goodbye(_) => Encoding::Positional,
+        }
+    }
+
     /// Appends the frame to `stream`.
     pub(crate) fn write(&self, body: &[u8], stream: &mut Vec<u8>) {
         let start = stream.len();
         stream.extend_from_slice(&[0; 4]);
+        if self.encoding().is_named() {
+            stream.push(NAMED);
+        }
         let written = postcard::to_io(self, &mut *stream);
         written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
         stream.extend_from_slice(body);
@@ -122,8 +145,16 @@ impl<'a> Frame<'a> {
             return Ok(None);
         };
         *stream = rest;
-        let read = postcard::take_from_bytes(frame);
-        read.map(Some).map_err(|_| Malformed)
+        let named = frame.strip_prefix(&[NAMED]);
+        let read = postcard::take_from_bytes(named.unwrap_or(frame));
+        let (mut header, body) = read.map_err(|_| Malformed)?;
+        if named.is_some()
+            && let Self::Message(_, Envelope { encoding, .. }) | Self::Task(.., encoding) =
+                &mut header
+        {
+            *encoding = Encoding::Named;
+        }
+        Ok(Some((header, body)))
     }
 }
 
@@ -134,7 +165,8 @@ mod tests {
     #[test]
     fn damaged_frames_are_rejected_without_a_panic() {
         let frames = [
-            Frame::Task(1, "resize", 2),
+            Frame::Task(1, "resize", 2, Encoding::Positional),
+            Frame::Task(1, "resize", 2, Encoding::Named),
             Frame::Rejected(2, Lane(3), Rejection::UnknownType("x".into())),
         ];
         let mut valid = Vec::new();

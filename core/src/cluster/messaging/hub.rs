@@ -4,32 +4,46 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use super::caller::Caller;
 use super::endpoint::Endpoints;
 use super::frame::{CALLER, Envelope, Frame, Lane, Mode};
+use super::letter::Body;
 use super::link::{Epoch, Link};
 use super::outbox::{Outbox, QueueId};
 use super::peer::{Outcome, PENDING_MAX, Peer};
+use super::task::Task;
 use crate::cluster::deadline::Deadline;
-use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::cluster::error::{Interruption, ReceiverError, Rejection, RemoteError};
+use crate::cluster::message::{Encoding, Message};
+use crate::cluster::wire;
 use crate::collections::SortedMap;
+use crate::failure::Severity;
+use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
-use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
 use crate::sync::Mutex;
 use crate::types::Member;
 
 /// The number of queued bytes at which a monitor, which cannot wait, is rejected.
 const MONITOR_QUEUED_MAX: usize = 16 << 20;
 
+/// The minimum interval between two reports of undecodable values of one type.
+const UNDECODABLE_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, thiserror::Error)]
+#[error("messaging with {0} fails: {1}")]
+struct Undecodable(NodeId, Label);
+
 /// A request, before it has an ID.
 #[derive(Clone, Copy)]
 pub(crate) enum Request<'a> {
     /// A message, with the queue of the outbox that is notified when it is settled.
     Message(Envelope<'a>, Option<QueueId>, Option<&'a Caller>),
-    Task(&'a str, u32),
+    Task(&'a str, u32, Encoding),
     Monitor(ProcessId),
 }
 
@@ -37,7 +51,7 @@ impl<'a> Request<'a> {
     const fn frame(self, id: u64) -> Frame<'a> {
         match self {
             Self::Message(envelope, ..) => Frame::Message(id, envelope),
-            Self::Task(name, version) => Frame::Task(id, name, version),
+            Self::Task(name, version, encoding) => Frame::Task(id, name, version, encoding),
             Self::Monitor(process) => Frame::Monitor(id, process),
         }
     }
@@ -62,7 +76,7 @@ impl<'a> Request<'a> {
                 let mode = format!("{:?}", envelope.mode).to_lowercase();
                 format!("{mode} to {}/{}", envelope.scope, envelope.name)
             }
-            Self::Task(name, _) => format!("task {name}"),
+            Self::Task(name, ..) => format!("task {name}"),
             Self::Monitor(process) => format!("monitor of {process}"),
         }
     }
@@ -91,6 +105,8 @@ pub(crate) struct State {
     pub(crate) is_open: bool,
     pub(crate) driver: Option<Waker>,
     pub(crate) counts: Counts,
+    /// The earliest time of the next [`Undecodable`], by the name of a type that this node has.
+    undecodable: SortedMap<Label, Timestamp>,
     /// The last number used for a request, a waiter or an epoch.
     last_number: u64,
 }
@@ -156,23 +172,56 @@ impl Hub {
         });
     }
 
-    /// Sends a request once the link has room for it, and waits for its outcome.
-    pub(crate) async fn request(
+    /// Reports that a message or reply from `node` cannot be decoded, unless its type has had a recent
+    /// report. Every message of a busy type may fail.
+    pub(crate) fn report_undecodable(&self, node: NodeId, type_name: &str, problem: Label) {
+        let now = self.runtime().now();
+        let mut state = self.lock();
+        let next_at = state
+            .undecodable
+            .entry(type_name.to_owned().into())
+            .or_default();
+        if now >= *next_at {
+            *next_at = now + UNDECODABLE_INTERVAL;
+            drop(state);
+            self.node
+                .failure(Undecodable(node, problem))
+                .report(Severity::Warning);
+        }
+    }
+
+    /// Returns the encoding in which to send a type that prefers one. It can change until the link
+    /// is established.
+    pub(crate) fn encoding_for(&self, node: NodeId, preferred: Encoding) -> Encoding {
+        let needs_positions = |peer: &Peer| peer.link.needs_positions();
+        if preferred.is_named() && self.lock().peers.get(&node).is_some_and(needs_positions) {
+            return Encoding::Positional;
+        }
+        preferred
+    }
+
+    /// Requests a task once the link has room for it.
+    pub(crate) async fn request_task<T: Task>(
         self: &Arc<Self>,
         to: NodeId,
-        request: Request<'_>,
-        body: &[u8],
+        input: &mut T,
         deadline: &Deadline<'_>,
-    ) -> Outcome {
+    ) -> Result<PendingRequest, Rejection> {
         let mut waiter = Waiter::new(self, to);
-        let queued = poll_fn(|task| waiter.poll(request, body, task.waker()));
+        let mut body = Body::default();
+        let queued = poll_fn(|task| {
+            // An exclusive borrow spares the type of the input `Sync`.
+            let input = &mut *input;
+            let encoding = self.encoding_for(to, T::ENCODING);
+            body.update(encoding, || wire::encode_message(input, 0, encoding))?;
+            let request = Request::Task(T::NAME, T::VERSION, encoding);
+            waiter.poll(request, body.bytes(), task.waker())
+        });
         let queued = deadline.run(queued).await;
-        let queued = queued.unwrap_or_else(|| Err(waiter.cause.clone()));
-        drop(waiter);
-        let Some(pending) = queued.map_err(RemoteError::NotDelivered)?.pending else {
-            return Ok(Vec::new());
-        };
-        pending.until(deadline).await
+        let queued = queued.unwrap_or_else(|| Err(waiter.cause.clone()))?;
+        Ok(queued
+            .pending
+            .unwrap_or_else(|| unreachable!("only a cast has no response")))
     }
 
     /// Returns `true` if a link to the node is established, and otherwise starts one.
@@ -224,7 +273,8 @@ impl Hub {
             let caller = caller.encode(self.runtime().now());
             peer.write(&Frame::Cancel(CALLER), &caller, None);
         }
-        peer.write(&request.frame(id), body, request.queue());
+        let frame = request.frame(id);
+        peer.write(&frame, body, request.queue());
         let is_cast = request.mode() == Some(Mode::Cast);
         self.attest(|from| ClusterEvidence::Requested {
             from,
@@ -241,6 +291,7 @@ impl Hub {
                 hub: self.clone(),
                 to,
                 id,
+                encoding: frame.encoding(),
                 outcome,
                 is_settled: false,
                 is_task: matches!(request, Request::Task(..)),
@@ -307,6 +358,11 @@ impl Waiter {
         let peer = state.peer(runtime, self.to);
         let credit = runtime.threshold("cluster.messaging.credit", Lane::MESSAGES_MAX);
         let Some(lane) = peer.blocked_on(request.lane(), credit) else {
+            if peer.link.needs_positions() && request.frame(0).encoding().is_named() {
+                // The link was established after the caller chose the encoding.
+                waker.wake_by_ref();
+                return Poll::Pending;
+            }
             return Poll::Ready(Ok(self.hub.queue(state, self.to, request, body)));
         };
         runtime.sometimes("steadfast.cluster.sender_lacks_credit", lane != Lane::NONE);
@@ -335,6 +391,8 @@ pub(crate) struct PendingRequest {
     hub: Arc<Hub>,
     to: NodeId,
     id: u64,
+    /// The encoding of the request, and so of its result.
+    encoding: Encoding,
     outcome: ReplyReceiver<Outcome>,
     is_settled: bool,
     is_task: bool,
@@ -346,6 +404,20 @@ impl PendingRequest {
     pub(crate) async fn until(self, deadline: &Deadline<'_>) -> Outcome {
         let timed_out = RemoteError::Unknown(Interruption::TimedOut(deadline.limit));
         deadline.run(self).await.unwrap_or(Err(timed_out))
+    }
+
+    /// Like [`until`](Self::until), and decodes the result of a request of type `M`.
+    pub(crate) async fn result<M: Message, T>(
+        self,
+        deadline: &Deadline<'_>,
+        decode: wire::Decode<T>,
+    ) -> Result<T, RemoteError> {
+        let (hub, node, encoding) = (self.hub.clone(), self.to, self.encoding);
+        decode(&self.until(deadline).await?, encoding).map_err(|problem| {
+            let problem = wire::undecodable_reply::<M>(&problem, encoding);
+            hub.report_undecodable(node, &format!("reply to {}", M::NAME), problem.clone());
+            RemoteError::Failed(ReceiverError::InvalidResult(problem))
+        })
     }
 }
 

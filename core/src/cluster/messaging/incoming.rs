@@ -12,8 +12,10 @@ use super::link::ACK_DELAY;
 use crate::cluster::error::{ReceiverError, Rejection};
 use crate::cluster::jobs::Jobs;
 use crate::cluster::message::{self, truncated};
+use crate::cluster::remote_reply::EncodedReply;
+use crate::cluster::wire::invalid_result;
 use crate::collections::SortedMap;
-use crate::process::{EncodedReply, ExitReason, ProcessId};
+use crate::process::{ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{BoxFuture, Observer as _, Timestamp};
 use crate::types::Member;
@@ -122,7 +124,7 @@ impl Incoming {
                 return true;
             }
             Err(cause) => {
-                self.reject(id, lane, cause);
+                self.refuse(hub, id, lane, envelope.type_name, cause);
                 return true;
             }
         };
@@ -162,15 +164,27 @@ impl Incoming {
             }
         };
         if let Some(reply) = delivery.reply {
-            let response = async move {
-                let reply = reply.await.ok_or(ReceiverError::NoReply)?;
-                reply.map_err(|error| ReceiverError::InvalidResult(truncated(&error)))
-            };
-            self.respond(id, Box::pin(response));
+            self.respond(id, reply);
         }
     }
 
-    pub(super) fn reject(&mut self, id: u64, lane: Lane, cause: Rejection) {
+    /// Rejects a request that has just arrived, and reports it if it cannot be decoded.
+    pub(super) fn refuse(
+        &mut self,
+        hub: &Hub,
+        id: u64,
+        lane: Lane,
+        type_name: &str,
+        cause: Rejection,
+    ) {
+        if let Rejection::Undecodable(problem) = &cause {
+            let problem = format!("cannot decode the message {problem}");
+            hub.report_undecodable(self.from.node, type_name, problem.into());
+        }
+        self.reject(id, lane, cause);
+    }
+
+    fn reject(&mut self, id: u64, lane: Lane, cause: Rejection) {
         // The rejection also settles the lane's earlier messages.
         self.accepted.remove(&lane);
         Frame::Rejected(id, lane, cause).write(&[], &mut self.output);
@@ -187,13 +201,7 @@ impl Incoming {
 
     fn write_response(&mut self, id: u64, response: Response) {
         let cause = match response {
-            Ok(body) if body.len() <= message::LEN_MAX => {
-                return Frame::Response(id).write(&body, &mut self.output);
-            }
-            Ok(body) => invalid_result(Rejection::TooLarge {
-                len: body.len(),
-                len_max: message::LEN_MAX,
-            }),
+            Ok(body) => return Frame::Response(id).write(&body, &mut self.output),
             Err(ReceiverError::Exited(reason)) => ReceiverError::Exited(truncate_reason(reason)),
             Err(cause) => cause,
         };
@@ -261,14 +269,6 @@ impl Incoming {
         Frame::Goodbye(self.last_seen).write(&[], &mut self.output);
         self.output
     }
-}
-
-/// Converts an error from encoding a result.
-pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
-    if let Rejection::Unencodable(problem) = cause {
-        return ReceiverError::InvalidResult(problem);
-    }
-    ReceiverError::InvalidResult(cause.to_string().into())
 }
 
 /// Truncates the text of a reason that would not fit into a frame.

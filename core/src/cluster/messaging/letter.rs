@@ -9,7 +9,8 @@ use super::endpoint::{Endpoint, rejection};
 use super::frame::{Envelope, Lane, Mode};
 use super::hub::{Hub, PendingRequest};
 use crate::cluster::error::Rejection;
-use crate::cluster::message::{self, Message};
+use crate::cluster::message::{Encoding, Message};
+use crate::cluster::wire;
 use crate::process::{DeliveryError, ProcessId, Waiting};
 use crate::runtime::NodeId;
 use crate::types::Key;
@@ -64,7 +65,10 @@ pub(crate) trait Payload: Send {
     /// Returns the name and version of its type.
     fn message_type(&self) -> (&'static str, u32);
 
-    fn encode(&self, replies: usize) -> Result<Vec<u8>, Rejection>;
+    /// Returns the encoding that its type prefers.
+    fn encoding(&self) -> Encoding;
+
+    fn encode(&self, replies: usize, encoding: Encoding) -> Result<Vec<u8>, Rejection>;
 
     /// Offers the message to a mailbox. While that is pending, the endpoint is ignored.
     fn poll_offer(&mut self, to: &Endpoint, task: &Waker) -> Poll<Result<(), Rejection>>;
@@ -100,9 +104,15 @@ impl<M: Message> Payload for Parcel<M> {
         (M::NAME, M::VERSION)
     }
 
-    fn encode(&self, replies: usize) -> Result<Vec<u8>, Rejection> {
+    fn encoding(&self) -> Encoding {
+        M::ENCODING
+    }
+
+    fn encode(&self, replies: usize, encoding: Encoding) -> Result<Vec<u8>, Rejection> {
         let message = self.message.as_ref();
-        message.map_or(Ok(Vec::new()), |message| message::encode(message, replies))
+        message.map_or(Ok(Vec::new()), |message| {
+            wire::encode_message(message, replies, encoding)
+        })
     }
 
     fn poll_offer(&mut self, to: &Endpoint, task: &Waker) -> Poll<Result<(), Rejection>> {
@@ -127,6 +137,29 @@ impl<M: Message> Payload for Parcel<M> {
     }
 }
 
+/// The last encoding of a message, which is kept while it waits.
+#[derive(Default)]
+pub(super) struct Body(Option<(Encoding, Vec<u8>)>);
+
+impl Body {
+    /// Calls `encode` unless it has this encoding.
+    pub(super) fn update(
+        &mut self,
+        encoding: Encoding,
+        encode: impl FnOnce() -> Result<Vec<u8>, Rejection>,
+    ) -> Result<(), Rejection> {
+        if self.0.as_ref().is_none_or(|(own, _)| *own != encoding) {
+            self.0 = Some((encoding, encode()?));
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes, which are empty before [`update`](Self::update).
+    pub(super) fn bytes(&self) -> &[u8] {
+        self.0.as_ref().map_or(&[], |(_, bytes)| bytes)
+    }
+}
+
 /// A message and its address.
 pub(crate) struct Letter {
     to: Arc<dyn Destination>,
@@ -136,7 +169,7 @@ pub(crate) struct Letter {
     /// Set for a call to an actor.
     pub(crate) caller: Option<Caller>,
     payload: Box<dyn Payload>,
-    body: Option<Vec<u8>>,
+    pub(super) body: Body,
     /// The full mailbox of this node in which the message waits for room.
     pub(super) waits_at: Option<(Holder, Arc<Endpoint>)>,
 }
@@ -154,7 +187,7 @@ impl Letter {
             mode,
             caller: None,
             payload: Box::new(parcel),
-            body: None,
+            body: Body::default(),
             waits_at: None,
         }
     }
@@ -167,17 +200,13 @@ impl Letter {
         }
     }
 
-    /// Encodes the message, unless that has been done.
-    pub(crate) fn encode(&mut self) -> Result<(), Rejection> {
-        if self.body.is_none() {
-            self.body = Some(self.payload.encode(usize::from(self.mode == Mode::Call))?);
-        }
-        Ok(())
-    }
-
-    /// Returns the encoded message, which is empty before [`encode`](Self::encode).
-    pub(super) fn body(&self) -> &[u8] {
-        self.body.as_deref().unwrap_or_default()
+    /// Encodes the message for a node, unless that has been done, and returns the encoding.
+    pub(crate) fn encode(&mut self, hub: &Hub, node: NodeId) -> Result<Encoding, Rejection> {
+        let encoding = hub.encoding_for(node, self.payload.encoding());
+        let replies = usize::from(self.mode == Mode::Call);
+        self.body
+            .update(encoding, || self.payload.encode(replies, encoding))?;
+        Ok(encoding)
     }
 
     pub(super) fn envelope(&self, holder: Holder) -> Envelope<'_> {
@@ -230,6 +259,7 @@ impl<'a> Envelope<'a> {
             name: &to.key().name,
             type_name,
             version,
+            encoding: Encoding::Positional,
         }
     }
 }

@@ -33,6 +33,9 @@ const SEGMENTS_MAX: usize = 64;
 const SEGMENT_LEN_MAX: usize = 16 << 10;
 /// The first byte of every packet.
 const VERSION: u8 = 1;
+/// The first byte after the header of a handshake, from a node that reads named messages. Earlier
+/// releases ignore it. An end is established only after a handshake of its peer has arrived.
+const READS_NAMES: u8 = 1;
 
 /// The identity of one end of one link. A node's epochs increase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -71,6 +74,7 @@ struct Segment {
 pub(crate) struct Link {
     own: Epoch,
     peer: Option<Epoch>,
+    peer_reads_names: bool,
     is_established: bool,
     created: Timestamp,
     /// The outgoing stream. Its first `taken` bytes are already in segments.
@@ -97,6 +101,7 @@ impl Link {
         Self {
             own,
             peer: None,
+            peer_reads_names: false,
             is_established: false,
             created: now,
             queue: Vec::new(),
@@ -125,6 +130,11 @@ impl Link {
         self.peer.filter(|_| self.is_established).map(|peer| peer.0)
     }
 
+    /// Returns `true` if the peer is known to have a release without named messages.
+    pub(crate) const fn needs_positions(&self) -> bool {
+        self.is_established && !self.peer_reads_names
+    }
+
     /// Returns the outgoing stream, to which the caller may only append.
     pub(crate) const fn queue(&mut self) -> &mut Vec<u8> {
         &mut self.queue
@@ -147,6 +157,9 @@ impl Link {
             return;
         }
         self.peer = Some(header.from);
+        if !header.is_established {
+            self.peer_reads_names = data.starts_with(&[READS_NAMES]);
+        }
         if header.to != Some(self.own) {
             return self.schedule_ack(now);
         }
@@ -287,6 +300,9 @@ impl Link {
         let written = postcard::to_io(&header, &mut packet);
         written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
         packet.extend_from_slice(data);
+        if !self.is_established {
+            packet.push(READS_NAMES);
+        }
         packet
     }
 }
@@ -323,6 +339,7 @@ mod tests {
             });
         }
         assert!(streams == [Vec::new(), sent]);
+        assert!(!links.iter().any(Link::needs_positions));
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub(crate) use caller::Caller;
 pub(super) use driver::run_driver;
 pub(super) use endpoint::{Endpoint, Inlet};
 pub(super) use frame::{Envelope, Lane, Mode, hash};
-pub(super) use hub::{Counts, Hub, Request};
+pub(super) use hub::{Counts, Hub};
 pub(super) use letter::{Delivered, Destination, Holder, Letter, Parcel};
 pub(super) use outbox::{Outbox, QueueId, Urgency};
 pub use task::Task;

@@ -247,16 +247,16 @@ impl Queue {
                 Poll::Pending => Ok(Attempt::Blocked(Rejection::Full)),
             };
         }
-        letter.encode()?;
         let envelope = Envelope {
             process: target.1,
+            encoding: letter.encode(hub, self.node)?,
             ..letter.envelope(holder)
         };
         let queue = is_tracked(letter, holder).then_some(self.id);
         let request = Request::Message(envelope, queue, letter.caller.as_ref());
         let waiter = self.waiter.take().filter(|waiter| waiter.to == self.node);
         let mut waiter = waiter.unwrap_or_else(|| Waiter::new(hub, self.node));
-        let Poll::Ready(queued) = waiter.poll(request, letter.body(), &self.waker) else {
+        let Poll::Ready(queued) = waiter.poll(request, letter.body.bytes(), &self.waker) else {
             return Ok(Attempt::Blocked(self.waiter.insert(waiter).cause.clone()));
         };
         Ok(Attempt::Remote(target, queued?))
@@ -343,13 +343,13 @@ impl Queue {
             if !may_continue || !has_room || entry.letter.waits_at.is_some() {
                 return;
             }
-            if entry.letter.encode().is_err() {
+            if entry.letter.encode(turn.hub, self.node).is_err() {
                 return;
             }
             entry.letter.mode = Mode::Cast;
             entry.succeed(Delivered::Queued);
         }
-        self.detached = (count + 1, len + entry.letter.body().len());
+        self.detached = (count + 1, len + entry.letter.body.bytes().len());
     }
 
     /// Drops the unsent messages that have expired, and detaches others.

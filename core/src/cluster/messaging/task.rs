@@ -5,9 +5,10 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::incoming::{Response, invalid_result};
+use super::incoming::Response;
 use crate::cluster::error::{ReceiverError, Rejection};
-use crate::cluster::message::{self, Message, truncated};
+use crate::cluster::message::{self, Encoding, Message, truncated};
+use crate::cluster::wire::{self, invalid_result};
 use crate::collections::SortedMap;
 use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
@@ -25,7 +26,7 @@ pub trait Task: Message {
 type Body = BoxFuture<'static, Result<Response, ExitReason>>;
 type Prepared = Box<dyn FnOnce(Context) -> Body + Send>;
 /// Checks the version of an input and decodes it.
-type Prepare = dyn Fn(u32, &[u8]) -> Result<Prepared, Rejection> + Send + Sync;
+type Prepare = dyn Fn(u32, Encoding, &[u8]) -> Result<Prepared, Rejection> + Send + Sync;
 
 /// The body of a task type, with its types erased.
 #[derive(Clone)]
@@ -43,14 +44,14 @@ impl TaskType {
         E: Into<ExitReason>,
     {
         let body = Arc::new(body);
-        let prepare = move |version: u32, input: &[u8]| -> Result<Prepared, Rejection> {
+        let prepare = move |version: u32, encoding, input: &[u8]| -> Result<Prepared, Rejection> {
             message::check_type::<T>(T::NAME, version)?;
-            let (input, _) = message::decode_message(input, false)?;
+            let (input, _) = wire::decode_message(input, encoding, false)?;
             let body = body.clone();
             Ok(Box::new(move |context| {
                 Box::pin(async move {
                     let output = body(context, input).await.map_err(Into::into)?;
-                    Ok(message::encode(&output, 0).map_err(invalid_result))
+                    Ok(wire::encode_reply::<T, _>(&output, encoding).map_err(invalid_result))
                 })
             }))
         };
@@ -98,11 +99,12 @@ impl Tasks {
         context: &Context,
         caller: Member,
         (name, version): (&str, u32),
+        encoding: Encoding,
         input: &[u8],
     ) -> Result<(ProcessId, BoxFuture<'static, Response>), Rejection> {
         let task = self.types.iter().find(|task| task.name == name);
         let task = task.ok_or_else(|| Rejection::UnknownType(truncated(name)))?;
-        let body = (task.prepare)(version, input)?;
+        let body = (task.prepare)(version, encoding, input)?;
         let (returned, mut output) = reply();
         let spec = ProcessSpec::new(name).system(false);
         let process = context.spawn_child(spec, async move |context| {

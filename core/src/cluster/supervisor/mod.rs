@@ -55,7 +55,9 @@ pub(crate) use handover::STOP_GRACE;
 pub(crate) use repair::{Hold, RetireError};
 pub(super) use requests::{Requests, initial_state};
 pub use states::StateReport;
-pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey, encode_loadable, encode_state};
+#[cfg(test)]
+pub(crate) use states::encode_loadable;
+pub(crate) use states::{Deployment, Fence, STATE_LEN_MAX, Survey};
 pub(crate) use suspension::Departure;
 pub(super) use tenure::{HostSettings, run_host};
 pub use view::{ChildLocation, ClusterChild};

@@ -210,6 +210,7 @@ pub(super) mod tests {
                 node: NodeId(*node),
                 child_types: vec!["a".into()],
                 extension: HostExtension {
+                    reads_compact: true,
                     survived: Vec::new(),
                     without_database: None,
                     unreachable: unreachable.iter().copied().map(NodeId).collect(),

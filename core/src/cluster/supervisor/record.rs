@@ -144,11 +144,13 @@ pub(super) struct HostExtension {
     /// The actor types for which it has no `CheckpointStore`. `None` for a host that reads only
     /// version 1 of actors' states.
     pub(super) without_database: Option<Vec<Label>>,
+    /// Whether it reads version 3 of those states.
+    pub(super) reads_compact: bool,
 }
 
 impl HostRecord {
     pub(super) fn read(value: &[u8]) -> Option<Self> {
-        // Release 0.1.3 omits the last field of the extension.
+        // Earlier releases omit the last fields of the extension.
         let decoded = decode(value).or_else(|| decode_padded(value));
         decoded.map(|(record, extension)| Self {
             extension,
@@ -286,5 +288,8 @@ mod tests {
         assert_eq!(host.extension.without_database, None);
         let host = HostRecord::read(&[1, 3, 0, 0, 0, 1, 1, 1, b'a']).unwrap();
         assert_eq!(host.extension.without_database, Some(vec!["a".into()]));
+        assert!(!host.extension.reads_compact);
+        let host = HostRecord::read(&[1, 3, 0, 0, 0, 1, 0, 1]).unwrap();
+        assert!(host.extension.reads_compact);
     }
 }

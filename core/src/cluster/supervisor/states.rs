@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::Directory;
 use super::record;
 use super::view::StoredRecord;
-use crate::cluster::encoding::shape::Shape;
+use crate::cluster::encoding::{Readers, Shape};
 use crate::cluster::error::ChildError;
 use crate::cluster::handle::Cluster;
 use crate::cluster::message;
@@ -23,7 +23,7 @@ use crate::types::Key;
 pub(crate) const STATE_LEN_MAX: usize = 128 << 10;
 
 /// Encodes a state by position.
-pub(crate) fn encode_state(state: &impl Serialize) -> Result<Value, Label> {
+pub(super) fn encode_state(state: &impl Serialize) -> Result<Value, Label> {
     match message::encode(state, 0) {
         Ok(bytes) if bytes.len() <= STATE_LEN_MAX => Ok(bytes.into()),
         Ok(bytes) => {
@@ -88,6 +88,11 @@ impl Fence {
         self.start.is_some()
     }
 
+    /// Returns `true` if the child has had an instance before this one since it was created.
+    pub(crate) fn is_of_restart(&self) -> bool {
+        self.start.is_some_and(|(_, starts)| starts > 1)
+    }
+
     pub(crate) fn compare(&self) -> Compare {
         Compare::mod_revision(&self.key, self.revision)
     }
@@ -145,6 +150,8 @@ pub(crate) struct Survey {
 pub(crate) struct Deployment {
     /// Whether a host reads only version 1 of the state format.
     pub(crate) has_old_host: bool,
+    /// Whether a host cannot read version 3.
+    has_host_without_compact: bool,
     pub(crate) has_host_without_database: bool,
     /// Whether an instance has ever used a `CheckpointStore`.
     pub(crate) is_external: bool,
@@ -161,8 +168,24 @@ impl Deployment {
         };
         Self {
             has_old_host: lists().any(|types| types.is_none()),
+            has_host_without_compact: view
+                .hosts
+                .records()
+                .any(|host| !host.extension.reads_compact),
             has_host_without_database: lists().flatten().any(|types| types.contains(actor_type)),
             is_external: view.external.contains(actor_type),
+        }
+    }
+
+    /// Returns the encodings for a state. One that is new or has version 1 of the format, which
+    /// `is_legacy` says, stays readable by release 0.1.3 while a host has that.
+    pub(crate) const fn readers(&self, is_legacy: bool) -> Readers {
+        if self.has_old_host && is_legacy {
+            Readers::Legacy
+        } else if self.has_host_without_compact {
+            Readers::WithoutCompact
+        } else {
+            Readers::All
         }
     }
 

@@ -56,6 +56,7 @@ pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> E
         child_types: child_types.cloned().collect(),
         extension: HostExtension {
             without_database: Some(without_database.map(ChildType::name).cloned().collect()),
+            reads_compact: true,
             ..HostExtension::default()
         },
     };

@@ -49,6 +49,21 @@ impl<T> fmt::Debug for Reply<T> {
     }
 }
 
+// The module `cluster` has the real implementations.
+#[cfg(steadfast_minimal)]
+impl<T> serde::Serialize for Reply<T> {
+    fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
+        Err(serde::ser::Error::custom("this build has no messaging"))
+    }
+}
+
+#[cfg(steadfast_minimal)]
+impl<'de, T> serde::Deserialize<'de> for Reply<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+        Err(serde::de::Error::custom("this build has no messaging"))
+    }
+}
+
 impl<M> Address<M> {
     /// Sends the message that `message` builds from a [`Reply`], and waits for the reply.
     /// `limit` covers both the wait for capacity and the wait for the reply.

@@ -17,7 +17,6 @@
 //! | `queue.rs` | the queue and its overflow policies |
 //! | `address.rs`, `receiver.rs` | the sending and receiving halves |
 //! | `call.rs` | request-response calls |
-//! | `remote_reply.rs` | reply channels in calls between nodes |
 //! | `next.rs` | prioritized receiving of signals and messages |
 //! | `durable.rs` | a queue that outlives its receiver |
 //! | `error.rs` | errors |
@@ -29,7 +28,6 @@ mod error;
 mod next;
 mod queue;
 mod receiver;
-pub(crate) mod remote_reply;
 
 #[cfg(test)]
 mod process_tests;

@@ -129,8 +129,9 @@ pub(crate) fn check_encodings(shared: &Shared) {
     for EncodedMessage { node, actor, value } in encoded {
         if let Some(error) = value.into_error() {
             let detail = format!(
-                "{error}; messages do not support `#[serde(tag)]`, `untagged`, `flatten`, \
-                 `skip_serializing_if`, `skip_deserializing` or `serde_json::Value`"
+                "{error}; `#[serde(tag)]`, `untagged`, `flatten`, `skip_serializing_if`, \
+                 `skip_deserializing` and `serde_json::Value` need \
+                 `const ENCODING: Encoding = Encoding::Named` in the `ClusterActor`"
             );
             let mut state = shared.lock();
             let source = source(&state, node, None);

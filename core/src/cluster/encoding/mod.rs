@@ -1,0 +1,30 @@
+//! The self-describing encoding of users' values, for states and messages. Performs no I/O.
+//!
+//! A value is encoded in the first of three ways from which it decodes to the same value:
+//!
+//! 1. MessagePack with the names of fields and variants, with types in their human-readable form.
+//!    Serde assumes that form inside flattened fields and tagged enums.
+//! 2. The same in their compact form, for a type whose readable form is rounded.
+//! 3. postcard, with a digest that a changed type does not match. This keeps `Some(None)`, and
+//!    values that are too large with their names.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `draft.rs` | the choice among those encodings |
+//! | `body.rs` | their bytes, and decoding |
+//! | `contents.rs` | the comparison of two values |
+//! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
+//! | `shape.rs` | the digest of a value's type |
+
+mod body;
+mod contents;
+mod draft;
+mod fields;
+mod scan;
+mod shape;
+
+pub(crate) use body::{Body, Encoded, Form, Layout};
+#[cfg(all(unix, feature = "control"))]
+pub(crate) use body::{check_fields, from_named, to_named};
+pub(crate) use draft::{Draft, Readers};
+pub(crate) use shape::Shape;

@@ -1,0 +1,84 @@
+//! Serialization of reply channels, for calls between nodes.
+//!
+//! A [`Reply`] is encoded as nothing. Decoding one creates a local channel, whose receiving
+//! half goes to the code that is decoding the message. Serde passes no context to nested
+//! values, so a thread-local carries it for the duration of one encoding or decoding.
+//!
+//! One handler thus serves both local and remote calls, through an ordinary mailbox.
+
+use std::cell::{Cell, RefCell};
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::error::{ReceiverError, Rejection};
+use super::message::Encoding;
+use super::wire;
+use crate::process::Reply;
+use crate::runtime::BoxFuture;
+
+/// Resolves to the encoded reply, or to the reason why there is none.
+pub(crate) type EncodedReply = BoxFuture<'static, Result<Vec<u8>, ReceiverError>>;
+
+thread_local! {
+    static ENCODED: Cell<Option<usize>> = const { Cell::new(None) };
+    static DECODED: RefCell<Option<(Encoding, Vec<EncodedReply>)>> = const { RefCell::new(None) };
+}
+
+/// Runs `encode`, which must not panic, and counts the replies that it serializes.
+pub(crate) fn encoding<T>(encode: impl FnOnce() -> T) -> (T, usize) {
+    let outer = ENCODED.replace(Some(0));
+    let result = encode();
+    (result, ENCODED.replace(outer).unwrap_or(0))
+}
+
+/// Runs `decode`, which must not panic, and collects the replies that it deserializes. Their values
+/// are sent in `encoding`.
+pub(crate) fn decoding<T>(
+    encoding: Encoding,
+    decode: impl FnOnce() -> T,
+) -> (T, Vec<EncodedReply>) {
+    let outer = DECODED.replace(Some((encoding, Vec::new())));
+    let result = decode();
+    (result, DECODED.replace(outer).unwrap_or_default().1)
+}
+
+const NOT_IN_REMOTE_CALL: &str =
+    "a `Reply` can only be serialized as part of a call to another node";
+
+/// Succeeds only while a call to another node is being sent.
+impl<T> Serialize for Reply<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let count = ENCODED.get();
+        let count = count.ok_or_else(|| serde::ser::Error::custom(NOT_IN_REMOTE_CALL))?;
+        ENCODED.set(Some(count + 1));
+        serializer.serialize_unit()
+    }
+}
+
+/// Succeeds only while a call from another node is being received.
+impl<'de, T: Serialize + Send + 'static> Deserialize<'de> for Reply<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        receive(deserializer, wire::encode_any_reply)
+    }
+}
+
+/// Deserializes a reply channel whose value is encoded with `encode`.
+pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static>(
+    deserializer: D,
+    encode: fn(&T, Encoding) -> Result<Vec<u8>, Rejection>,
+) -> Result<Reply<T>, D::Error> {
+    <()>::deserialize(deserializer)?;
+    DECODED.with_borrow_mut(|decoded| match decoded {
+        // One more than a call may have is enough to reject the message.
+        Some((encoding, replies)) if replies.len() < 2 => {
+            let (encoding, (reply, receiver)) = (*encoding, Reply::channel());
+            replies.push(Box::pin(async move {
+                let value = receiver.await.ok_or(ReceiverError::NoReply)?;
+                encode(&value, encoding).map_err(wire::invalid_result)
+            }));
+            Ok(reply)
+        }
+        Some(_) | None => Err(D::Error::custom(NOT_IN_REMOTE_CALL)),
+    })
+}

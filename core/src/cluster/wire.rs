@@ -1,0 +1,176 @@
+//! The bodies of messages and replies in either [`Encoding`], and the errors of their types.
+//!
+//! A positional body is postcard. A named one is a [`Form`] and a [`Body`] in postcard, and then the
+//! bytes that they describe. A reply has the encoding of its request.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::encoding::{Body, Draft, Encoded, Form, Readers};
+use super::error::{ReceiverError, Rejection};
+use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
+use super::remote_reply::{self, EncodedReply};
+use crate::label::Label;
+
+const NAMED: &str = "`const ENCODING: Encoding = Encoding::Named`";
+
+/// [`decode`] or [`decode_any`].
+pub(crate) type Decode<T> = fn(&[u8], Encoding) -> Result<T, Label>;
+
+/// Encodes a message that contains exactly `replies` reply channels.
+pub(super) fn encode_message<M: Message>(
+    message: &M,
+    replies: usize,
+    encoding: Encoding,
+) -> Result<Vec<u8>, Rejection> {
+    // The constant spares other types the code for names.
+    let encoded = if const { M::ENCODING.is_named() } && encoding.is_named() {
+        encode_named(message, replies)
+    } else {
+        message::encode(message, replies)
+    };
+    encoded.map_err(|cause| explain(cause, M::__type_name(), encoding))
+}
+
+/// Encodes the result of a request in `encoding`, for the message type `M`.
+pub(crate) fn encode_reply<M: Message, T: Serialize + DeserializeOwned>(
+    reply: &T,
+    encoding: Encoding,
+) -> Result<Vec<u8>, Rejection> {
+    let encoded = match encoding {
+        Encoding::Positional => message::encode(reply, 0),
+        Encoding::Named if const { M::ENCODING.is_named() } => encode_named(reply, 0),
+        // The caller's release has only switched the encoding, so it has the same type.
+        Encoding::Named => {
+            message::encode(reply, 0).and_then(|bytes| join(Ok(Encoded::positional(None, bytes))))
+        }
+    };
+    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+}
+
+/// Like [`encode_reply`], for the value of a [`Reply`](crate::process::Reply), which need not
+/// implement `Deserialize` on this node.
+pub(crate) fn encode_any_reply<T: Serialize>(
+    reply: &T,
+    encoding: Encoding,
+) -> Result<Vec<u8>, Rejection> {
+    let encoded = match encoding {
+        Encoding::Positional => message::encode(reply, 0),
+        Encoding::Named => draft(reply, 0).and_then(|it| join(it.encode_unchecked(reply, LEN_MAX))),
+    };
+    encoded.map_err(|cause| explain(cause, std::any::type_name::<T>(), encoding))
+}
+
+pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
+    value: &T,
+    replies: usize,
+) -> Result<Vec<u8>, Rejection> {
+    let encode = || join(draft(value, replies)?.encode(value, Readers::All, LEN_MAX));
+    remote_reply::encoding(encode).0
+}
+
+fn draft(value: &impl Serialize, replies: usize) -> Result<Draft, Rejection> {
+    let draft = Draft::new(value).map_err(Rejection::Unencodable)?;
+    message::check_replies(draft.replies(value), replies)?;
+    message::check_len(draft.len_above(value, LEN_MAX).unwrap_or(0))?;
+    Ok(draft)
+}
+
+fn join(encoded: Result<Encoded<Vec<u8>>, Label>) -> Result<Vec<u8>, Rejection> {
+    let Encoded { form, body, bytes } = encoded.map_err(Rejection::Unencodable)?;
+    let header = catch_errors(|| postcard::to_stdvec(&(form, body)));
+    Ok([header.map_err(Rejection::Unencodable)?, bytes].concat())
+}
+
+fn split(body: &[u8]) -> Result<Encoded<&[u8]>, Label> {
+    let (header, bytes): ((Form, Body), _) = catch_errors(|| postcard::take_from_bytes(body))?;
+    let (form, body) = header;
+    Ok(Encoded { form, body, bytes })
+}
+
+/// Adds the type and the remedy to the error of an encoder.
+fn explain(cause: Rejection, type_name: &str, encoding: Encoding) -> Rejection {
+    let Rejection::Unencodable(problem) = cause else {
+        return cause;
+    };
+    let needs_names = postcard::Error::SerializeSeqLengthUnknown.to_string();
+    Rejection::Unencodable(match encoding {
+        Encoding::Positional if *problem == needs_names => {
+            format!("`{type_name}`: {problem}; `flatten` needs {NAMED}").into()
+        }
+        Encoding::Positional | Encoding::Named => format!("`{type_name}`: {problem}").into(),
+    })
+}
+
+/// Decodes a value that [`encode_message`] or [`encode_reply`] has returned.
+pub(crate) fn decode<T: Serialize + DeserializeOwned>(
+    body: &[u8],
+    encoding: Encoding,
+) -> Result<T, Label> {
+    let value = decode_any(body, encoding)?;
+    if encoding.is_named() && !split(body)?.fits(&value) {
+        let problem = "it was sent by position, because it has a value such as `Some(None)` or is \
+                       very large, and the sender has another type";
+        return Err(problem.into());
+    }
+    Ok(value)
+}
+
+/// Decodes a value that [`encode_any_reply`] has returned.
+pub(crate) fn decode_any<T: DeserializeOwned>(body: &[u8], encoding: Encoding) -> Result<T, Label> {
+    match encoding {
+        Encoding::Positional => message::decode(body),
+        Encoding::Named => split(body)?.decode(),
+    }
+}
+
+/// Decodes a message, and returns it with the future of its reply if it is a call.
+pub(super) fn decode_message<M: Message>(
+    body: &[u8],
+    encoding: Encoding,
+    is_call: bool,
+) -> Result<(M, Option<EncodedReply>), Rejection> {
+    let (message, mut replies) = remote_reply::decoding(encoding, || decode(body, encoding));
+    let undecodable = |problem: &str| {
+        let remedy = remedy(problem, encoding);
+        Rejection::Undecodable(format!("`{}`: {problem}; {remedy}", M::__type_name()).into())
+    };
+    let message = message.map_err(|problem| undecodable(&problem))?;
+    if replies.len() != usize::from(is_call) {
+        return Err(undecodable(
+            "the sender and the receiver disagree on whether it has a `Reply`",
+        ));
+    }
+    Ok((message, replies.pop()))
+}
+
+/// Describes the error of decoding the reply to a message of type `M`.
+pub(super) fn undecodable_reply<M: Message>(problem: &str, encoding: Encoding) -> Label {
+    let (name, remedy) = (M::__type_name(), remedy(problem, encoding));
+    format!("cannot decode the reply to `{name}`: {problem}; {remedy}").into()
+}
+
+fn remedy(problem: &str, encoding: Encoding) -> String {
+    match encoding {
+        Encoding::Positional if problem == postcard::Error::WontImplement.to_string() => {
+            format!("`serde_json::Value`, `tag` and `untagged` need {NAMED}")
+        }
+        Encoding::Positional => format!(
+            "if the two nodes have different releases, finish or roll back the upgrade; a type that \
+             changes or uses `skip_serializing_if` needs {NAMED}"
+        ),
+        Encoding::Named => {
+            "give a new field `#[serde(default)]`, and send a new variant only once \
+                            every node has it"
+                .to_owned()
+        }
+    }
+}
+
+/// Converts an error from encoding a result.
+pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
+    if let Rejection::Unencodable(problem) = cause {
+        return ReceiverError::InvalidResult(problem);
+    }
+    ReceiverError::InvalidResult(cause.to_string().into())
+}

@@ -1,0 +1,332 @@
+//! Messages, replies and tasks between nodes whose releases have different types or encodings.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use steadfast::cluster::{Encoding, Message, ReceiverError, Rejection, RemoteError, Task};
+use steadfast::prelude::*;
+use steadfast::process::Reply;
+use steadfast::runtime::{Network as _, Port};
+use steadfast_sim::{Test, TestError, World};
+
+use super::actor_states::Size;
+use super::cluster_moves::{LIMIT, short, systems, this_node};
+use super::harness::{SECOND, assert_matches};
+
+/// Defines a release of an actor that replies with its message.
+macro_rules! echo {
+    ($($name:ident($message:ty) $encoding:ident;)*) => {$(
+        #[derive(Default, Serialize, Deserialize)]
+        struct $name;
+
+        impl Actor for $name {
+            type Message = $message;
+            type Reply = $message;
+
+            async fn handle(
+                &mut self,
+                message: $message,
+                _: &mut ActorContext<Self>,
+            ) -> ActorResult<$message> {
+                Ok(message)
+            }
+        }
+
+        impl ClusterActor for $name {
+            const NAME: &str = "echo";
+            const ENCODING: Encoding = Encoding::$encoding;
+        }
+    )*};
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+enum First {
+    Move { from: u8, to: u8 },
+    Quota(Size),
+    Patch { from: Option<Option<u8>>, to: u8 },
+    Json(Value),
+    Blob(Vec<f64>),
+}
+
+/// Reorders fields and variants, and adds one of each.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+enum Second {
+    Undo,
+    Json(Value),
+    Patch {
+        to: u8,
+        from: Option<Option<u8>>,
+    },
+    Move {
+        #[serde(default)]
+        note: String,
+        to: u8,
+        from: u8,
+    },
+}
+
+echo! {
+    Plain(First) Positional;
+    Switched(First) Named;
+    Changed(Second) Named;
+}
+
+const MOVE: First = First::Move { from: 1, to: 2 };
+const PATCH: First = First::Patch {
+    from: Some(None),
+    to: 1,
+};
+
+/// Returns a test in which node 1 has the release `A`, and the others have `B`.
+fn mixed<A: ClusterActor, B: ClusterActor>(name: &'static str) -> Test {
+    let test = short(name, 100).seeds(0..1).end_early();
+    test.system(|builder| match this_node() {
+        1 => builder.actors::<A>(),
+        _ => builder.actors::<B>(),
+    })
+}
+
+/// Returns the address on node `from` of an actor on node `to`, which `first` has activated.
+async fn route<A: ClusterActor>(
+    world: &World,
+    (from, to): (usize, u32),
+    first: A::Message,
+) -> Result<ActorRef<A>, TestError> {
+    let system = systems(world).await.remove(from - 1);
+    let key = format!("on-{to}");
+    let actor = system.actor::<A>(&key)?;
+    actor.call(first).await?;
+    let cluster = system.cluster()?;
+    cluster.move_child(A::NAME, &key, NodeId(to), LIMIT).await?;
+    Ok(actor)
+}
+
+fn incidents_with(world: &World, text: &str) -> usize {
+    let incidents = world.incidents();
+    incidents.iter().filter(|it| it.what.contains(text)).count()
+}
+
+#[test]
+fn type_switches_its_encoding_without_a_failed_call_or_an_altered_value() {
+    mixed::<Plain, Switched>("switch").run(async |world| {
+        let forth = route::<Plain>(&world, (1, 2), MOVE).await?;
+        let back = route::<Switched>(&world, (2, 1), MOVE).await?;
+        let after = route::<Switched>(&world, (3, 2), MOVE).await?;
+        // Random numbers do not compress, and are at the limit without their type markers.
+        let random = |number: u64| f64::from_bits(number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 2);
+        let blob = First::Blob((0..131_071).map(random).collect());
+        for message in [MOVE, PATCH, First::Quota(Size(1_234)), blob] {
+            assert!(forth.call(message.clone()).await? == message);
+            assert!(back.call(message.clone()).await? == message);
+            assert!(after.call(message.clone()).await? == message);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn named_message_and_reply_gain_fields_and_variants_in_both_directions() {
+    mixed::<Switched, Changed>("evolve").run(async |world| {
+        let moved = |note: &str| Second::Move {
+            note: note.into(),
+            to: 2,
+            from: 1,
+        };
+        let forth = route::<Switched>(&world, (1, 2), MOVE).await?;
+        let back = route::<Changed>(&world, (2, 1), moved("")).await?;
+        assert_eq!(forth.call(MOVE).await?, MOVE);
+        assert_eq!(back.call(moved("ignored")).await?, moved(""));
+        let json = First::Json(json!({ "led": [true, null, -1.5] }));
+        assert_eq!(forth.call(json.clone()).await?, json);
+
+        let (unknown, next) = tokio::join!(biased; back.call(Second::Undo), back.call(moved("")));
+        let Err(RemoteError::NotDelivered(Rejection::Undecodable(problem))) = unknown else {
+            panic!("{unknown:?}");
+        };
+        assert!(
+            problem.contains("First`: unknown variant `Undo`"),
+            "{problem}"
+        );
+        assert_eq!(next?, moved(""));
+        // By position, its bytes are also those of a `Second::Patch` with other values.
+        assert_matches!(
+            forth.call(PATCH).await,
+            Err(RemoteError::NotDelivered(Rejection::Undecodable(_)))
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn undecodable_message_names_its_type_and_the_remedy_in_the_error_and_one_incident() {
+    let test = mixed::<Plain, Plain>("undecodable");
+    test.allow_site(std::any::type_name::<Plain>())
+        .run(async |world| {
+            let actor = route::<Plain>(&world, (1, 2), MOVE).await?;
+            let text = "First`: This is a feature that PostCard will never implement; \
+                    `serde_json::Value`, `tag` and `untagged` need `const ENCODING";
+            for _ in 0..20 {
+                let error = actor.call(First::Json(json!(1))).await.unwrap_err();
+                assert!(error.to_string().contains(text), "{error}");
+            }
+            assert_eq!(incidents_with(&world, text), 1);
+            Ok(())
+        });
+}
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Quota(Reply<Size>),
+    Lookup(Reply<Option<Option<u8>>>),
+    Patch(Reply<First>),
+    Host(Reply<Host>),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Host {
+    address: IpAddr,
+    labels: Value,
+}
+
+impl Host {
+    fn example() -> Self {
+        Self {
+            address: [10, 0, 0, 1].into(),
+            labels: json!({ "zone": "a" }),
+        }
+    }
+}
+
+impl Message for Request {
+    const NAME: &str = "request";
+    const ENCODING: Encoding = Encoding::Named;
+}
+
+/// The same request, from a release that expects another reply.
+#[derive(Serialize, Deserialize)]
+enum OtherRequest {
+    Quota(Reply<String>),
+}
+
+impl Message for OtherRequest {
+    const NAME: &str = "request";
+    const ENCODING: Encoding = Encoding::Named;
+}
+
+#[derive(Serialize, Deserialize)]
+struct Relabel(Value);
+
+impl Message for Relabel {
+    const NAME: &str = "relabel";
+    const ENCODING: Encoding = Encoding::Named;
+}
+
+impl Task for Relabel {
+    type Output = Value;
+}
+
+async fn server(context: Context) -> Result<(), SystemError> {
+    let (address, mut mailbox) = context.mailbox(2, FullPolicy::Wait);
+    context
+        .serve("names", format!("server-{}", this_node()), &address)
+        .await?;
+    while let Some(request) = mailbox.receive().await {
+        match request {
+            Request::Quota(reply) => reply.answer(Size(1_234)),
+            Request::Lookup(reply) => reply.answer(Some(None)),
+            Request::Patch(reply) => reply.answer(PATCH),
+            Request::Host(reply) => reply.answer(Host::example()),
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn named_replies_of_processes_and_tasks_are_exact_or_fail() {
+    let test = short("replies", 20)
+        .seeds(0..1)
+        .end_early()
+        .system(|builder| {
+            let builder = builder.names("names").worker("server", server);
+            builder.task(async |_, Relabel(value)| Ok::<_, ExitReason>(json!([value])))
+        });
+    test.run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let cluster = system.cluster()?;
+        let output = cluster
+            .run(NodeId(2), LIMIT, Relabel(json!({ "a": 1 })))
+            .await?;
+        assert_eq!(output, json!([{ "a": 1 }]));
+        let server = cluster.address("names", "server-2");
+        assert_eq!(server.call(LIMIT, Request::Quota).await?, Size(1_234));
+        assert_eq!(server.call(LIMIT, Request::Lookup).await?, Some(None));
+        assert_eq!(server.call(LIMIT, Request::Host).await?, Host::example());
+        assert_matches!(
+            server.call(LIMIT, Request::Patch).await,
+            Err(RemoteError::Failed(ReceiverError::InvalidResult(_)))
+        );
+
+        let other = cluster.address("names", "server-2");
+        let error = other.call(LIMIT, OtherRequest::Quota).await.unwrap_err();
+        let text = format!("the reply to `{}`", std::any::type_name::<OtherRequest>());
+        assert!(error.to_string().contains(&text), "{error}");
+        assert_eq!(incidents_with(&world, &text), 1);
+        Ok(())
+    });
+}
+
+#[derive(Serialize, Deserialize)]
+struct Resize {
+    width: u8,
+}
+
+impl Message for Resize {
+    const NAME: &str = "resize";
+    const ENCODING: Encoding = Encoding::Named;
+}
+
+impl Task for Resize {
+    type Output = u8;
+}
+
+/// Responds to one task with the bytes of release 0.1.4, if it has those of that release.
+async fn earlier_release(context: Context) -> ActorResult {
+    let (runtime, port) = (context.runtime(), Port(7_948));
+    let mut inbox = runtime.bind(port, 16)?;
+    let mut epoch = Vec::new();
+    while let Some(packet) = inbox.receive().await {
+        let bytes = &packet.payload[..];
+        // A header has a version, two epochs, whether it is established, an acknowledgement and the
+        // number of a segment.
+        let send = |epoch: &[u8], rest: &[u8]| {
+            runtime.send(packet.from, port, [&[1, 1, 1, 1], epoch, rest].concat())
+        };
+        if epoch.is_empty() {
+            epoch = bytes[1..bytes.len() - 5].to_vec();
+            send(&epoch, &[0, 0, 0])?;
+        } else if let Some(request) = bytes.strip_suffix(b"\x06resize\x01\x07") {
+            let id = &request[1 + epoch.len() + 7 + 5..];
+            let response = [&[1, 1, 1, 0, id.len() as u8 + 2, 0, 0, 0, 6], id, &[14]];
+            send(&epoch, &response.concat())?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn named_type_is_sent_by_position_to_an_earlier_release() {
+    let test = short("earlier", 20).nodes(2).end_early();
+    let test = test.system(|builder| match this_node() {
+        1 => builder.messaging(),
+        _ => builder.worker("earlier", earlier_release),
+    });
+    test.run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let task = system
+            .cluster()?
+            .run(NodeId(2), SECOND, Resize { width: 7 });
+        assert_eq!(task.await?, 14);
+        Ok(())
+    });
+}
