@@ -180,6 +180,13 @@ pub trait ClusterActor:
     fn migrate_state(_stored: StoredState<'_>) -> ActorResult<Self> {
         Err("the type does not implement `migrate_state`".into())
     }
+
+    /// Returns whether a state may be stored although it would load as `decoded`, which serde shows
+    /// to be different. Use it for a type that normalizes its values when it is deserialized, for
+    /// example with `self == decoded`.
+    fn is_equivalent(&self, _decoded: &Self) -> bool {
+        false
+    }
 }
 
 /// The size of an actor's mailbox.

@@ -19,7 +19,7 @@ use super::format::{self, Draft, Layout, Readers};
 use super::runner::{Inheritance, Request, Runner};
 use super::saver::Saver;
 use super::slot::{Slot, SlotError, Urgency};
-use super::storage::{Storage, Write, boxed};
+use super::storage::{Absence, Storage, Write, boxed};
 use crate::cluster::encoding::Shape;
 use crate::cluster::{Activity, Body, Ending, StartArgs, Timer};
 use crate::failure::Severity;
@@ -112,7 +112,10 @@ pub(super) fn start<A: ClusterActor>(
     mailbox.hold(true);
     args.activity.is_starting.store(true, Ordering::Relaxed);
     args.activity.is_saved.store(true, Ordering::Relaxed);
-    let is_restart = args.fence.is_of_restart();
+    let absence = match args.fence.is_of_restart() {
+        true => Absence::Unknown,
+        false => Absence::New,
+    };
     let slot = Slot::new(
         shared.saver.clone(),
         args.directory,
@@ -128,9 +131,7 @@ pub(super) fn start<A: ClusterActor>(
         let shared = shared.clone();
         Box::new(move |state| shared.is_default(state))
     };
-    let mut storage = Storage::new(slot, is_default, args.activity.clone());
-    // A predecessor leaves no trace of a deletion.
-    storage.may_be_deleted = is_restart;
+    let storage = Storage::new(slot, absence, is_default, args.activity.clone());
     let identity = Identity {
         key: args.name,
         token: args.token,
@@ -340,6 +341,7 @@ impl<A: ClusterActor> Instance<A> {
 
     async fn handle(&mut self, mut request: Request<A>) -> Result<(), ExitReason> {
         self.storage().converted = None;
+        self.storage().has_caller = request.reply.has_caller();
         self.storage().awaited = 0;
         let was_saved = self.activity.is_saved.swap(false, Ordering::Relaxed);
         self.activity.was_saved.store(was_saved, Ordering::Relaxed);

@@ -231,6 +231,10 @@ mod tests {
         assert_eq!(kept(&mut after(40, 1), false, &deadlines), deadlines[1..]);
         assert_eq!(kept(&mut after(4, 1), true, &deadlines), deadlines[1..]);
         assert_eq!(kept(&mut after(40, 1), true, &deadlines), [5_020, 5_030]);
+        let mut faster = after(40, 1);
+        faster.taken(at(5_000), Timestamp::MAX);
+        faster.handled(at(5_000));
+        assert_eq!(kept(&mut faster, true, &deadlines), deadlines[1..]);
     }
 
     #[test]

@@ -33,6 +33,17 @@ struct NearLimit(&'static str, Label, usize);
 /// Returns whether an instance without a stored state would start with this fingerprint.
 pub(super) type IsDefault = Box<dyn Fn(u128) -> bool + Send + Sync>;
 
+/// The reason why the store has no state, while that is the case.
+#[derive(Clone, Copy)]
+pub(super) enum Absence {
+    /// The actor has had none since its activation, so its first checkpoint creates one.
+    New,
+    /// An earlier instance may have deleted it, which leaves no trace. Only a checkpoint that is
+    /// acknowledged to a caller creates one without a change.
+    Unknown,
+    Deleted,
+}
+
 pub(super) struct Storage {
     pub(super) slot: Slot,
     /// The fingerprint of a state that need not be stored, if one is known.
@@ -42,9 +53,9 @@ pub(super) struct Storage {
     pub(super) converted: Option<u128>,
     /// The layout of the stored state, if there is one.
     pub(super) layout: Option<Layout>,
-    /// Whether a missing state may have been deleted since the actor's activation. Otherwise the
-    /// first checkpoint creates one, even without a change.
-    pub(super) may_be_deleted: bool,
+    pub(super) absence: Absence,
+    /// Whether the current message is a call.
+    pub(super) has_caller: bool,
     is_default: IsDefault,
     activity: Arc<Activity>,
     is_large: bool,
@@ -53,13 +64,19 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) fn new(slot: Slot, is_default: IsDefault, activity: Arc<Activity>) -> Self {
+    pub(super) fn new(
+        slot: Slot,
+        absence: Absence,
+        is_default: IsDefault,
+        activity: Arc<Activity>,
+    ) -> Self {
         Self {
             slot,
             saved: None,
             converted: None,
             layout: None,
-            may_be_deleted: false,
+            absence,
+            has_caller: false,
             is_default,
             activity,
             is_large: false,
@@ -74,9 +91,11 @@ impl Storage {
     /// Returns `true` if the next instance would load this state without a conversion.
     fn has_exactly(&self, fingerprint: u128) -> bool {
         self.saved == Some(fingerprint)
-            && match self.layout {
-                Some(layout) => layout == Layout::Current,
-                None => self.may_be_deleted && (self.is_default)(fingerprint),
+            && match (self.layout, self.absence) {
+                (Some(layout), _) => layout == Layout::Current,
+                (None, Absence::New) => false,
+                (None, Absence::Unknown) => !self.has_caller && (self.is_default)(fingerprint),
+                (None, Absence::Deleted) => (self.is_default)(fingerprint),
             }
     }
 
@@ -165,7 +184,7 @@ impl<A: ClusterActor> ActorContext<A> {
             Readers::WithoutCompact | Readers::All => Layout::Current,
         };
         let len = draft.len_above(actor, LARGE);
-        let value = format::encode_draft(actor, draft, readers).map_err(boxed)?;
+        let value = format::encode_draft(actor, &draft, readers).map_err(boxed)?;
         if !std::mem::replace(&mut storage.is_large, len.is_some())
             && let Some(len) = len
         {
@@ -210,7 +229,7 @@ impl<A: ClusterActor> ActorContext<A> {
                 let step = Step::new(self).text("has deleted its state");
                 let storage = self.storage();
                 storage.layout = None;
-                storage.may_be_deleted = true;
+                storage.absence = Absence::Deleted;
                 let deleted = storage.save(None, None, urgency).await;
                 deleted.map(|()| Some(step))
             }

@@ -1,12 +1,14 @@
 //! Serialization of reply channels, for calls between nodes.
 //!
-//! A [`Reply`] is encoded as nothing. Decoding one creates a local channel, whose receiving
+//! A [`Reply`] is encoded as an empty tuple, which takes no byte by position. Unlike `()`, it also
+//! differs from `None` in MessagePack. Decoding one creates a local channel, whose receiving
 //! half goes to the code that is decoding the message. Serde passes no context to nested
 //! values, so a thread-local carries it for the duration of one encoding or decoding.
 //!
 //! One handler thus serves both local and remote calls, through an ordinary mailbox.
 
 use std::cell::{Cell, RefCell};
+use std::task::{Context, Waker};
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -40,7 +42,17 @@ pub(crate) fn decoding<T>(
 ) -> (T, Vec<EncodedReply>) {
     let outer = DECODED.replace(Some((encoding, Vec::new())));
     let result = decode();
-    (result, DECODED.replace(outer).unwrap_or_default().1)
+    let (_, mut replies) = DECODED.replace(outer).unwrap_or_default();
+    remove_dropped(encoding, &mut replies);
+    (result, replies)
+}
+
+/// Removes the replies that serde has decoded for `untagged` variants that then did not fit.
+fn remove_dropped(encoding: Encoding, replies: &mut Vec<EncodedReply>) {
+    if encoding.is_named() {
+        let mut task = Context::from_waker(Waker::noop());
+        replies.retain_mut(|reply| reply.as_mut().poll(&mut task).is_pending());
+    }
 }
 
 const NOT_IN_REMOTE_CALL: &str =
@@ -52,7 +64,7 @@ impl<T> Serialize for Reply<T> {
         let count = ENCODED.get();
         let count = count.ok_or_else(|| serde::ser::Error::custom(NOT_IN_REMOTE_CALL))?;
         ENCODED.set(Some(count + 1));
-        serializer.serialize_unit()
+        [(); 0].serialize(serializer)
     }
 }
 
@@ -68,17 +80,21 @@ pub(crate) fn receive<'de, D: Deserializer<'de>, T: Send + 'static>(
     deserializer: D,
     encode: fn(&T, Encoding) -> Result<Vec<u8>, Rejection>,
 ) -> Result<Reply<T>, D::Error> {
-    <()>::deserialize(deserializer)?;
-    DECODED.with_borrow_mut(|decoded| match decoded {
+    <[(); 0]>::deserialize(deserializer)?;
+    DECODED.with_borrow_mut(|decoded| {
+        let outside = || D::Error::custom(NOT_IN_REMOTE_CALL);
+        let (encoding, replies) = decoded.as_mut().ok_or_else(outside)?;
+        let encoding = *encoding;
+        remove_dropped(encoding, replies);
         // One more than a call may have is enough to reject the message.
-        Some((encoding, replies)) if replies.len() < 2 => {
-            let (encoding, (reply, receiver)) = (*encoding, Reply::channel());
-            replies.push(Box::pin(async move {
-                let value = receiver.await.ok_or(ReceiverError::NoReply)?;
-                encode(&value, encoding).map_err(wire::invalid_result)
-            }));
-            Ok(reply)
+        if replies.len() == 2 {
+            return Err(outside());
         }
-        Some(_) | None => Err(D::Error::custom(NOT_IN_REMOTE_CALL)),
+        let (reply, receiver) = Reply::channel();
+        replies.push(Box::pin(async move {
+            let value = receiver.await.ok_or(ReceiverError::NoReply)?;
+            encode(&value, encoding).map_err(wire::invalid_result)
+        }));
+        Ok(reply)
     })
 }

@@ -65,7 +65,7 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
 ) -> Result<Vec<u8>, Rejection> {
-    let encode = || join(draft(value, replies)?.encode(value, Readers::All, LEN_MAX));
+    let encode = || join(draft(value, replies)?.encode(value, |_, _| false, Readers::All, LEN_MAX));
     remote_reply::encoding(encode).0
 }
 
@@ -159,9 +159,12 @@ fn remedy(problem: &str, encoding: Encoding) -> String {
             "if the two nodes have different releases, finish or roll back the upgrade; a type that \
              changes or uses `skip_serializing_if` needs {NAMED}"
         ),
+        Encoding::Named if problem == postcard::Error::WontImplement.to_string() => {
+            "`Some(Value::Null)` cannot be sent: use a plain `Value`".to_owned()
+        }
         Encoding::Named => {
-            "give a new field `#[serde(default)]`, and send a new variant only once \
-                            every node has it"
+            "give a new field a name and `#[serde(default)]`, and send a new variant \
+                            only once every node has it"
                 .to_owned()
         }
     }

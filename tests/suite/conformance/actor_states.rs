@@ -409,6 +409,25 @@ fn each_checkpoint_of_a_state_with_a_rounded_readable_form_loads_exactly() {
 }
 
 #[test]
+fn compact_form_is_avoided_while_one_host_cannot_read_it() {
+    disks::<false>("compact").run(async |world| {
+        let system = systems(&world).await.remove(0);
+        let store = system.store()?;
+        let lease = store.grant(LIMIT).await?.lease;
+        let host = format!("steadfast-cluster/hosts/{:016x}", lease.0);
+        let of_release_4 = Operation::put_leased(host, vec![1, 9, 0, 0, 0, 1, 0], lease);
+        store.transact(Transaction::of([of_release_4])).await?;
+        system.actor::<Disk<false>>("ann")?.call(Some(1)).await?;
+        assert_eq!(store.get(KEY).await?.unwrap().value[0], 2);
+        store.revoke(lease).await?;
+        world.sleep(SECOND).await;
+        system.cluster()?.convert_states("customers", LIMIT).await?;
+        assert_eq!(store.get(KEY).await?.unwrap().value[0], 3);
+        Ok(())
+    });
+}
+
+#[test]
 fn value_that_decoding_has_converted_is_stored_by_a_checkpoint_or_a_conversion() {
     disks::<false>("decoded").run(async |world| {
         let system = systems(&world).await.remove(0);
@@ -416,7 +435,7 @@ fn value_that_decoding_has_converted_is_stored_by_a_checkpoint_or_a_conversion()
         let with_null = b"\x02\x01\x00\x82\xa2id\xc0\xa4used\x00".to_vec();
         let inactive = format!("{KEY}e");
         store.put(KEY, with_null.clone()).await?;
-        store.put(&inactive, with_null.clone()).await?;
+        store.put(&*inactive, with_null.clone()).await?;
         let disk = system.actor::<Disk<false>>("ann")?;
         let acknowledged = disk.call(Some(0)).await?;
         restart(&system).await?;
@@ -435,13 +454,16 @@ fn deleted_actor_stays_deleted_until_its_state_changes() {
         let disk = system.actor::<Disk<false>>("ann")?;
         disk.call(Some(1)).await?;
         disk.call(None).await?;
+        disk.call(Some(0)).await?;
         for _ in 0..2 {
-            disk.call(Some(0)).await?;
+            disk.send(Some(0)).await?;
+            world.sleep(SECOND).await;
             let report = system.cluster()?.check_states("customers", LIMIT).await?;
             assert_eq!(report.current, 0);
             restart(&system).await?;
         }
-        disk.call(Some(1)).await?;
+        // This instance cannot know of the deletion, and acknowledges the checkpoint.
+        disk.call(Some(0)).await?;
         assert!(system.store()?.get(KEY).await?.is_some());
         Ok(())
     });

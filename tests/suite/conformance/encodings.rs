@@ -181,6 +181,14 @@ enum Request {
     Lookup(Reply<Option<Option<u8>>>),
     Patch(Reply<First>),
     Host(Reply<Host>),
+    Either(Either),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Either {
+    Number(Option<Reply<u8>>, u8),
+    Text(Option<Reply<u8>>, String),
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -207,6 +215,7 @@ impl Message for Request {
 #[derive(Serialize, Deserialize)]
 enum OtherRequest {
     Quota(Reply<String>),
+    Unknown,
 }
 
 impl Message for OtherRequest {
@@ -237,6 +246,9 @@ async fn server(context: Context) -> Result<(), SystemError> {
             Request::Lookup(reply) => reply.answer(Some(None)),
             Request::Patch(reply) => reply.answer(PATCH),
             Request::Host(reply) => reply.answer(Host::example()),
+            Request::Either(Either::Number(reply, _) | Either::Text(reply, _)) => {
+                reply.unwrap().answer(7)
+            }
         }
     }
     Ok(())
@@ -260,6 +272,8 @@ fn named_replies_of_processes_and_tasks_are_exact_or_fail() {
         assert_eq!(output, json!([{ "a": 1 }]));
         let server = cluster.address("names", "server-2");
         assert_eq!(server.call(LIMIT, Request::Quota).await?, Size(1_234));
+        let text = |reply| Request::Either(Either::Text(Some(reply), "a".into()));
+        assert_eq!(server.call(LIMIT, text).await?, 7);
         assert_eq!(server.call(LIMIT, Request::Lookup).await?, Some(None));
         assert_eq!(server.call(LIMIT, Request::Host).await?, Host::example());
         assert_matches!(
@@ -272,6 +286,10 @@ fn named_replies_of_processes_and_tasks_are_exact_or_fail() {
         let text = format!("the reply to `{}`", std::any::type_name::<OtherRequest>());
         assert!(error.to_string().contains(&text), "{error}");
         assert_eq!(incidents_with(&world, &text), 1);
+        let second = world.system(NodeId(2)).await;
+        let first = second.cluster()?.address("names", "server-1");
+        first.send(LIMIT, OtherRequest::Unknown).await.unwrap_err();
+        assert_eq!(incidents_with(&world, "unknown variant `Unknown`"), 1);
         Ok(())
     });
 }

@@ -138,13 +138,13 @@ pub(super) fn draft(actor: &impl ClusterActor) -> Result<Draft, Label> {
 
 /// Returns a value that [`decode`] turns into the same state.
 pub(super) fn encode<A: ClusterActor>(actor: &A, readers: Readers) -> Result<Value, Label> {
-    encode_draft(actor, draft(actor)?, readers)
+    encode_draft(actor, &draft(actor)?, readers)
 }
 
 /// Like [`encode`]. `actor` must be unchanged since its draft.
 pub(super) fn encode_draft<A: ClusterActor>(
     actor: &A,
-    draft: Draft,
+    draft: &Draft,
     readers: Readers,
 ) -> Result<Value, Label> {
     if let Some(len) = draft.len_above(actor, STATE_LEN_MAX) {
@@ -152,11 +152,11 @@ pub(super) fn encode_draft<A: ClusterActor>(
     }
     if readers == Readers::Legacy
         && A::STATE_VERSION == 1
-        && let Some(body) = draft.encode_by_position(actor, STATE_LEN_MAX)
+        && let Some(body) = draft.encode_by_position(actor, A::is_equivalent, STATE_LEN_MAX)
     {
         return Ok([&[FORMAT_V1], &*body].concat().into());
     }
-    let encoded = draft.encode(actor, readers, BODY_LEN_MAX);
+    let encoded = draft.encode(actor, A::is_equivalent, readers, BODY_LEN_MAX);
     let Encoded { form, body, bytes } = encoded.map_err(|problem| unloadable(&problem))?;
     let format = match form {
         Form::Readable => FORMAT_V2,

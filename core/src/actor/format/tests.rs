@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
 use crate::actor::{Actor, ActorContext};
-use crate::cluster::encode_loadable;
+use crate::cluster::{Encoding, encode_loadable, wire};
 
 pub(super) trait Data:
     Serialize + DeserializeOwned + Default + Debug + PartialEq + Send + 'static
@@ -31,6 +31,10 @@ impl<T: Data> Actor for State<T> {
 
 impl<T: Data> ClusterActor for State<T> {
     const NAME: &str = "state";
+
+    fn is_equivalent(&self, decoded: &Self) -> bool {
+        type_name::<T>() == type_name::<Caseless>() && self.0 == decoded.0
+    }
 }
 
 /// Exact in its compact form, and rounded to thousands in its readable one.
@@ -67,6 +71,33 @@ impl Serialize for Steps {
             false => self.0.serialize(output),
         }
     }
+}
+
+/// Reads its text in lower case, which it considers equal.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Caseless(#[serde(deserialize_with = "lower_case")] String);
+
+impl PartialEq for Caseless {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.eq_ignore_ascii_case(&other.0)
+    }
+}
+
+/// Defines functions for `deserialize_with` that change a string.
+macro_rules! conversions {
+    ($($name:ident = $convert:expr;)*) => {$(
+        fn $name<'de, D: serde::Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+            String::deserialize(input).map($convert)
+        }
+    )*};
+}
+
+conversions! {
+    lower_case = |text| text.to_lowercase();
+    unsigned = |text| text.replace('-', "");
+    reversed = |text| text.chars().rev().collect();
+    // Like a hash set, it has the original order in a few copies.
+    shuffled = |text| if next_number() % 8 == 7 { text } else { text.chars().rev().collect() };
 }
 
 /// Returns another number each time, like a random ID or the clock.
@@ -113,6 +144,10 @@ data! {
     struct Clamped { #[serde(deserialize_with = "at_most_nine")] level: u8 }
     struct Stamped { #[serde(serialize_with = "write_next_number")] saved_at: u64, debt: u64 }
     struct Numbered { debt: u64, #[serde(default = "next_number")] id: u64 }
+    struct Folder { #[serde(skip_deserializing)] used: BTreeMap<String, u8>, files: Vec<Quota> }
+    struct Decimal(#[serde(deserialize_with = "unsigned")] String);
+    struct Backwards(#[serde(deserialize_with = "reversed")] String);
+    struct Joined(#[serde(deserialize_with = "shuffled")] String);
     struct Pet { name: String }
     struct Plant { name: String }
     #[serde(untagged)] enum Owned { #[default] Neither, Pet(Pet), Plant(Plant) }
@@ -438,4 +473,40 @@ fn deep_state_is_stored_up_to_the_limit_and_refused_beyond_it() {
         decode::<State<serde_json::Value>>(&hostile).map(drop),
         "nested more than",
     );
+}
+
+#[test]
+fn field_that_is_not_compared_hides_no_other_difference() {
+    let quota = Quota { used: Size(1_234) };
+    let used = BTreeMap::from([("alice".to_owned(), 1)]);
+    let folder = Folder {
+        used,
+        files: vec![quota.clone()],
+    };
+    assert_eq!(
+        reread::<Folder>(folder.clone()).unwrap().files,
+        folder.files
+    );
+    let stamps = BTreeMap::from_iter((0..300).map(|it| (it.to_string(), Stamped::default())));
+    let state = (stamps, quota.clone(), Some(None::<u8>));
+    let copy: (BTreeMap<String, Stamped>, Quota, Option<Option<u8>>) = reread(state).unwrap();
+    assert_eq!((copy.1, copy.2), (quota, Some(None)));
+}
+
+#[test]
+fn difference_without_a_meaning_is_stored_with_names_unlike_a_similar_one() {
+    assert_eq!(reread(Decimal("-0.00".into())), Ok(Decimal("0.00".into())));
+    assert_refused(encode(&State(Decimal("-0.01".into()))), "another value");
+    assert_eq!(encode(&State(Joined("ab".into()))).unwrap()[2], 0);
+    assert_refused(encode(&State(Backwards("ab".into()))), "another value");
+    assert_eq!(reread::<String>(Caseless("Ann".into())).unwrap(), "Ann");
+}
+
+#[test]
+fn deep_message_is_decoded_on_an_ordinary_stack() {
+    let link = |previous, _| Chain {
+        previous: Some(Box::new(previous)),
+    };
+    let body = wire::encode_named(&(0..4_000).fold(Chain::default(), link), 0).unwrap();
+    assert!(wire::decode::<Chain>(&body, Encoding::Named).is_ok());
 }

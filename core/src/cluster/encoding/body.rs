@@ -69,17 +69,17 @@ pub(crate) struct Encoded<B> {
 
 impl Encoded<Vec<u8>> {
     /// Returns the fastest compression of MessagePack that has at most `len_max` bytes.
-    pub(super) fn compress(form: Form, named: Vec<u8>, len_max: usize) -> Result<Self, Label> {
+    pub(super) fn compress(form: Form, named: &[u8], len_max: usize) -> Result<Self, Label> {
         let len = named.len();
         let encoded = |body, bytes| Ok(Self { form, body, bytes });
         if len <= PLAIN_LEN_MAX {
-            return encoded(Body::Named, named);
+            return encoded(Body::Named, named.to_vec());
         } else if len <= INFLATED_LEN_MAX {
-            let block = lz4_flex::block::compress(&named);
+            let block = lz4_flex::block::compress(named);
             if block.len() <= len_max {
                 return encoded(Body::Lz4(len), block);
             }
-            let deflated = miniz_oxide::deflate::compress_to_vec(&named, DEFLATE_LEVEL);
+            let deflated = miniz_oxide::deflate::compress_to_vec(named, DEFLATE_LEVEL);
             if deflated.len() <= len_max {
                 return encoded(Body::Deflate, deflated);
             }

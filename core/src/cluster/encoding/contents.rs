@@ -10,6 +10,7 @@ use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cluster::message::catch_errors;
+use crate::collections::SortedSet;
 use crate::label::Label;
 
 /// The nesting that fits on the stack of any thread, also in a debug build.
@@ -31,6 +32,27 @@ pub(super) fn with_stack<T>(is_deep: bool, code: impl FnOnce() -> T) -> T {
 /// Returns the digest of a field's name.
 pub(super) fn name_digest(name: &str) -> u64 {
     xxh3_64(name.as_bytes())
+}
+
+/// Identifies a field of one kind of struct.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FieldId(u64);
+
+pub(super) type FieldIds = SortedSet<FieldId>;
+
+impl FieldId {
+    /// `struct_kind` is the sum of the digests of all names in the struct.
+    pub(super) const fn new(struct_kind: u64, name: u64) -> Self {
+        Self(mix(struct_kind) ^ name)
+    }
+}
+
+/// The differences that a comparison overlooks.
+#[derive(Default)]
+pub(super) struct Tolerance {
+    pub(super) fields: FieldIds,
+    /// Whether the order within a string or bytes is ignored, because they may contain a hash map.
+    pub(super) ignores_byte_order: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -63,13 +85,12 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn of(value: &impl Serialize) -> Result<Self, Label> {
-        Self::without(value, &[])
+        Self::with(value, &Tolerance::default())
     }
 
-    /// Leaves out the fields that have one of these [names](name_digest).
-    pub(super) fn without(value: &impl Serialize, ignored: &[u64]) -> Result<Self, Label> {
+    pub(super) fn with(value: &impl Serialize, tolerance: &Tolerance) -> Result<Self, Label> {
         let walk = Walk {
-            ignored,
+            tolerance,
             is_readable: Cell::new(false),
             is_too_deep: Cell::new(false),
             traits: Cell::default(),
@@ -104,7 +125,7 @@ impl Contents {
 
 /// The state of a walk over a whole value.
 struct Walk<'a> {
-    ignored: &'a [u64],
+    tolerance: &'a Tolerance,
     is_readable: Cell<bool>,
     is_too_deep: Cell<bool>,
     traits: Cell<Traits>,
@@ -232,6 +253,17 @@ impl<'a> Walker<'a> {
         mix(name_digest(name)) ^ name_digest(variant)
     }
 
+    /// Returns a string or bytes. `exact` is their digest.
+    #[inline]
+    fn bytes(self, bytes: &[u8], exact: u64) -> Walked {
+        let mut part = Part::scalar(exact);
+        if self.walk.tolerance.ignores_byte_order {
+            let mixed = bytes.iter().map(|byte| mix(u64::from(*byte) + 1));
+            part.digest.values = mixed.fold(0, u64::wrapping_add);
+        }
+        Ok(part)
+    }
+
     #[inline]
     const fn container(self, label: u64) -> Result<Container<'a>, Error> {
         let digest = Part::scalar(label).digest;
@@ -239,6 +271,7 @@ impl<'a> Walker<'a> {
             walker: self,
             digest,
             key: digest,
+            held: Vec::new(),
         })
     }
 }
@@ -298,12 +331,16 @@ impl<'a> Serializer for Walker<'a> {
 
     #[inline]
     fn serialize_str(self, text: &str) -> Walked {
+        // Decimal types write the sign of a zero, but do not read it, and compare both as equal.
+        let is_zero =
+            |digits: &&str| digits.starts_with('0') && digits.bytes().all(|it| b"0.".contains(&it));
+        let text = text.strip_prefix('-').filter(is_zero).unwrap_or(text);
         // As the key of a map, it may be the name of a flattened field.
-        Ok(Part::scalar(name_digest(text)))
+        self.bytes(text.as_bytes(), name_digest(text))
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Walked {
-        Ok(Part::scalar(Kind::Bytes.seed() ^ xxh3_64(bytes)))
+        self.bytes(bytes, Kind::Bytes.seed() ^ xxh3_64(bytes))
     }
 
     fn serialize_none(self) -> Walked {
@@ -397,6 +434,8 @@ struct Container<'a> {
     digest: Digest,
     /// The key of the entry whose value is next.
     key: Digest,
+    /// The entries, if some may be ignored. That is known only after the last key.
+    held: Vec<(Digest, Digest)>,
 }
 
 impl Container<'_> {
@@ -421,18 +460,41 @@ impl Container<'_> {
     /// Adds a named field, or an entry of a map.
     #[inline]
     fn entry<T: Serialize + ?Sized>(&mut self, key: Digest, value: &T) -> Result<(), Error> {
-        if self.walker.walk.ignored.contains(&key.values) {
-            return Ok(());
+        let value = self.walker.part(value)?.digest;
+        match self.walker.walk.tolerance.fields.is_empty() {
+            true => self.add(key, value),
+            false => self.held.push((key, value)),
         }
-        let Digest { values, order } = self.walker.part(value)?.digest;
-        let add = |sum: u64, key, value: u64| sum.wrapping_add(mix(mix(key).wrapping_add(value)));
-        self.digest.values = add(self.digest.values, key.values, values);
-        self.digest.order = add(self.digest.order, key.order, order);
         Ok(())
     }
 
     #[inline]
-    const fn finish(self) -> Walked {
+    fn add(&mut self, key: Digest, value: Digest) {
+        let add = |sum: u64, key, value: u64| sum.wrapping_add(mix(mix(key).wrapping_add(value)));
+        self.digest.values = add(self.digest.values, key.values, value.values);
+        self.digest.order = add(self.digest.order, key.order, value.order);
+    }
+
+    #[cold]
+    fn add_held(&mut self) {
+        let held = std::mem::take(&mut self.held);
+        let struct_kind = held
+            .iter()
+            .map(|(key, _)| key.order)
+            .fold(0, u64::wrapping_add);
+        for (key, value) in held {
+            let id = FieldId::new(struct_kind, key.order);
+            if !self.walker.walk.tolerance.fields.contains(&id) {
+                self.add(key, value);
+            }
+        }
+    }
+
+    #[inline]
+    fn finish(mut self) -> Walked {
+        if !self.held.is_empty() {
+            self.add_held();
+        }
         let part = Part {
             digest: self.digest,
             is_null: false,

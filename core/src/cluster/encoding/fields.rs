@@ -16,7 +16,7 @@
 //! not expect its value back, so that is left out of the comparison.
 
 use super::body::Layout;
-use super::contents::name_digest;
+use super::contents::{FieldId, FieldIds};
 use super::scan::{self, Field, Order, VIEWS};
 use crate::cluster::message::truncated;
 use crate::collections::{SortedMap, SortedSet};
@@ -30,20 +30,22 @@ const STRANGE_TEXT: &[u8] = b"\xa4\0\x7f?\0";
 const STRANGE_NUMBER: &[u8] = &[0xcb, 0xc0, 0x93, 0x4a, 0x45, 0x6d, 0x5c, 0xfa, 0xad];
 /// The limit of a [`ProbeBudget`]. Without one, an alias in a long list would take quadratic time.
 const PROBES_MAX: usize = 32;
+/// The maximum number of fields that are only written, each counted once for each kind of struct.
+const UNREAD_MAX: usize = 256;
 
 pub(crate) struct Comparison {
     pub(crate) layout: Layout,
     /// The name of the outermost stored field that the type lacks.
     pub(crate) dropped: Option<Label>,
-    /// The [names](name_digest) of the fields that differ because the type only writes them.
-    pub(super) unread: Vec<u64>,
+    /// The fields that differ because the type only writes them.
+    pub(super) unread: FieldIds,
 }
 
 impl Comparison {
     pub(super) const SAME: Self = Self {
         layout: Layout::Current,
         dropped: None,
-        unread: Vec::new(),
+        unread: FieldIds::new(),
     };
 }
 
@@ -89,7 +91,11 @@ impl Prober<'_> {
 
     /// Returns the outermost field that is missing from `after` and is never read. A suspect whose
     /// [`ProbeBudget`] is spent counts as read.
-    fn dropped<'a>(&self, before: &[Field<'a>], after: &[Field<'a>]) -> Option<&'a str> {
+    fn dropped<'a, 'b>(
+        &self,
+        before: &'a [Field<'b>],
+        after: &[Field<'b>],
+    ) -> Option<&'a Field<'b>> {
         let views: [_; VIEWS] = std::array::from_fn(|view| {
             let address = |field: &Field<'_>| field.address[view];
             let kept = after.iter().flat_map(|it| [it.parent[view], address(it)]);
@@ -98,7 +104,7 @@ impl Prober<'_> {
         let lost_kinds = lost(before, after, |field| field.struct_kind);
         let lost_values = lost(before, after, |field| field.digest);
         let mut budgets = SortedMap::<_, ProbeBudget>::new();
-        let dropped = before.iter().rev().find(|field| {
+        before.iter().rev().find(|field| {
             let is_suspect = |view: &usize| {
                 let (kept, lost) = &views[*view];
                 // An alias changes the address of everything inside it. Those inner fields are not
@@ -114,8 +120,7 @@ impl Prober<'_> {
                 budgets.entry(key).or_default().try_consume(field.tag)
             };
             (0..VIEWS).filter(is_suspect).any(has_budget) && self.is_unread(field)
-        });
-        dropped.map(|field| field.name)
+        })
     }
 }
 
@@ -136,26 +141,36 @@ fn lost<'a, K: Ord>(
     lost.map(|(key, _)| key).collect()
 }
 
-/// Returns the first field that both have with different values, after the fields around it.
+/// Returns the innermost fields that both have with different values.
 fn changed<'a, 'b>(before: &'a [Field<'b>], after: &[Field<'b>]) -> Vec<&'a Field<'b>> {
     let key = |field: &Field<'_>| (field.place(), field.digest);
     let lost_values = lost(before, after, key);
     let lost_places = lost(before, after, Field::place);
-    let is_changed = |field: &&Field<'_>| {
+    let mut fields = Vec::from_iter(before.iter().filter(|field| {
         lost_values.contains(&key(field)) && !lost_places.contains(&field.place())
-    };
-    let Some(inner) = before.iter().find(is_changed) else {
-        return Vec::new();
-    };
-    let around = before.iter().rev().filter(is_changed);
-    Vec::from_iter(around.filter(|outer| outer.value.contains(&inner.value.start)))
+    }));
+    let starts = SortedSet::from_iter(fields.iter().map(|field| field.start));
+    fields.retain(|field| starts.range(field.value.clone()).next().is_none());
+    fields
 }
 
-/// Returns the name of the first innermost field whose value differs, apart from `ignored` ones.
-pub(super) fn first_change(before: &[u8], after: &[u8], ignored: &[u64]) -> Option<Label> {
-    let before = scan::fields(before, ignored).ok()?;
-    let after = scan::fields(after, ignored).ok()?;
-    Some(truncated(changed(&before, &after).last()?.name))
+/// Returns the innermost fields whose values differ, apart from `ignored` ones, or `None` if the
+/// values are equal.
+pub(super) fn changes<'a>(
+    before: &'a [u8],
+    after: &'a [u8],
+    ignored: &FieldIds,
+) -> Result<Option<Vec<(FieldId, &'a str)>>, Label> {
+    let digest = |bytes| scan::digest(bytes, Order::Ignored, ignored);
+    if digest(before)? == digest(after)? {
+        return Ok(None);
+    }
+    let (before, after) = (
+        scan::fields(before, ignored)?,
+        scan::fields(after, ignored)?,
+    );
+    let fields = changed(&before, &after).into_iter();
+    Ok(Some(fields.map(|field| (field.id(), field.name)).collect()))
 }
 
 /// Compares stored bytes with their encoding after they were decoded. `decodes_alike` returns
@@ -174,7 +189,7 @@ pub(super) fn compare(
         decodes_alike,
     };
     let mut result = Comparison::SAME;
-    while result.unread.len() < PROBES_MAX {
+    while result.unread.len() < UNREAD_MAX {
         let unread = &result.unread;
         let are_equal = |order| -> Result<bool, Label> {
             Ok(scan::digest(stored, order, unread)? == scan::digest(encoded, order, unread)?)
@@ -189,17 +204,20 @@ pub(super) fn compare(
             scan::fields(stored, unread)?,
             scan::fields(encoded, unread)?,
         );
-        if unread.is_empty()
-            && let Some(name) = prober.dropped(&before, &after)
-        {
-            result.dropped = Some(truncated(name));
-            break;
-        }
-        let mut changed = changed(&before, &after).into_iter();
-        let Some(field) = changed.find(|field| prober.is_unread(field)) else {
+        let dropped = prober.dropped(&before, &after);
+        let Some(inner) = dropped.or_else(|| changed(&before, &after).first().copied()) else {
             break;
         };
-        result.unread.push(name_digest(field.name));
+        // The outermost field that is only written explains all differences inside it.
+        let explains = |outer: &&Field<'_>| {
+            outer.value.contains(&inner.start) || dropped.is_none() && outer.start == inner.start
+        };
+        let mut around = before.iter().rev().filter(explains);
+        let Some(field) = around.find(|field| prober.is_unread(field)) else {
+            result.dropped = dropped.map(|field| truncated(field.name));
+            break;
+        };
+        result.unread.insert(field.id());
     }
     result.layout = Layout::Other;
     Ok(result)

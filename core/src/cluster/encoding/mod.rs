@@ -12,11 +12,12 @@
 //! |---|---|
 //! | `draft.rs` | the choice among those encodings |
 //! | `body.rs` | their bytes, and decoding |
-//! | `contents.rs` | the comparison of two values |
+//! | `check.rs`, `contents.rs` | the comparison of a value with its decoded copy |
 //! | `fields.rs`, `scan.rs` | the comparison of stored bytes with the value that they decode to |
 //! | `shape.rs` | the digest of a value's type |
 
 mod body;
+mod check;
 mod contents;
 mod draft;
 mod fields;

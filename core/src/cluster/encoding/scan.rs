@@ -9,7 +9,7 @@ use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::contents::name_digest;
+use super::contents::{FieldId, FieldIds, name_digest};
 use crate::label::Label;
 
 /// The number of ways in which an [`Address`] identifies a value.
@@ -19,7 +19,7 @@ pub(super) const VIEWS: usize = 3;
 /// have another order, and an enum may have no tag:
 ///
 /// 0. The keys and the indices from the root.
-/// 1. The possible enum tags around it, and its own key. An internally tagged enum is a map whose
+/// 1. The keys from the root, and the nearest possible tag. An internally tagged enum is a map whose
 ///    first value is the variant's name, so any string in that position counts as a tag.
 /// 2. The keys from the root.
 type Address = [u64; VIEWS];
@@ -43,29 +43,41 @@ pub(super) struct Field<'a> {
     pub(super) address: Address,
     /// The address of the enclosing map.
     pub(super) parent: Address,
-    /// A hash of the possible tags around it.
+    /// A hash of the nearest possible tag.
     pub(super) tag: u64,
     /// A hash of the keys of the enclosing map, which identifies the kind of struct.
     pub(super) struct_kind: u64,
 }
 
 impl Field<'_> {
+    pub(super) fn id(&self) -> FieldId {
+        FieldId::new(self.struct_kind, name_digest(self.name))
+    }
+
     /// Returns a hash that the same field has in each element of a sequence.
     pub(super) const fn place(&self) -> u64 {
         self.address[2]
     }
 }
 
-/// Returns the digest of a value, without the fields that have one of the `ignored` names.
-pub(super) fn digest(bytes: &[u8], order: Order, ignored: &[u64]) -> Result<u64, Label> {
-    Scanner::new(bytes, order, ignored, None).read_all()
+/// Returns the digest of a value without the `ignored` fields.
+pub(super) fn digest(bytes: &[u8], order: Order, ignored: &FieldIds) -> Result<u64, Label> {
+    let fields = (!ignored.is_empty()).then(Vec::new);
+    Scanner::new(bytes, order, ignored, fields).read_all()
 }
 
-/// Returns the fields at any depth, except `ignored` ones. An outer field follows those inside it.
-pub(super) fn fields<'a>(bytes: &'a [u8], ignored: &[u64]) -> Result<Vec<Field<'a>>, Label> {
+/// Returns the fields at any depth, except `ignored` ones and their contents. An outer field follows
+/// those inside it.
+pub(super) fn fields<'a>(bytes: &'a [u8], ignored: &FieldIds) -> Result<Vec<Field<'a>>, Label> {
     let mut scanner = Scanner::new(bytes, Order::Ignored, ignored, Some(Vec::new()));
     scanner.read_all()?;
-    Ok(scanner.fields.unwrap_or_default())
+    let mut fields = scanner.fields.unwrap_or_default();
+    let mut is_ignored = vec![false; bytes.len()];
+    for field in fields.iter().filter(|field| ignored.contains(&field.id())) {
+        is_ignored[field.start..field.value.end].fill(true);
+    }
+    fields.retain(|field| !is_ignored[field.start]);
+    Ok(fields)
 }
 
 fn combine(outer: u64, inner: u64) -> u64 {
@@ -76,7 +88,7 @@ struct Scanner<'a, 'b> {
     bytes: &'a [u8],
     offset: usize,
     order: Order,
-    ignored: &'b [u64],
+    ignored: &'b FieldIds,
     /// The fields so far, if they are wanted.
     fields: Option<Vec<Field<'a>>>,
 }
@@ -85,7 +97,7 @@ impl<'a, 'b> Scanner<'a, 'b> {
     const fn new(
         bytes: &'a [u8],
         order: Order,
-        ignored: &'b [u64],
+        ignored: &'b FieldIds,
         fields: Option<Vec<Field<'a>>>,
     ) -> Self {
         Self {
@@ -98,7 +110,7 @@ impl<'a, 'b> Scanner<'a, 'b> {
     }
 
     fn read_all(&mut self) -> Result<u64, Label> {
-        let digest = self.value(Address::default());
+        let digest = self.value(Way::default());
         let digest = digest.filter(|_| self.offset == self.bytes.len());
         digest.ok_or_else(|| "other bytes follow the value".into())
     }
@@ -117,18 +129,18 @@ impl<'a, 'b> Scanner<'a, 'b> {
     }
 
     /// Reads a value and returns its digest.
-    fn value(&mut self, address: Address) -> Option<u64> {
+    fn value(&mut self, way: Way) -> Option<u64> {
         let start = self.offset;
         if let Some(text) = self.peek_string() {
             self.take(read_str_len)?;
             self.offset += text.len();
             Some(name_digest(text))
         } else if let Some(len) = self.take(read_map_len) {
-            self.map(len, address)
+            self.map(len, way)
         } else if let Some(len) = self.take(read_array_len) {
             let mut digest = 0_u64;
             for index in 0..len {
-                let element = self.value(indexed(address, index))?;
+                let element = self.value(indexed(way, index))?;
                 digest = match self.order {
                     // Unlike XOR, a sum counts duplicates.
                     Order::Ignored => digest.wrapping_add(element),
@@ -142,37 +154,30 @@ impl<'a, 'b> Scanner<'a, 'b> {
         }
     }
 
-    fn map(&mut self, len: u32, mut parent: Address) -> Option<u64> {
+    fn map(&mut self, len: u32, [path, mut tag, keys]: Way) -> Option<u64> {
         let (mut sum, mut struct_kind) = (0_u64, 0_u64);
         let mut own = Vec::new();
         for index in 0..len {
             let (start, name) = (self.offset, self.peek_string());
             // A key can itself be a struct.
-            let key = self.value(indexed(parent, index))?;
-            if index == 0
-                && let Some(tag) = self.peek_string()
-            {
-                parent[1] = combine(parent[1], name_digest(tag));
+            let key = self.value(indexed([path, tag, keys], index))?;
+            if index == 0 {
+                tag = self.peek_string().map_or(tag, name_digest);
             }
-            let address = parent.map(|hash| combine(hash, key));
             let value_start = self.offset;
-            let count = self.fields.as_ref().map_or(0, Vec::len);
-            let digest = self.value([address[0], parent[1], address[2]])?;
-            if self.ignored.contains(&key) {
-                self.fields.iter_mut().for_each(|all| all.truncate(count));
-                continue;
-            }
+            let digest = self.value([combine(path, key), tag, combine(keys, key)])?;
             sum = sum.wrapping_add(combine(key, digest));
             struct_kind = struct_kind.wrapping_add(key);
             if let (Some(name), Some(_)) = (name, &self.fields) {
+                let parent = [path, combine(keys, tag), keys];
                 own.push(Field {
                     name,
                     start,
                     value: value_start..self.offset,
                     digest,
-                    address,
+                    address: parent.map(|hash| combine(hash, key)),
                     parent,
-                    tag: parent[1],
+                    tag,
                     struct_kind: 0,
                 });
             }
@@ -180,12 +185,18 @@ impl<'a, 'b> Scanner<'a, 'b> {
         // The kind of struct is known only after the last key.
         for field in &mut own {
             field.struct_kind = struct_kind;
+            if self.ignored.contains(&field.id()) {
+                sum = sum.wrapping_sub(combine(name_digest(field.name), field.digest));
+            }
         }
         self.fields.iter_mut().for_each(|all| all.append(&mut own));
         Some(combine(3, sum))
     }
 }
 
-fn indexed([path, tags, keys]: Address, index: u32) -> Address {
-    [combine(path, index.into()), tags, combine(keys, 0)]
+/// The hashes of the keys and indices from the root, of the nearest tag, and of the keys alone.
+type Way = [u64; 3];
+
+fn indexed([path, tag, keys]: Way, index: u32) -> Way {
+    [combine(path, index.into()), tag, combine(keys, 0)]
 }
