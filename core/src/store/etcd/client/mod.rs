@@ -10,14 +10,14 @@
 //! | `wire.rs` | connections and calls |
 //! | `request.rs`, `response.rs` | conversion of requests and responses |
 //! | `errors.rs` | error classification |
-//! | `single_flight.rs` | a shared client and its token |
+//! | `login.rs` | a shared client and its token |
 //! | `watch.rs` | a watch on one stream |
 
 mod cluster;
 mod errors;
+mod login;
 mod request;
 mod response;
-mod single_flight;
 mod watch;
 mod wire;
 

@@ -8,7 +8,7 @@ use etcd_client::{Client, Error, KvClient, LeaseGrantOptions, LeaseTimeToLiveOpt
 
 use super::cluster::EtcdCluster;
 use super::errors::{Failure, classify, is_auth_disabled, not_connected, unexpected};
-use super::single_flight::SingleFlight;
+use super::login::Login;
 use super::{request, response, watch};
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
 use crate::store::{
@@ -22,7 +22,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 28;
 /// lazily.
 struct Connection {
     endpoint: usize,
-    client: SingleFlight<Client>,
+    client: Login<Client>,
 }
 
 /// Sends requests to a real cluster.
@@ -47,7 +47,7 @@ impl ClientWire {
             let endpoints = 0..cluster.endpoints.len();
             let connections = endpoints.map(|endpoint| Connection {
                 endpoint,
-                client: SingleFlight::default(),
+                client: Login::default(),
             });
             connections.collect()
         };

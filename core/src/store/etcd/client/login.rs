@@ -16,12 +16,12 @@ struct State<T> {
 
 /// A value that one task creates while the others wait. A member takes about 100 ms to
 /// check a password, and hundreds of requests may need a new token at once.
-pub(super) struct SingleFlight<T> {
+pub(super) struct Login<T> {
     state: Mutex<State<T>>,
     attempt_ended: Notify,
 }
 
-impl<T> Default for SingleFlight<T> {
+impl<T> Default for Login<T> {
     fn default() -> Self {
         Self {
             state: Mutex::new(State {
@@ -35,7 +35,7 @@ impl<T> Default for SingleFlight<T> {
     }
 }
 
-impl<T: Clone> SingleFlight<T> {
+impl<T: Clone> Login<T> {
     /// Returns the value and its number. If there is no value, or its number is `rejected`,
     /// calls `make` with the old value to create a new one. All tasks waiting on an attempt
     /// share its error.
@@ -110,7 +110,7 @@ impl<T: Clone> SingleFlight<T> {
 
 /// A guard that ends the attempt that its task makes or waits for.
 struct AttemptGuard<'a, T> {
-    cell: &'a SingleFlight<T>,
+    cell: &'a Login<T>,
     attempt: Option<u64>,
 }
 
@@ -149,7 +149,7 @@ mod tests {
     /// Makes ten concurrent calls and counts the creations, which fail if `fail` is set.
     async fn call_concurrently(
         clock: &TestRuntime,
-        cell: &SingleFlight<u64>,
+        cell: &Login<u64>,
         rejected: Option<u64>,
         made: &AtomicU64,
         fail: bool,
@@ -168,7 +168,7 @@ mod tests {
     fn concurrent_callers_share_one_attempt() {
         run(1, |node| async move {
             let clock = node.runtime().clone();
-            let cell = SingleFlight::default();
+            let cell = Login::default();
             let made = AtomicU64::new(0);
             let first = call_concurrently(&clock, &cell, None, &made, false).await;
             assert_eq!(first, vec![Ok((1, 1)); 10]);
@@ -184,7 +184,7 @@ mod tests {
     fn waiters_share_the_error_of_an_attempt() {
         run(1, |node| async move {
             let clock = node.runtime().clone();
-            let cell = SingleFlight::default();
+            let cell = Login::default();
             let made = AtomicU64::new(0);
             let results = call_concurrently(&clock, &cell, None, &made, true).await;
             assert_eq!(results, vec![Err(wrong()); 10]);
@@ -198,7 +198,7 @@ mod tests {
     fn attempt_that_is_not_polled_blocks_only_until_a_waiter_times_out() {
         run(1, |node| async move {
             let clock = node.runtime().clone();
-            let cell = SingleFlight::default();
+            let cell = Login::default();
             let mut stalled = pin!(cell.get(None, |_| std::future::pending()));
             timeout(&clock, WORK, &mut stalled).await.unwrap_err();
             let next = || timeout(&clock, WORK, cell.get(None, |_| async { Ok(7_u64) }));
@@ -211,7 +211,7 @@ mod tests {
     fn cancelled_attempt_is_taken_over_by_the_next_waiter() {
         run(1, |node| async move {
             let clock = node.runtime().clone();
-            let cell = SingleFlight::default();
+            let cell = Login::default();
             let never = cell.get(None, |_| std::future::pending());
             let mut never = pin!(timeout(&clock, WORK, never));
             let mut next = pin!(cell.get(None, |_| async { Ok(7_u64) }));
