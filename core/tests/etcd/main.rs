@@ -1,7 +1,7 @@
 //! Tests of the store against a real etcd, which they start, kill and restart.
 //!
 //! If `etcd` is not on the path, the tests print a notice and are skipped, unless
-//! `STEADFAST_REQUIRE_ETCD` is set.
+//! `STEADFAST_REQUIRE_ETCD` is set. To test another release, put its directory first on the path.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -13,6 +13,7 @@ mod coordination;
 #[expect(dead_code, reason = "the test does not call its `main`")]
 mod etcd_lock;
 mod outages;
+mod progress;
 mod recipes;
 mod refusals;
 mod restarts;

@@ -1,5 +1,7 @@
 //! Password authentication and TLS.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::pin::pin;
 use std::process::{Command, Stdio};
@@ -77,6 +79,63 @@ fn password_authenticates_also_after_a_restart() {
         assert_eq!(events.await.unwrap().unwrap().revision, second);
         let third = store.put("a", "3").await.unwrap();
         assert_eq!(third, second.next());
+    });
+}
+
+/// Returns the number of logins that the server has received, from its metrics.
+fn logins(server: &Server) -> u32 {
+    let mut stream = TcpStream::connect(("127.0.0.1", server.client_port)).unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+    let mut metrics = String::new();
+    stream.read_to_string(&mut metrics).unwrap();
+    let name = "grpc_server_started_total{grpc_method=\"Authenticate\"";
+    let line = metrics.lines().find(|line| line.starts_with(name)).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn login_that_outlasts_an_attempt_completes_and_is_not_repeated() {
+    with_etcd(async {
+        let server = Server::start();
+        let node = node();
+        wait_until_serving(&node, &connect(&node, [&server])).await;
+        enable_users(&server).await;
+        let cluster = EtcdCluster::new([server.address()]).user("root", PASSWORD);
+        let options = EtcdOptions::default().attempt(Duration::from_millis(10));
+        let store = EtcdStore::connect(node.runtime().clone(), cluster, options);
+
+        server.hang();
+        let hasty = store.within(Duration::from_millis(200));
+        let write = hasty.put("a", "").await.unwrap_err();
+        assert!(matches!(write, TransactError::Unavailable(_)), "{write}");
+        let read = hasty.get("a").await.unwrap_err();
+        let watch = hasty.watch(KeyRange::all()).await.unwrap_err();
+        for error in [write.to_string(), read.to_string(), watch.to_string()] {
+            assert!(error.contains("login to etcd is still in"), "{error}");
+        }
+        server.resume();
+
+        wait_until_serving(&node, &store).await;
+        store.put("b", "").await.unwrap();
+        assert_eq!(logins(&server), 1);
+        assert_eq!(as_user(&server, PASSWORD).get("a").await, Ok(None));
+    });
+}
+
+#[test]
+fn wrong_password_is_not_sent_for_every_request() {
+    with_etcd(async {
+        let server = Server::start();
+        let node = node();
+        wait_until_serving(&node, &connect(&node, [&server])).await;
+        enable_users(&server).await;
+        let store = as_user(&server, "another one").within(Duration::from_secs(30));
+        for _ in 0..40 {
+            let error = store.put("a", "").await.unwrap_err().to_string();
+            assert!(error.contains("login to etcd was rejected"), "{error}");
+        }
+        // Ten logins are separated by over 20 s of backoff.
+        assert!(logins(&server) < 10);
     });
 }
 

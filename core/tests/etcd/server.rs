@@ -245,8 +245,17 @@ impl Server {
 
     /// Suspends the server. Its connections stay open.
     pub(crate) fn hang(&self) {
+        self.signal("STOP");
+    }
+
+    /// Resumes a suspended server.
+    pub(crate) fn resume(&self) {
+        self.signal("CONT");
+    }
+
+    fn signal(&self, name: &str) {
         let id = self.running.as_ref().unwrap().id();
-        succeed(Command::new("sh").args(["-c", &format!("kill -STOP {id}")]));
+        succeed(Command::new("sh").args(["-c", &format!("kill -{name} {id}")]));
     }
 
     /// Saves a snapshot in a new directory.

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use super::clock::AnyClock;
 use super::probes::Probes;
 use super::revisions::Revisions;
 use super::store::EtcdOptions;
 use super::wire::{Call, Wire, WireError, WireRefusal};
-use crate::runtime::{Clock, Timestamp, timeout};
+use crate::runtime::{Clock, Elapsed, Timestamp, timeout};
 use crate::store::permit::{Permit, Permits};
 use crate::store::{KeyRange, Read, Revision, Unavailable, Unknown};
 
@@ -51,6 +53,22 @@ pub(super) fn timeout_error(limit: Duration, last: Option<String>) -> Unavailabl
     match last {
         Some(reason) => Unavailable::Unreachable { limit, reason },
         None => Unavailable::TimedOut { limit },
+    }
+}
+
+/// Awaits a call to `endpoint` for at most `limit`. A call that is then still waiting for a login
+/// was not sent, and returns an error that names the login. So do the other calls that wait for
+/// it, which then follow this one to the next endpoint.
+pub(super) async fn attempt<T>(
+    clock: &AnyClock,
+    wire: &dyn Wire,
+    endpoint: usize,
+    limit: Duration,
+    mut call: Call<'_, T>,
+) -> Result<Result<T, WireError>, Elapsed> {
+    match timeout(clock, limit, &mut call).await {
+        Err(elapsed) if wire.release_login_waiters(endpoint) => call.now_or_never().ok_or(elapsed),
+        result => result,
     }
 }
 
@@ -177,7 +195,8 @@ impl EtcdEngine {
                 Retry::Always => remaining.min(self.options.attempt),
                 Retry::IfUnsent => remaining,
             };
-            let response = timeout(&self.clock, wait, call(&*self.wire, endpoint)).await;
+            let call = call(&*self.wire, endpoint);
+            let response = attempt(&self.clock, &*self.wire, endpoint, wait, call).await;
             let (unknown, reason) = match response {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(WireError::Refused(refusal))) => {

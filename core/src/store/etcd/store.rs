@@ -109,7 +109,12 @@ impl EtcdStore {
     where
         C: Clock + Clone + Send + Sync + 'static,
     {
-        Self::over(clock, super::client::connect(cluster), options)
+        let clock = AnyClock::new(clock);
+        over(
+            clock.clone(),
+            super::client::connect(clock, cluster),
+            options,
+        )
     }
 
     /// Creates a store that sends its requests through `wire`, for simulations and tests.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use super::clock::AnyClock;
-use super::engine::{Endpoints, EtcdEngine, refusal_error, timeout_error};
+use super::engine::{Endpoints, EtcdEngine, attempt, refusal_error, timeout_error};
 use super::probes::Probes;
 use super::revisions::Revisions;
 use super::store::EtcdOptions;
 use super::wire::{Wire, WireError, WireEvent, WireWatch};
-use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
+use crate::runtime::{BoxFuture, Clock, Timestamp};
 use crate::store::permit::Permit;
 use crate::store::{Changes, KeyRange, Revision, WatchError, WatchSource};
 
@@ -74,15 +74,15 @@ impl EtcdWatch {
         let endpoints = self.endpoints.clone();
         let range = self.range.clone();
         let next = self.next;
-        let attempt = self.options.attempt;
+        let limit = self.options.attempt;
         let pause = self.options.pause;
         let connecting = async move {
             let remaining = deadline.since(clock.now());
             clock.sleep(pause.min(remaining / 2)).await;
             let endpoint = endpoints.current(&*wire);
             let connected = wire.watch(endpoint, range, next);
-            let attempt = attempt.min(deadline.since(clock.now()));
-            let connected = timeout(&clock, attempt, connected).await;
+            let limit = limit.min(deadline.since(clock.now()));
+            let connected = attempt(&clock, &*wire, endpoint, limit, connected).await;
             let connected = connected.unwrap_or_else(|elapsed| {
                 let reason = elapsed.to_string();
                 Err(WireError::Lost { reason })

@@ -72,6 +72,13 @@ pub trait Wire: Send + Sync + fmt::Debug {
     fn usage(&self, _endpoint: usize) -> Option<Call<'_, Usage>> {
         None
     }
+
+    /// Makes the calls that wait for a login to the member fail with [`WireError::NotTaken`] when
+    /// they are next polled. The login continues. Returns `true` if one is in progress.
+    #[doc(hidden)]
+    fn release_login_waiters(&self, _endpoint: usize) -> bool {
+        false
+    }
 }
 
 /// A watch on one connection. It must detect a dead connection within a bounded time, and then

@@ -13,7 +13,7 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// 3.4 or later. Releases before 3.4.42, 3.5.28 and 3.6.9 can serve stale reads.
 ///
 /// ```
-/// use steadfast::store::etcd::{EtcdCluster, EtcdTls};
+/// use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore, EtcdTls};
 ///
 /// # let ca = "";
 /// # let certificate = "";
@@ -22,7 +22,14 @@ const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// let secured = EtcdCluster::new(["https://etcd1:2379", "https://etcd2:2379"])
 ///     .user("steadfast", "a password")
 ///     .tls(EtcdTls::new(ca).identity(certificate, key));
+///
+/// let builder = steadfast::System::builder().store_from(move |node| {
+///     EtcdStore::connect(node.runtime().clone(), secured.clone(), EtcdOptions::default())
+/// });
 /// ```
+///
+/// A [`SystemConfig`](crate::SystemConfig) can instead refer to credentials in files or
+/// environment variables.
 #[derive(Clone)]
 pub struct EtcdCluster {
     pub(super) endpoints: Vec<String>,
@@ -105,10 +112,9 @@ impl EtcdCluster {
 
 impl fmt::Debug for EtcdCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let user = self.user.as_ref().map(|(name, _)| name);
         f.debug_struct("EtcdCluster")
             .field("endpoints", &self.endpoints)
-            .field("user", &user)
+            .field("user", &self.user.is_some())
             .field("tls", &self.tls.is_some())
             .finish_non_exhaustive()
     }

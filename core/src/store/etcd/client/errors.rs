@@ -122,7 +122,9 @@ impl Class {
             // A new token is accepted unless users are modified concurrently.
             Self::OldToken => Failure::Token(not_taken()),
             Self::NoToken => {
-                let reason = format!("{text}: set a user with `EtcdCluster::user`");
+                let reason = format!(
+                    "{text}: set `etcd_user` and `etcd_password`, or call `EtcdCluster::user`"
+                );
                 Failure::Token(WireRefusal::Other { reason }.into())
             }
         }
@@ -180,6 +182,18 @@ pub(super) fn not_connected(error: &Error) -> WireError {
 pub(super) fn is_auth_disabled(error: &Error) -> bool {
     matches!(error, Error::GRpcStatus(status)
         if status.message().contains("authentication is not enabled"))
+}
+
+/// Returns `true` if etcd denied the request to an authenticated user.
+pub(super) fn is_permission_denied(error: &Error) -> bool {
+    matches!(error, Error::GRpcStatus(status)
+        if matches!(status.message(), "etcdserver: permission denied" | "auth: permission denied"))
+}
+
+/// Returns `true` if the request failed before a member read it.
+pub(super) fn is_unread(error: &Error) -> bool {
+    matches!(error, Error::GRpcStatus(status)
+        if never_sent(status) || status.message().contains("no leader"))
 }
 
 /// Classifies the reason for which a member canceled a watch.

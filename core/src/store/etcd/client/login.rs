@@ -1,227 +1,371 @@
-//! A shared value that one task creates while others wait, and recreates after it is
-//! rejected.
+//! The login of one connection, which all its requests share.
+//!
+//! A member hashes the password of every login, even of a cancelled one, so repeating a slow
+//! login slows the next. A login therefore belongs to its connection and not to a request. It
+//! needs no task: every waiter polls it, and without waiters the connection buffers the response.
 
-use crate::store::etcd::wire::WireError;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
+use crate::store::etcd::clock::AnyClock;
+use crate::store::etcd::wire::{WireError, WireRefusal};
 use crate::sync::{Mutex, Notify};
 
-struct State<T> {
-    /// The value and the number of the attempt that created it.
-    value: Option<(T, u64)>,
-    /// The number of attempts.
-    attempts: u64,
-    in_progress: bool,
-    /// The error of the last attempt.
-    failed: Option<WireError>,
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The delay after a failed login, which doubles with each further one up to the maximum.
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// A failed login.
+pub(super) struct LoginFailure {
+    pub(super) error: WireError,
+    /// Whether the member may have hashed the password. Otherwise there is no backoff, which would
+    /// only delay the recovery from an outage.
+    pub(super) may_have_hashed: bool,
 }
 
-/// A value that one task creates while the others wait. A member takes about 100 ms to
-/// check a password, and hundreds of requests may need a new token at once.
-pub(super) struct Login<T> {
-    state: Mutex<State<T>>,
-    attempt_ended: Notify,
-}
-
-impl<T> Default for Login<T> {
-    fn default() -> Self {
-        Self {
-            state: Mutex::new(State {
-                value: None,
-                attempts: 0,
-                in_progress: false,
-                failed: None,
+impl LoginFailure {
+    /// Returns the error of the requests that needed the login. They were not sent.
+    pub(super) fn of_login(error: WireError, may_have_hashed: bool) -> Self {
+        let error = match error {
+            WireError::NotTaken { reason } | WireError::Lost { reason } => WireError::NotTaken {
+                reason: format!("the login to etcd failed: {reason}"),
+            },
+            WireError::Refused(refusal) => WireError::Refused(WireRefusal::Other {
+                reason: format!("the login to etcd was rejected: {refusal}"),
             }),
-            attempt_ended: Notify::default(),
+        };
+        Self {
+            error,
+            may_have_hashed,
         }
     }
 }
 
-impl<T: Clone> Login<T> {
-    /// Returns the value and its number. If there is no value, or its number is `rejected`,
-    /// calls `make` with the old value to create a new one. All tasks waiting on an attempt
-    /// share its error.
+struct State<T> {
+    /// The client of the last successful login, and the number of its token.
+    client: Option<(T, u64)>,
+    /// The login in progress and its start.
+    pending: Option<(BoxFuture<'static, Result<T, LoginFailure>>, Timestamp)>,
+    /// The error of the last login, and the end of its backoff.
+    failed: Option<(WireError, Timestamp)>,
+    next_backoff: Duration,
+    /// The number of calls to [`Login::release_waiters`].
+    releases: u64,
+}
+
+impl<T> State<T> {
+    fn finish(&mut self, result: Result<T, LoginFailure>, now: Timestamp) {
+        self.pending = None;
+        match result {
+            Ok(client) => {
+                let token = self.client.as_ref().map_or(1, |(_, token)| token + 1);
+                self.client = Some((client, token));
+                self.failed = None;
+                self.next_backoff = BACKOFF_MIN;
+            }
+            Err(failure) if failure.may_have_hashed => {
+                self.failed = Some((failure.error, now + self.next_backoff));
+                self.next_backoff = BACKOFF_MAX.min(self.next_backoff * 2);
+            }
+            Err(failure) => self.failed = Some((failure.error, now)),
+        }
+    }
+}
+
+/// Wakes every waiter, because the one that last polled the login may be gone or idle.
+#[derive(Default)]
+struct Waiters(Notify);
+
+impl Wake for Waiters {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_all();
+    }
+}
+
+/// A client that logs in on demand, at most once at a time.
+pub(super) struct Login<T> {
+    clock: AnyClock,
+    state: Mutex<State<T>>,
+    waiters: Arc<Waiters>,
+}
+
+impl<T: Clone + Send + 'static> Login<T> {
+    pub(super) fn new(clock: AnyClock) -> Self {
+        let state = State {
+            client: None,
+            pending: None,
+            failed: None,
+            next_backoff: BACKOFF_MIN,
+            releases: 0,
+        };
+        Self {
+            clock,
+            state: Mutex::new(state),
+            waiters: Arc::default(),
+        }
+    }
+
+    /// Returns the client and the number of its token. If there is no client, or that number is
+    /// `rejected`, calls `log_in` with the old client. During a backoff, returns the error of the
+    /// last login instead.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the next waiting task creates the value. This also holds for
-    /// the future of a waiter, because the attempt that it gave up on may belong to a watch
-    /// that is not being polled.
-    pub(super) async fn get<F>(
+    /// Dropping the future does not cancel the login. The next caller receives its result.
+    pub(super) async fn client<F>(
         &self,
         rejected: Option<u64>,
-        make: impl FnOnce(Option<T>) -> F,
+        log_in: impl Fn(Option<T>) -> F,
     ) -> Result<(T, u64), WireError>
     where
-        F: Future<Output = Result<T, WireError>>,
+        F: Future<Output = Result<T, LoginFailure>> + Send + 'static,
     {
-        let mut guard = AttemptGuard {
-            cell: self,
-            attempt: None,
+        // The number of releases when this caller began to wait.
+        let mut waiting = None;
+        let check = || {
+            let state = &mut *self.state.lock();
+            loop {
+                if let Some((login, started_at)) = &mut state.pending {
+                    if *waiting.get_or_insert(state.releases) != state.releases {
+                        return Some(Err(still_pending(self.clock.now().since(*started_at))));
+                    }
+                    let waker = Waker::from(self.waiters.clone());
+                    let Poll::Ready(result) = login.as_mut().poll(&mut Context::from_waker(&waker))
+                    else {
+                        return None;
+                    };
+                    state.finish(result, self.clock.now());
+                    waker.wake();
+                }
+                if let Some((client, token)) = &state.client
+                    && rejected != Some(*token)
+                {
+                    return Some(Ok((client.clone(), *token)));
+                }
+                let now = self.clock.now();
+                if let Some((error, retry_at)) = &state.failed
+                    && (waiting.is_some() || now < *retry_at)
+                {
+                    return Some(Err(error.clone()));
+                }
+                let login = log_in(state.client.as_ref().map(|(client, _)| client.clone()));
+                state.pending = Some((Box::pin(bounded(self.clock.clone(), login)), now));
+            }
         };
-        let known = self.attempt_ended.wait_for(|| {
-            let mut state = self.state.lock();
-            if state.in_progress {
-                guard.attempt = Some(state.attempts);
-                return None;
-            }
-            if let Some((value, number)) = &state.value
-                && rejected != Some(*number)
-            {
-                return Some(Some(Ok((value.clone(), *number))));
-            }
-            if guard.attempt == Some(state.attempts)
-                && let Some(error) = &state.failed
-            {
-                return Some(Some(Err(error.clone())));
-            }
-            state.in_progress = true;
-            state.attempts += 1;
-            state.failed = None;
-            guard.attempt = Some(state.attempts);
-            Some(None)
-        });
-        if let Some(known) = known.await {
-            return known;
-        }
-        let before = self
-            .state
-            .lock()
-            .value
-            .as_ref()
-            .map(|(value, _)| value.clone());
-        let made = make(before).await;
-        self.made(made)
+        self.waiters.0.wait_for(check).await
     }
 
-    fn made(&self, made: Result<T, WireError>) -> Result<(T, u64), WireError> {
+    /// Fails the callers that are waiting for a login, which continues. Returns `true` if there is
+    /// one.
+    pub(super) fn release_waiters(&self) -> bool {
         let mut state = self.state.lock();
-        match made {
-            Ok(value) => {
-                let made = (value, state.attempts);
-                state.value = Some(made.clone());
-                Ok(made)
-            }
-            Err(error) => {
-                state.failed = Some(error.clone());
-                Err(error)
-            }
-        }
+        state.releases += 1;
+        self.waiters.0.notify_all();
+        state.pending.is_some()
     }
 }
 
-/// A guard that ends the attempt that its task makes or waits for.
-struct AttemptGuard<'a, T> {
-    cell: &'a Login<T>,
-    attempt: Option<u64>,
+async fn bounded<T>(
+    clock: AnyClock,
+    login: impl Future<Output = Result<T, LoginFailure>>,
+) -> Result<T, LoginFailure> {
+    let result = timeout(&clock, TIMEOUT, login).await;
+    result.unwrap_or_else(|elapsed| {
+        let reason = elapsed.to_string();
+        Err(LoginFailure::of_login(WireError::Lost { reason }, true))
+    })
 }
 
-impl<T> Drop for AttemptGuard<'_, T> {
-    fn drop(&mut self) {
-        let mut state = self.cell.state.lock();
-        if state.in_progress && self.attempt == Some(state.attempts) {
-            state.in_progress = false;
-            drop(state);
-            self.cell.attempt_ended.notify_all();
-        }
-    }
+fn still_pending(elapsed: Duration) -> WireError {
+    let reason = format!(
+        "the login to etcd is still in progress after {elapsed:.1?}: check the member's load and \
+         its --bcrypt-cost"
+    );
+    WireError::NotTaken { reason }
 }
 
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
     use std::sync::atomic::{AtomicU64, Ordering};
-    use std::time::Duration;
 
     use futures_util::future::join_all;
 
     use super::*;
-    use crate::runtime::{Clock as _, timeout};
+    use crate::sync::join;
     use crate::testing::{TestRuntime, run};
 
-    const WORK: Duration = Duration::from_millis(100);
+    const HASHING: Duration = Duration::from_secs(2);
 
-    type Outcome = Result<(u64, u64), WireError>;
-
-    fn wrong() -> WireError {
-        let reason = "wrong password".to_owned();
-        WireError::NotTaken { reason }
+    /// A member whose clients are the numbers of their logins.
+    struct Member {
+        clock: TestRuntime,
+        login: Login<u64>,
+        logins: AtomicU64,
     }
 
-    /// Makes ten concurrent calls and counts the creations, which fail if `fail` is set.
-    async fn call_concurrently(
-        clock: &TestRuntime,
-        cell: &Login<u64>,
-        rejected: Option<u64>,
-        made: &AtomicU64,
-        fail: bool,
-    ) -> Vec<Outcome> {
-        let request = || {
-            cell.get(rejected, |_| async {
-                clock.sleep(WORK).await;
-                let number = made.fetch_add(1, Ordering::Relaxed) + 1;
-                if fail { Err(wrong()) } else { Ok(number) }
-            })
-        };
-        join_all((0..10).map(|_| request())).await
+    #[derive(Clone, Copy)]
+    enum Reaction {
+        Accept,
+        Reject,
+        Unreachable,
+        Hang,
+    }
+
+    impl Member {
+        fn new(clock: &TestRuntime) -> Self {
+            Self {
+                clock: clock.clone(),
+                login: Login::new(AnyClock::new(clock.clone())),
+                logins: AtomicU64::new(0),
+            }
+        }
+
+        fn logins(&self) -> u64 {
+            self.logins.load(Ordering::Relaxed)
+        }
+
+        async fn request(&self, rejected: Option<u64>, reaction: Reaction) -> Result<u64, String> {
+            let log_in = |_| {
+                let number = self.logins.fetch_add(1, Ordering::Relaxed) + 1;
+                let hashing = self.clock.sleep_until(self.clock.now() + HASHING);
+                async move {
+                    hashing.await;
+                    let reason = "no".to_owned();
+                    let error = WireError::NotTaken { reason };
+                    match reaction {
+                        Reaction::Accept => Ok(number),
+                        Reaction::Reject => Err(LoginFailure::of_login(error, true)),
+                        Reaction::Unreachable => Err(LoginFailure::of_login(error, false)),
+                        Reaction::Hang => std::future::pending().await,
+                    }
+                }
+            };
+            let client = self.login.client(rejected, log_in).await;
+            client
+                .map(|(client, _)| client)
+                .map_err(|error| error.to_string())
+        }
+
+        /// Repeats a request until it starts a login that fails. Returns the time until that start.
+        async fn backoff(&self, rejected: Option<u64>, reaction: Reaction) -> Duration {
+            let (logins, started_at) = (self.logins(), self.clock.now());
+            loop {
+                let error = self.request(rejected, reaction).await.unwrap_err();
+                assert!(error.contains("login"), "{error}");
+                if self.logins() != logins {
+                    return self.clock.now().since(started_at) - HASHING;
+                }
+                self.clock.sleep(BACKOFF_MIN).await;
+            }
+        }
     }
 
     #[test]
-    fn concurrent_callers_share_one_attempt() {
+    fn concurrent_requests_share_a_login_and_its_error() {
         run(1, |node| async move {
-            let clock = node.runtime().clone();
-            let cell = Login::default();
-            let made = AtomicU64::new(0);
-            let first = call_concurrently(&clock, &cell, None, &made, false).await;
-            assert_eq!(first, vec![Ok((1, 1)); 10]);
-            let again = call_concurrently(&clock, &cell, Some(1), &made, false).await;
-            assert_eq!(again, vec![Ok((2, 2)); 10]);
-            // The rejected value has already been replaced.
-            let late = call_concurrently(&clock, &cell, Some(1), &made, false).await;
-            assert_eq!(late, vec![Ok((2, 2)); 10]);
+            let member = Member::new(node.runtime());
+            let requests = |rejected, reaction| {
+                join_all([(); 10].map(|()| member.request(rejected, reaction)))
+            };
+            let failed = requests(None, Reaction::Unreachable).await;
+            assert!(failed.iter().all(Result::is_err), "{failed:?}");
+            assert_eq!(requests(None, Reaction::Accept).await, vec![Ok(2); 10]);
+            assert_eq!(requests(Some(1), Reaction::Accept).await, vec![Ok(3); 10]);
+            // The rejected token has already been replaced.
+            assert_eq!(requests(Some(1), Reaction::Accept).await, vec![Ok(3); 10]);
         });
     }
 
     #[test]
-    fn waiters_share_the_error_of_an_attempt() {
+    fn login_outlives_the_requests_that_wait_for_it() {
         run(1, |node| async move {
-            let clock = node.runtime().clone();
-            let cell = Login::default();
-            let made = AtomicU64::new(0);
-            let results = call_concurrently(&clock, &cell, None, &made, true).await;
-            assert_eq!(results, vec![Err(wrong()); 10]);
-            assert_eq!(made.load(Ordering::Relaxed), 1);
-            let next = call_concurrently(&clock, &cell, None, &made, false).await;
-            assert_eq!(next, vec![Ok((2, 2)); 10]);
+            let member = Member::new(node.runtime());
+            let request = || member.request(None, Reaction::Accept);
+            for _ in 0..3 {
+                let abandoned = timeout(&member.clock, HASHING / 4, request());
+                abandoned.await.unwrap_err();
+            }
+            member.clock.sleep(TIMEOUT * 2).await;
+            assert_eq!(request().await, Ok(1));
         });
     }
 
     #[test]
-    fn attempt_that_is_not_polled_blocks_only_until_a_waiter_times_out() {
+    fn waiter_that_is_not_polled_does_not_block_others() {
         run(1, |node| async move {
-            let clock = node.runtime().clone();
-            let cell = Login::default();
-            let mut stalled = pin!(cell.get(None, |_| std::future::pending()));
-            timeout(&clock, WORK, &mut stalled).await.unwrap_err();
-            let next = || timeout(&clock, WORK, cell.get(None, |_| async { Ok(7_u64) }));
-            next().await.unwrap_err();
-            assert_eq!(next().await, Ok(Ok((7, 2))));
+            let member = Member::new(node.runtime());
+            let request = || member.request(None, Reaction::Accept);
+            let mut idle = pin!(request());
+            let polled = timeout(&member.clock, HASHING / 4, &mut idle);
+            polled.await.unwrap_err();
+            assert_eq!(request().await, Ok(1));
+            assert_eq!(idle.await, Ok(1));
         });
     }
 
     #[test]
-    fn cancelled_attempt_is_taken_over_by_the_next_waiter() {
+    fn released_waiter_names_the_login_which_continues() {
         run(1, |node| async move {
-            let clock = node.runtime().clone();
-            let cell = Login::default();
-            let never = cell.get(None, |_| std::future::pending());
-            let mut never = pin!(timeout(&clock, WORK, never));
-            let mut next = pin!(cell.get(None, |_| async { Ok(7_u64) }));
-            let mut timed_out = false;
-            let results = std::future::poll_fn(|task| {
-                timed_out = timed_out || never.as_mut().poll(task).is_ready();
-                next.as_mut().poll(task)
-            });
-            assert_eq!(results.await, Ok((7, 2)));
-            assert!(timed_out, "two attempts ran concurrently");
+            let member = Member::new(node.runtime());
+            let release = async {
+                member.clock.sleep(HASHING / 4).await;
+                assert!(member.login.release_waiters());
+            };
+            let (released, ()) = join(member.request(None, Reaction::Accept), release).await;
+            let error = released.unwrap_err();
+            assert!(
+                error.contains("login to etcd is still in progress"),
+                "{error}"
+            );
+            assert_eq!(member.request(None, Reaction::Accept).await, Ok(1));
+            assert!(!member.login.release_waiters());
+        });
+    }
+
+    #[test]
+    fn hung_login_times_out_and_is_replaced() {
+        run(1, |node| async move {
+            let member = Member::new(node.runtime());
+            let error = member.request(None, Reaction::Hang).await.unwrap_err();
+            assert!(
+                error.contains("login to etcd failed: timed out after 30s"),
+                "{error}"
+            );
+            member.clock.sleep(BACKOFF_MIN).await;
+            assert_eq!(member.request(None, Reaction::Accept).await, Ok(2));
+        });
+    }
+
+    #[test]
+    fn backoff_doubles_up_to_its_maximum_and_resets_after_a_success() {
+        run(1, |node| async move {
+            let member = Member::new(node.runtime());
+            for millis in [0, 100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000] {
+                let backoff = member.backoff(None, Reaction::Reject).await;
+                assert_eq!(backoff.as_millis(), millis);
+            }
+            member.clock.sleep(BACKOFF_MAX).await;
+            member.request(None, Reaction::Accept).await.unwrap();
+            for millis in [0, 100] {
+                let backoff = member.backoff(Some(1), Reaction::Reject).await;
+                assert_eq!(backoff.as_millis(), millis);
+            }
+        });
+    }
+
+    #[test]
+    fn unreachable_member_causes_no_backoff() {
+        run(1, |node| async move {
+            let member = Member::new(node.runtime());
+            for _ in 0..3 {
+                let backoff = member.backoff(None, Reaction::Unreachable).await;
+                assert_eq!(backoff, Duration::ZERO);
+            }
         });
     }
 }

@@ -10,12 +10,14 @@
 //! | `wire.rs` | connections and calls |
 //! | `request.rs`, `response.rs` | conversion of requests and responses |
 //! | `errors.rs` | error classification |
-//! | `login.rs` | a shared client and its token |
+//! | `login.rs` | the login that a connection's requests share |
 //! | `watch.rs` | a watch on one stream |
+//! | `progress.rs` | progress requests of watches |
 
 mod cluster;
 mod errors;
 mod login;
+mod progress;
 mod request;
 mod response;
 mod watch;

@@ -1,19 +1,23 @@
 //! Watches of a real cluster.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::pin::pin;
 use std::task::{Context, Poll, ready};
 
-use etcd_client::{Client, WatchResponse, WatchStream};
+use etcd_client::{Client, WatchResponse, WatchResponseStream};
 
 use super::errors::{Failure, classify, classify_cancellation, unexpected};
-use super::request;
 use super::response::{changes, revision};
+use super::{progress, request};
+use crate::runtime::BoxFuture;
+use crate::store::etcd::clock::AnyClock;
 use crate::store::etcd::wire::{WireError, WireEvent, WireWatch};
 use crate::store::{KeyRange, Revision};
 
 /// Starts a watch. Completes when the member has accepted it.
 pub(super) async fn begin(
+    clock: &AnyClock,
     client: Client,
     bytes_max: usize,
     range: &KeyRange,
@@ -40,7 +44,13 @@ pub(super) async fn begin(
             "expected a watch creation response",
         )));
     }
-    Ok(Box::new(ClientWatch { stream, pending }))
+    let (requests, stream) = stream.split();
+    let progress = progress::request_periodically(clock.clone(), client, requests);
+    Ok(Box::new(ClientWatch {
+        stream,
+        pending,
+        progress: Box::pin(progress),
+    }))
 }
 
 /// Treats "permission denied" as a token error: early etcd 3.4 releases return it for a
@@ -63,8 +73,10 @@ fn final_event(response: &WatchResponse) -> Result<WireEvent, Failure> {
 }
 
 struct ClientWatch {
-    stream: WatchStream,
+    stream: WatchResponseStream,
     pending: VecDeque<WireEvent>,
+    /// Sends progress requests, and never completes.
+    progress: BoxFuture<'static, Infallible>,
 }
 
 impl WireWatch for ClientWatch {
@@ -72,6 +84,7 @@ impl WireWatch for ClientWatch {
         if let Some(pending) = self.pending.pop_front() {
             return Poll::Ready(Ok(pending));
         }
+        let Poll::Pending = self.progress.as_mut().poll(context);
         // Dropping this future loses no message.
         let next = pin!(self.stream.message());
         let response = match ready!(next.poll(context)) {

@@ -7,9 +7,10 @@ use std::time::Duration;
 use etcd_client::{Client, Error, KvClient, LeaseGrantOptions, LeaseTimeToLiveOptions};
 
 use super::cluster::EtcdCluster;
-use super::errors::{Failure, classify, is_auth_disabled, not_connected, unexpected};
-use super::login::Login;
+use super::errors::{Failure, classify, is_auth_disabled, is_unread, not_connected, unexpected};
+use super::login::{Login, LoginFailure};
 use super::{request, response, watch};
+use crate::store::etcd::clock::AnyClock;
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
 use crate::store::{
     Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction, Usage,
@@ -22,7 +23,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 28;
 /// lazily.
 struct Connection {
     endpoint: usize,
-    client: Login<Client>,
+    login: Login<Client>,
 }
 
 /// Sends requests to a real cluster.
@@ -31,62 +32,62 @@ struct Connection {
 /// opened it, and other requests come from application tasks, which may block their
 /// threads.
 struct ClientWire {
-    cluster: EtcdCluster,
+    clock: AnyClock,
+    cluster: Arc<EtcdCluster>,
     connections: Vec<Connection>,
     renewals: Vec<Connection>,
 }
 
 /// Creates a client for a cluster. It connects on the first call.
-pub(in crate::store::etcd) fn connect(cluster: EtcdCluster) -> Arc<dyn Wire> {
-    Arc::new(ClientWire::new(cluster))
+pub(in crate::store::etcd) fn connect(clock: AnyClock, cluster: EtcdCluster) -> Arc<dyn Wire> {
+    Arc::new(ClientWire::new(clock, cluster))
+}
+
+/// Creates a client unless one is `known`, and obtains a new token if there is a user.
+async fn log_in(
+    cluster: Arc<EtcdCluster>,
+    endpoint: usize,
+    known: Option<Client>,
+) -> Result<Client, LoginFailure> {
+    let mut client = match known {
+        Some(client) => client,
+        None => {
+            let address = &cluster.endpoints[endpoint];
+            let made = Client::connect([address], Some(cluster.options())).await;
+            made.map_err(|error| LoginFailure {
+                error: not_connected(&error),
+                may_have_hashed: false,
+            })?
+        }
+    };
+    let Some(user) = &cluster.user else {
+        return Ok(client);
+    };
+    let mut given = client.update_user(Some(user.clone())).await;
+    if given.as_ref().is_err_and(is_auth_disabled) {
+        // Members reject unknown tokens even without authentication.
+        given = client.update_user(None).await;
+    }
+    given.map_err(|error| LoginFailure::of_login(not_connected(&error), !is_unread(&error)))?;
+    Ok(client)
 }
 
 impl ClientWire {
-    fn new(cluster: EtcdCluster) -> Self {
+    fn new(clock: AnyClock, cluster: EtcdCluster) -> Self {
         let connections = || {
             let endpoints = 0..cluster.endpoints.len();
             let connections = endpoints.map(|endpoint| Connection {
                 endpoint,
-                client: Login::default(),
+                login: Login::new(clock.clone()),
             });
             connections.collect()
         };
         Self {
             connections: connections(),
             renewals: connections(),
-            cluster,
+            cluster: Arc::new(cluster),
+            clock,
         }
-    }
-
-    /// Returns the connection's client and the number of its token. Reauthenticates if that
-    /// number is `rejected`.
-    async fn client(
-        &self,
-        connection: &Connection,
-        rejected: Option<u64>,
-    ) -> Result<(Client, u64), WireError> {
-        let cluster = &self.cluster;
-        let make = |known: Option<Client>| async move {
-            let mut client = match known {
-                Some(client) => client,
-                None => {
-                    let address = &cluster.endpoints[connection.endpoint];
-                    let made = Client::connect([address], Some(cluster.options())).await;
-                    made.map_err(|error| not_connected(&error))?
-                }
-            };
-            let Some(user) = &cluster.user else {
-                return Ok(client);
-            };
-            let mut given = client.update_user(Some(user.clone())).await;
-            if given.as_ref().is_err_and(is_auth_disabled) {
-                // Members reject unknown tokens even without authentication.
-                given = client.update_user(None).await;
-            }
-            given.map_err(|error| not_connected(&error))?;
-            Ok(client)
-        };
-        connection.client.get(rejected, make).await
     }
 
     /// Sends a request to a member, retrying once with a new token if the token is
@@ -99,9 +100,10 @@ impl ClientWire {
     where
         F: Future<Output = Result<T, Failure>> + Send,
     {
+        let log_in = |known| log_in(self.cluster.clone(), connection.endpoint, known);
         let mut rejected = None;
         loop {
-            let (client, token) = self.client(connection, rejected).await?;
+            let (client, token) = connection.login.client(rejected, log_in).await?;
             match send(client).await {
                 Ok(response) => return Ok(response),
                 Err(Failure::Token(_)) if rejected.is_none() => rejected = Some(token),
@@ -263,7 +265,8 @@ impl Wire for ClientWire {
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>> {
         Box::pin(async move {
-            let begin = |client| watch::begin(client, RESPONSE_BYTES_MAX, &range, from);
+            let begin =
+                |client| watch::begin(&self.clock, client, RESPONSE_BYTES_MAX, &range, from);
             self.send(&self.connections[endpoint], begin).await
         })
     }
@@ -274,6 +277,12 @@ impl Wire for ClientWire {
             |client| async move { client.maintenance_client().status().await },
             |status| Ok(response::usage(&status)),
         ))
+    }
+
+    fn release_login_waiters(&self, endpoint: usize) -> bool {
+        // Both connections release their waiters, so `||` would be wrong.
+        self.connections[endpoint].login.release_waiters()
+            | self.renewals[endpoint].login.release_waiters()
     }
 
     fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()> {

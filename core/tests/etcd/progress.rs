@@ -1,0 +1,78 @@
+//! The position of a watch advances while its range does not change, and never past a change.
+
+use std::time::Duration;
+
+use steadfast::runtime::{Clock as _, timeout};
+use steadfast::store::KeyRange;
+
+use super::server::{Server, connect, node, wait_until_serving, with_etcd};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Starts a server with etcd's default interval of progress notifications.
+fn default_server() -> Server {
+    Server::with(["--experimental-watch-progress-notify-interval", "10m"])
+}
+
+#[test]
+fn quiet_watch_survives_a_compaction_and_a_restart() {
+    with_etcd(async {
+        let mut server = default_server();
+        let node = node();
+        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let status = server.client().await.status().await.unwrap();
+        let version = status.version().split('.').flat_map(str::parse);
+        let version: Vec<u32> = version.collect();
+        if matches!(version[..], [3, 4, ..31] | [3, 5, ..13]) {
+            // These releases need the short interval that the manual recommends.
+            server = Server::start();
+        }
+        let store = connect(&node, [&server]);
+        wait_until_serving(&node, &store).await;
+        let mut watch = store.watch(KeyRange::key("quiet")).await.unwrap();
+        // The second round needs a further progress notification.
+        for _ in 0..2 {
+            store.put("other", "").await.unwrap();
+            let revision = store.put("other", "").await.unwrap();
+            store.compact(revision).await.unwrap();
+            let advanced = async {
+                while watch.position() <= revision {
+                    let next = timeout(node.runtime(), Duration::from_millis(50), watch.next());
+                    next.await.unwrap_err();
+                }
+            };
+            let advanced = timeout(node.runtime(), TIMEOUT, advanced).await;
+            advanced.expect("the position did not advance");
+        }
+        server.kill();
+        server.run();
+        wait_until_serving(&node, &store).await;
+        let revision = store.put("quiet", "").await.unwrap();
+        let changes = timeout(node.runtime(), TIMEOUT, watch.next()).await;
+        assert_eq!(changes.unwrap().unwrap().revision, revision);
+    });
+}
+
+#[test]
+fn slow_watch_skips_no_change_that_the_member_has_queued() {
+    with_etcd(async {
+        let server = default_server();
+        let node = node();
+        let store = connect(&node, [&server]);
+        wait_until_serving(&node, &store).await;
+        let mut watch = store.watch(KeyRange::all()).await.unwrap();
+        let progress_is_due = node.runtime().sleep(Duration::from_secs(2));
+        // These exceed the stream's flow control window, so most of them wait in the member.
+        let mut revisions = Vec::new();
+        for number in 0..100 {
+            let put = store.put(format!("{number}"), vec![0; 100_000]);
+            revisions.push(put.await.unwrap());
+        }
+        progress_is_due.await;
+        for revision in revisions {
+            let changes = timeout(node.runtime(), TIMEOUT, watch.next()).await;
+            assert_eq!(changes.unwrap().unwrap().revision, revision);
+            node.runtime().sleep(Duration::from_millis(10)).await;
+        }
+    });
+}
