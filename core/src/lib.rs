@@ -194,5 +194,6 @@ pub use process::{Context, Node};
 pub use runtime::TlsFiles;
 #[cfg(not(steadfast_minimal))]
 pub use system::{
-    StartMode, StoreSettings, System, SystemBuilder, SystemConfig, SystemError, TlsSettings,
+    EtcdTlsFiles, SecretSource, StartMode, StoreSettings, System, SystemBuilder, SystemConfig,
+    SystemError, TlsSettings,
 };

@@ -262,8 +262,8 @@ impl SystemBuilder {
         self
     }
 
-    /// Adds coordination over a custom store, such as an etcd cluster with authentication
-    /// and TLS. `make` is called when the node starts. It takes precedence over the setting
+    /// Adds coordination over a custom store, such as an etcd cluster with options of its
+    /// own. `make` is called when the node starts. It takes precedence over the setting
     /// `store`, regardless of the order of the builder's calls.
     pub fn store_from(mut self, make: impl Fn(&Node) -> Store + Send + Sync + 'static) -> Self {
         self.store = Some(Arc::new(make));

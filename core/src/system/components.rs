@@ -297,9 +297,9 @@ impl Components {
             }
             #[cfg(feature = "etcd")]
             StoreSettings::Etcd { endpoints } => {
-                use crate::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
+                use crate::store::etcd::{EtcdOptions, EtcdStore};
 
-                let members = EtcdCluster::new(endpoints.iter().cloned());
+                let members = super::credentials::read::cluster(config, endpoints)?;
                 let clock = node.runtime().clone();
                 Ok(EtcdStore::connect(clock, members, EtcdOptions::default()))
             }

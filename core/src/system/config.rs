@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::credentials::{self, EtcdTlsFiles, SecretSource};
 use super::error::SystemError;
 use super::tls::TlsSettings;
 use crate::label::Label;
@@ -67,6 +68,16 @@ pub struct SystemConfig {
     /// prefixes can share one etcd. Empty by default.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub etcd_prefix: String,
+    /// The file or environment variable with the name of the etcd user. Requires `etcd_password`.
+    /// Like that and `etcd_tls`, it is read at startup, and only if `store` selects etcd.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_user: Option<SecretSource>,
+    /// The file or environment variable with the password of `etcd_user`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_password: Option<SecretSource>,
+    /// The certificate files for etcd's `https://` endpoints.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd_tls: Option<EtcdTlsFiles>,
     /// The quota: the maximum total size of the live keys and values in a `memory` or `raft`
     /// store, in bytes. The setting of the leader applies to all nodes. If it is not set, the
     /// store keeps its quota, which is initially 1 GiB.
@@ -117,6 +128,9 @@ impl Default for SystemConfig {
             registry: None,
             store: None,
             etcd_prefix: String::new(),
+            etcd_user: None,
+            etcd_password: None,
+            etcd_tls: None,
             quota_bytes: None,
             snapshot_entries: None,
             snapshot_bytes: None,
@@ -206,7 +220,7 @@ impl SystemConfig {
         } else if self.session_ttl.is_zero() {
             Some(("session_ttl_ms", "must not be zero".to_owned()))
         } else {
-            self.store_problem()
+            self.store_problem().or_else(|| credentials::problem(self))
         })
     }
 

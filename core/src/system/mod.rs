@@ -31,6 +31,7 @@
 mod builder;
 mod components;
 mod config;
+mod credentials;
 mod error;
 mod etcd;
 mod handle;
@@ -48,6 +49,7 @@ mod tls;
 
 pub use builder::SystemBuilder;
 pub use config::{StartMode, StoreSettings, SystemConfig};
+pub use credentials::{EtcdTlsFiles, SecretSource};
 pub use error::SystemError;
 pub use handle::System;
 pub use tls::TlsSettings;

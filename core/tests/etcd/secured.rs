@@ -17,6 +17,7 @@ use steadfast::store::{
 };
 
 use super::server::{Server, connect, is_openssl_missing, node, wait_until_serving, with_etcd};
+use super::sharing::configured;
 
 const PASSWORD: &str = "of a test";
 
@@ -136,6 +137,44 @@ fn wrong_password_is_not_sent_for_every_request() {
         }
         // Ten logins are separated by over 20 s of backoff.
         assert!(logins(&server) < 10);
+    });
+}
+
+#[test]
+fn configured_credentials_authenticate_and_are_never_shown() {
+    with_etcd(async {
+        let server = Server::start();
+        let node = node();
+        wait_until_serving(&node, &connect(&node, [&server])).await;
+        let name = "name-of-a-test";
+        let mut client = server.client().await;
+        client.user_add(name, PASSWORD, None).await.unwrap();
+        client.user_grant_role(name, "root").await.unwrap();
+        enable_users(&server).await;
+        let directory = tempfile::tempdir().unwrap();
+        let [user, password] = ["user", "password"].map(|name| directory.path().join(name));
+        let settings = format!("etcd_user.file = {user:?}\netcd_password.file = {password:?}");
+        let builder = configured(&server, &settings);
+        std::fs::write(&user, name).unwrap();
+
+        std::fs::write(&password, format!("not {PASSWORD}")).unwrap();
+        let rejected = format!("{:?}", builder.clone().start().await.unwrap_err());
+        assert!(
+            rejected.contains("login to etcd was rejected"),
+            "{rejected}"
+        );
+
+        std::fs::write(&password, format!("{PASSWORD}\n")).unwrap();
+        let system = builder.clone().start().await.unwrap();
+        let store = system.store().unwrap();
+        store.put("a", "").await.unwrap();
+        let status = serde_json::to_string(&system.status().await).unwrap();
+        let config = toml::to_string(system.config()).unwrap();
+        let shown = format!("{rejected} {builder:?} {system:?} {store:?} {status} {config}");
+        for secret in [name, PASSWORD] {
+            assert!(!shown.contains(secret), "{shown}");
+        }
+        assert!(system.stop().await);
     });
 }
 
@@ -324,6 +363,26 @@ fn tls_rejects_a_server_of_another_ca() {
         assert!(node.runtime().now().since(started_at) < limit * 10);
         let found = trusting.get("a").await.unwrap().unwrap();
         assert_eq!(found.version, 1);
+    });
+}
+
+#[test]
+fn configured_certificates_authenticate_both_sides() {
+    if is_openssl_missing() {
+        return;
+    }
+    with_etcd(async {
+        let directory = certificates();
+        let server = Server::with_certificates(directory.path());
+        let [authority, certificate, key] =
+            ["ca.pem", "client.pem", "client.key"].map(|name| directory.path().join(name));
+        let files = format!(
+            "[etcd_tls]\nauthority = {authority:?}\ncertificate = {certificate:?}\nkey = {key:?}"
+        );
+        let system = configured(&server, &files).start().await.unwrap();
+        assert!(system.stop().await);
+        let other = format!("start_limit_ms = 500\n{files}\ndomain = 'other.test'");
+        configured(&server, &other).start().await.unwrap_err();
     });
 }
 

@@ -367,6 +367,22 @@ fn invalid_settings_are_rejected_with_the_field_name() {
             "store = { engine = \"etcd\", endpoints = [] }",
             "`store` has no etcd endpoints",
         ),
+        (
+            "etcd_user = { env = 'USER' }",
+            "`etcd_password` is not set, but `etcd_user` is",
+        ),
+        (
+            "etcd_password = { file = 'password' }",
+            "`etcd_user` is not set, but `etcd_password` is",
+        ),
+        (
+            "etcd_tls = { authority = 'ca.pem', key = 'client.key' }",
+            "`etcd_tls` must have both `certificate` and `key`, or neither",
+        ),
+        (
+            "store = { engine = 'etcd', endpoints = ['http://a:1'] }\netcd_tls.authority = 'ca.pem'",
+            "`etcd_tls` is set, but an endpoint in `store` starts with `http://`",
+        ),
         ("quota_bytes = 0", "`quota_bytes` must not be zero"),
         ("http = 71800", "or a port up to 65535"),
         ("identity = 3", "unknown field `identity`"),
