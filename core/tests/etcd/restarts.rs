@@ -1,7 +1,7 @@
 //! A store recovers from etcd restarts, and its watches miss no events.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join_all, join3};
@@ -18,19 +18,29 @@ const WRITERS: usize = 8;
 /// Maximum number of keys per writer, so that one read returns all keys.
 const KEYS_MAX: usize = 1_200;
 
-/// Writes keys sequentially until `end` is set. Returns the acknowledged revisions.
+/// The state that the writers share with the task that restarts servers.
+#[derive(Default)]
+struct Workload {
+    acknowledged: AtomicUsize,
+    is_over: AtomicBool,
+}
+
+/// Writes keys sequentially until the workload is over. Returns the acknowledged revisions.
 async fn write(
     store: Store,
     writer: usize,
-    end: &AtomicBool,
+    workload: &Workload,
 ) -> Result<BTreeMap<String, Revision>, TransactError> {
     let mut put = BTreeMap::new();
     let mut number = 0;
-    while !end.load(Ordering::Relaxed) && number < KEYS_MAX {
+    while !workload.is_over.load(Ordering::Relaxed) && number < KEYS_MAX {
         number += 1;
         let key = format!("w/{writer}/{number}");
         match store.put(key.as_str(), "").await {
-            Ok(revision) => drop(put.insert(key, revision)),
+            Ok(revision) => {
+                put.insert(key, revision);
+                workload.acknowledged.fetch_add(1, Ordering::Relaxed);
+            }
             Err(TransactError::Unknown(_)) => {}
             Err(error) => return Err(error),
         }
@@ -38,9 +48,9 @@ async fn write(
     Ok(put)
 }
 
-/// Runs all writers until `end` is set. Returns the acknowledged writes.
-async fn write_all(store: &Store, end: &AtomicBool) -> BTreeMap<String, Revision> {
-    let writers = (0..WRITERS).map(|writer| write(store.clone(), writer, end));
+/// Runs all writers until the workload is over. Returns the acknowledged writes.
+async fn write_all(store: &Store, workload: &Workload) -> BTreeMap<String, Revision> {
+    let writers = (0..WRITERS).map(|writer| write(store.clone(), writer, workload));
     let written = join_all(writers).await.into_iter();
     written.flat_map(Result::unwrap).collect()
 }
@@ -68,17 +78,21 @@ async fn restart_servers(
     node: &Node<TokioRuntime>,
     servers: &mut [Server],
     times: usize,
-    end: &AtomicBool,
+    workload: &Workload,
 ) {
     for round in 0..times {
         node.runtime().sleep(Duration::from_millis(700)).await;
+        // A busy machine needs longer for the same number of writes.
+        while workload.acknowledged.load(Ordering::Relaxed) <= 100 * (round + 1) {
+            node.runtime().sleep(Duration::from_millis(20)).await;
+        }
         let server = round % servers.len();
         servers[server].kill();
         node.runtime().sleep(Duration::from_millis(300)).await;
         servers[server].run();
     }
     node.runtime().sleep(Duration::from_millis(500)).await;
-    end.store(true, Ordering::Relaxed);
+    workload.is_over.store(true, Ordering::Relaxed);
 }
 
 /// Writes, watches and restarts servers concurrently. Returns the acknowledged puts and the
@@ -89,15 +103,15 @@ async fn run_workload(
     servers: &mut [Server],
     times: usize,
 ) -> (BTreeMap<String, Revision>, Vec<(String, Revision)>) {
-    let end = AtomicBool::new(false);
+    let workload = Workload::default();
     let written = async {
-        let put = write_all(store, &end).await;
+        let put = write_all(store, &workload).await;
         store.put("w/end", "").await.unwrap();
         put
     };
     let followed = async { follow(store.clone()).await.unwrap() };
     let all = Box::pin(join3(
-        restart_servers(node, servers, times, &end),
+        restart_servers(node, servers, times, &workload),
         written,
         followed,
     ));
