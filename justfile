@@ -5,7 +5,7 @@ _list:
 # Check formatting, lints and documentation, with warnings denied.
 check:
     cargo fmt --all --check
-    cargo clippy --workspace --all-targets -- -D warnings
+    cargo clippy --workspace --all-targets --features steadfast-benches/cluster,steadfast-benches/local-actors -- -D warnings
     RUSTDOCFLAGS="-D warnings --cfg madsim" cargo doc --workspace --no-deps
 
 # Run the tests.

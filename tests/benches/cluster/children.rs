@@ -210,7 +210,7 @@ pub(crate) async fn run(data: &Path, count: usize) {
         .into_iter()
         .max_by_key(|(_, count)| *count);
     let (victim, lost) = busiest.unwrap();
-    let (program, ..) = &mut programs[victim.0 as usize - 1];
+    let Program(program) = &mut programs[victim.0 as usize - 1];
     program.kill().unwrap();
     let start = Instant::now();
     program.wait().unwrap();
