@@ -36,8 +36,16 @@ fn recorded_histories_get_the_expected_verdict() {
     if is_packaged() {
         return;
     }
+    assert_eq!(check_verdicts(&histories()), 6);
+    if let Some(directory) = std::env::var_os("STEADFAST_HISTORIES") {
+        assert_ne!(check_verdicts(Path::new(&directory)), 0);
+    }
+}
+
+/// Checks the histories that `verdicts.txt` in `directory` lists, and returns their number.
+fn check_verdicts(directory: &Path) -> usize {
     let steadfast = Steadfast::new();
-    let verdicts = fs::read_to_string(histories().join("verdicts.txt")).unwrap();
+    let verdicts = fs::read_to_string(directory.join("verdicts.txt")).unwrap();
     let mut count = 0;
     for line in verdicts.lines() {
         let (name, verdict) = line.split_once(' ').unwrap();
@@ -46,7 +54,7 @@ fn recorded_histories_get_the_expected_verdict() {
         } else {
             ("register", "log")
         };
-        let file = histories().join(format!("{name}.{extension}"));
+        let file = directory.join(format!("{name}.{extension}"));
         let output = check(&steadfast, &format!("--model {model}"), &file);
         let word = verdict.replace("not-", "not ");
         let code = if verdict == "linearizable" { 0 } else { 10 };
@@ -59,7 +67,7 @@ fn recorded_histories_get_the_expected_verdict() {
         );
         count += 1;
     }
-    assert_eq!(count, 14);
+    count
 }
 
 #[test]
@@ -68,7 +76,7 @@ fn json_verdict_includes_the_witness() {
         return;
     }
     let steadfast = Steadfast::new();
-    let file = histories().join("kv_c01-bad.txt");
+    let file = histories().join("kv_stale.txt");
     let output = check(&steadfast, "--model kv --format json", &file);
     assert_eq!(output.code, 10);
     let report = output.json();
@@ -77,17 +85,17 @@ fn json_verdict_includes_the_witness() {
         (&report["model"], &report["input"]),
         (&"kv".into(), &"edn".into())
     );
-    assert_eq!(report["witness"]["key"], "7");
+    assert_eq!(report["witness"]["key"], "a");
     assert_eq!(report["witness"]["culprit"]["call"], "get");
     assert_eq!(report["witness"]["minimal"], true);
     let good = check(
         &steadfast,
         "--model kv --format json",
-        &histories().join("kv_c01-ok.txt"),
+        &histories().join("kv_concurrent.txt"),
     );
     let report = good.json();
     assert_eq!((good.code, &report["verdict"]), (0, &"linearizable".into()));
-    assert_eq!(report["operations"], 58);
+    assert_eq!(report["operations"], 45);
     assert!(report.get("witness").is_none());
 }
 
@@ -117,7 +125,7 @@ fn reached_limit_is_reported_and_does_not_pass() {
         return;
     }
     let steadfast = Steadfast::new();
-    let file = histories().join("etcd_002.log");
+    let file = histories().join("register_timeouts.log");
     let few = check(&steadfast, "--model register --steps 20", &file);
     assert_eq!(few.code, 14, "{few:?}");
     assert!(
