@@ -112,7 +112,8 @@ pub enum SupervisionEvent {
         child: Label,
         /// The delay before the restart.
         delay: Duration,
-        /// Restarts in the supervisor's window, this one included.
+        /// Restarts in the supervisor's window, this one included. It is 0 for a restart above the
+        /// limit during an outage of the store, which is delayed by the period and does not count.
         in_window: u32,
     },
     /// A scheduled restart was cancelled, because the child was stopped on request before

@@ -16,10 +16,6 @@ use crate::sync::join;
 /// Timeout for the requests that check the store.
 const READ_LIMIT: Duration = Duration::from_secs(1);
 
-/// A store is full when it has no room for a transaction of the default maximum size, or, if
-/// its quota is small, when less than 1% is free.
-const RESERVE_MAX: u64 = 1 << 20;
-
 /// The result of checking the store.
 #[derive(Default)]
 pub(super) struct StoreHealth {
@@ -79,7 +75,7 @@ impl StoreHealth {
             let free = quota.saturating_sub(bytes);
             let size = format!("{bytes} of {quota} bytes are used");
             let remedy = "delete keys or raise the quota";
-            if free <= RESERVE_MAX.min(quota / 100) {
+            if crate::store::is_full(bytes, quota) {
                 let full =
                     format!("the store is full, so writes and locks can fail: {size}; {remedy}");
                 health.failures.push(full.into());

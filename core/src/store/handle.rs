@@ -17,6 +17,7 @@ use super::error::{
 use super::injected::{self, LateWrites};
 use super::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use super::limits::Limits;
+use super::outage::{self, OutageDetector, StoreError};
 use super::prefixed::Prefixed;
 use super::range::KeyRange;
 use super::read::{Read, Reading};
@@ -24,7 +25,7 @@ use super::reserve::Reserve;
 use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 use crate::runtime::audit::{CoordinationEvidence, Evidence};
-use crate::runtime::{BoxFuture, Observer as _};
+use crate::runtime::{AnyRuntime, BoxFuture, Observer as _};
 use crate::sync::join;
 use crate::telemetry::spans;
 
@@ -62,6 +63,7 @@ pub struct Store {
     engine: Arc<dyn Engine>,
     limit: Duration,
     late: Option<Arc<LateWrites>>,
+    outages: Option<Arc<OutageDetector>>,
 }
 
 impl Store {
@@ -75,6 +77,7 @@ impl Store {
             late: LateWrites::of(&*engine),
             engine,
             limit: Self::LIMIT,
+            outages: None,
         }
     }
 
@@ -93,6 +96,20 @@ impl Store {
             self.engine = Arc::new(Prefixed::new(self.engine, prefix));
         }
         self
+    }
+
+    /// Returns a handle whose clones record their errors for [`has_outage`](Self::has_outage).
+    pub(crate) fn detecting_outages(mut self, clock: AnyRuntime) -> Self {
+        self.outages = Some(Arc::new(OutageDetector::new(clock)));
+        self
+    }
+
+    /// Returns `true` if the store is full, or has recently been full or unavailable for a request.
+    pub(crate) fn has_outage(&self) -> bool {
+        let is_full = |bytes| outage::is_full(bytes as u64, self.limits().bytes_max as u64);
+        let outages = self.outages.as_deref();
+        outages.is_some_and(OutageDetector::has_recent_error)
+            || self.stored_bytes().is_some_and(is_full)
     }
 
     /// Returns the operation timeout.
@@ -154,7 +171,7 @@ impl Store {
 
     /// Sends a request to the engine, within a tracing span. Not `async`, so that the future does
     /// not contain the request.
-    fn request<'a, T, E: From<Unavailable>>(
+    fn request<'a, T, E: StoreError + From<Unavailable>>(
         &self,
         operation: &'static str,
         send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
@@ -164,15 +181,20 @@ impl Store {
         let late = self.late.as_ref();
         let late = late.and_then(|late| late.release(&*self.engine, self.limit));
         async move {
-            match late {
-                Some(late) => Box::pin(join(sent?, late)).await.0,
-                None => sent?.await,
+            let response = match (sent, late) {
+                (Err(error), _) => Err(error.into()),
+                (Ok(sent), Some(late)) => Box::pin(join(sent, late)).await.0,
+                (Ok(sent), None) => sent.await,
+            };
+            if let (Err(error), Some(outages)) = (&response, &self.outages) {
+                outages.record(error);
             }
+            response
         }
     }
 
     /// Like [`request`](Self::request), for one that changes the store.
-    fn write<'a, T: 'a, E: From<Unavailable> + From<Unknown> + 'a>(
+    fn write<'a, T: 'a, E: StoreError + From<Unavailable> + From<Unknown> + 'a>(
         &self,
         operation: &'static str,
         send: impl FnOnce() -> BoxFuture<'a, Result<T, E>>,
@@ -192,7 +214,8 @@ impl Store {
         check::range(self.limits(), &from.range)?;
         let send = || self.engine.watch(from, self.limit);
         let watch = self.request("watch", send).await?;
-        Ok(injected::watch(&*self.engine, watch, self.limit))
+        let watch = injected::watch(&*self.engine, watch, self.limit);
+        Ok(watch.reporting_to(self.outages.clone()))
     }
 
     /// Reads the entries of a range.

@@ -69,6 +69,7 @@ mod limits;
 mod local;
 #[doc(hidden)]
 pub mod machine;
+mod outage;
 mod permit;
 mod prefixed;
 #[cfg(feature = "raft")]
@@ -96,6 +97,7 @@ pub use keep_alive::{KeepAlive, LeaseHandle};
 pub use lease::{Granted, LeaseId, LeaseInfo, Revoked};
 pub use limits::Limits;
 pub use local::{LocalOptions, LocalStore};
+pub(crate) use outage::is_full;
 #[cfg(feature = "raft")]
 pub use raft::{
     Backup, BackupError, ChangeMembersError, ClusterId, FoundError, RaftOptions, RaftStatus,

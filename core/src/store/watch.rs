@@ -1,6 +1,7 @@
 //! Watches: streams of all changes to a range, starting at a revision.
 
 use std::fmt;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::bytes::Key;
 use super::entry::{Entry, Revision};
 use super::error::WatchError;
+use super::outage::OutageDetector;
 use super::range::KeyRange;
 
 /// A change of a key; etcd's `Event`.
@@ -74,13 +76,23 @@ pub trait WatchSource: Send {
 
 /// A watch that delivers every change to a range exactly once, in order. Dropping it
 /// cancels it.
-pub struct Watch(Box<dyn WatchSource>);
+pub struct Watch {
+    source: Box<dyn WatchSource>,
+    outages: Option<Arc<OutageDetector>>,
+}
 
 impl Watch {
     /// Creates a watch from a source. Intended for engine implementations.
     #[must_use]
     pub fn new(source: impl WatchSource + 'static) -> Self {
-        Self(Box::new(source))
+        Self {
+            source: Box::new(source),
+            outages: None,
+        }
+    }
+
+    pub(super) fn reporting_to(self, outages: Option<Arc<OutageDetector>>) -> Self {
+        Self { outages, ..self }
     }
 
     /// Waits for the next revision with changes in the range.
@@ -101,14 +113,18 @@ impl Watch {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Result<Changes, WatchError>> {
-        self.0.poll_next(context)
+        let next = self.source.poll_next(context);
+        if let (Poll::Ready(Err(error)), Some(outages)) = (&next, &self.outages) {
+            outages.record(error);
+        }
+        next
     }
 
     /// Returns the revision from which a new watch can resume this one. All earlier changes
     /// have been delivered.
     #[must_use]
     pub fn position(&self) -> Revision {
-        self.0.position()
+        self.source.position()
     }
 }
 

@@ -244,6 +244,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 let label = format!("supervision/{path}/{child}/{ordinal}");
                 runtime.stream(&label).unit()
             },
+            has_outage: &|| self.listener.as_deref().is_some_and(Listener::has_outage),
         };
         let mut fx = Vec::new();
         self.machine.handle(input, &env, &mut fx);
@@ -335,4 +336,10 @@ pub(crate) trait Listener: Send + Sync {
 
     /// Called immediately after each event is emitted.
     fn on_event(&self, context: &Context, event: &SupervisionEvent);
+
+    /// Returns `true` while a service that the children depend on is down, so that their
+    /// failures are expected.
+    fn has_outage(&self) -> bool {
+        false
+    }
 }

@@ -145,7 +145,10 @@ pub(super) async fn run_static(
         auto_shutdown: flags.auto_shutdown,
         dynamic: false,
     }));
-    let machine = StaticMachine::new(supervisor, flags, child_parts(spec.children));
+    let mut machine = StaticMachine::new(supervisor, flags, child_parts(spec.children));
+    if !spec.has_explicit_limit {
+        machine.tolerate_outages();
+    }
     let (sender, receiver) = requests();
     let client = Client::new(context.node().clone(), supervisor, sender);
     let handle = SupervisorRef::new(client);

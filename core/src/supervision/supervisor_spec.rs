@@ -48,6 +48,8 @@ use crate::types::{AutoShutdown, Strategy};
 #[derive(Clone)]
 pub struct SupervisorSpec<R: Runtime = AnyRuntime> {
     pub(super) flags: SupervisorFlags,
+    /// Whether the program has set the limit, which then also applies during an outage.
+    pub(super) has_explicit_limit: bool,
     pub(super) children: Vec<ChildSpec>,
     pub(super) listener: Option<Arc<dyn Listener>>,
     runtime: PhantomData<fn() -> R>,
@@ -59,6 +61,7 @@ impl<R: Runtime> SupervisorSpec<R> {
     pub fn new(strategy: Strategy) -> Self {
         Self {
             flags: SupervisorFlags::new(strategy),
+            has_explicit_limit: false,
             children: Vec::new(),
             listener: None,
             runtime: PhantomData,
@@ -70,6 +73,13 @@ impl<R: Runtime> SupervisorSpec<R> {
     #[must_use]
     pub fn intensity(mut self, intensity: u32, period: Duration) -> Self {
         self.flags.limit = RestartLimit { intensity, period };
+        self.has_explicit_limit = true;
+        self
+    }
+
+    /// Changes the number of restarts in the default limit.
+    pub(crate) const fn default_intensity(mut self, intensity: u32) -> Self {
+        self.flags.limit.intensity = intensity;
         self
     }
 
@@ -132,6 +142,7 @@ impl<R: Runtime> SupervisorSpec<R> {
     pub(crate) fn cast<S: Runtime>(self) -> SupervisorSpec<S> {
         SupervisorSpec {
             flags: self.flags,
+            has_explicit_limit: self.has_explicit_limit,
             children: self.children,
             listener: self.listener,
             runtime: PhantomData,

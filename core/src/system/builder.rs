@@ -8,7 +8,6 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -103,7 +102,7 @@ impl SystemBuilder {
             nodes: BTreeSet::new(),
             store_choice: StoreChoice::Explicit,
             store: None,
-            tree: SupervisorSpec::new(Strategy::OneForOne).intensity(3, Duration::from_secs(5)),
+            tree: SupervisorSpec::new(Strategy::OneForOne).default_intensity(3),
             children: Vec::new(),
             messaging: None,
             actor_types: Vec::new(),
@@ -396,6 +395,10 @@ impl SystemBuilder {
 
     /// Sets the application's top supervisor: its strategy, restart intensity and first
     /// children. Defaults to `one_for_one` with at most 3 restarts in 5 seconds.
+    ///
+    /// While the store is full or unavailable, a restart above the limit is delayed by 5 seconds
+    /// instead of ending the node, unless the spec has an explicit
+    /// [`intensity`](SupervisorSpec::intensity).
     pub fn supervisor(mut self, spec: SupervisorSpec) -> Self {
         self.tree = spec;
         self

@@ -102,6 +102,7 @@ impl Components {
             if let Some(monitor) = etcd::usage_monitor(config, &store) {
                 components.start_child("store", monitor).await?;
             }
+            let store = store.detecting_outages(node.runtime().clone());
             let options = CoordinatorOptions::default();
             let coordinator = Coordinator::new(node, "coordination", store, options);
             components

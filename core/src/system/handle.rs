@@ -490,6 +490,12 @@ impl Listener for System {
     }
 
     fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
+
+    /// A restart of the node would not repair the store, and could cost the quorum that the
+    /// repair needs.
+    fn has_outage(&self) -> bool {
+        self.store().is_ok_and(Store::has_outage)
+    }
 }
 
 impl fmt::Debug for System {

@@ -55,6 +55,8 @@ pub(super) struct ChildLifecycle<F> {
     pub(super) children: Children<F>,
     /// Restarts that count against the supervisor's limit.
     pub(super) window: Window,
+    /// Whether a restart above the supervisor's limit is only delayed during an outage.
+    pub(super) tolerates_outages: bool,
 }
 
 impl<F: Clone> ChildLifecycle<F> {
@@ -63,6 +65,7 @@ impl<F: Clone> ChildLifecycle<F> {
             supervisor,
             children: Children::new(),
             window: Window::default(),
+            tolerates_outages: false,
         }
     }
 
@@ -365,7 +368,8 @@ impl<F: Clone> ChildLifecycle<F> {
             return RestartDecision::ChildLimitExceeded;
         }
         let shared = self.window.check(limit, env.now);
-        if !shared.allowed {
+        let is_exempt = !shared.allowed && self.tolerates_outages && (env.has_outage)();
+        if !shared.allowed && !is_exempt {
             let RestartLimit { intensity, period } = limit;
             let number = shared.in_window;
             let cause = child.limit_exceeded.take();
@@ -383,12 +387,17 @@ impl<F: Clone> ChildLifecycle<F> {
             }));
             return RestartDecision::SupervisorLimitExceeded;
         }
-        self.window.record(env.now);
         if own.is_some() {
             child.window.record(env.now);
         }
         child.restarts += 1;
         let delay = restart_delay(child, backoff, uptime, env);
+        let (delay, in_window) = if is_exempt {
+            (delay.max(limit.period), 0)
+        } else {
+            self.window.record(env.now);
+            (delay, shared.in_window)
+        };
         if failure.is_abnormal() {
             fx.push(Effect::Settle(failure, Handling::Report(Severity::Warning)));
         }
@@ -396,7 +405,7 @@ impl<F: Clone> ChildLifecycle<F> {
             supervisor,
             child: label,
             delay,
-            in_window: shared.in_window,
+            in_window,
         }));
         RestartDecision::Restart(delay)
     }

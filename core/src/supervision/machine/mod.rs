@@ -167,6 +167,8 @@ pub(super) struct Env<'a> {
     pub(super) now: Timestamp,
     /// Returns a random number in `[0, 1)` for the given child and restart ordinal.
     pub(super) random: &'a dyn Fn(&Label, u64) -> f64,
+    /// Returns `true` while a service that the children depend on is down.
+    pub(super) has_outage: &'a dyn Fn() -> bool,
 }
 
 /// The state machine of a supervisor.

@@ -461,6 +461,8 @@ impl<F: Clone> StaticMachine<F> {
         if !free.is_empty() {
             self.operation = Some(Operation::new(Purpose::Restart).start(free));
         }
+        // A changed limit is an explicit one.
+        self.lifecycle.tolerates_outages &= flags.limit == self.flags.limit;
         self.flags = flags;
         fx.push(Effect::Emit(SupervisionEvent::SupervisorReconfigured {
             supervisor: self.lifecycle.supervisor,

@@ -62,6 +62,11 @@ impl<F: Clone> StaticMachine<F> {
         }
     }
 
+    /// Delays restarts above the limit during an outage, instead of shutting down.
+    pub(crate) const fn tolerate_outages(&mut self) {
+        self.lifecycle.tolerates_outages = true;
+    }
+
     /// Returns the purpose of the current operation, if there is one.
     fn purpose(&self) -> Option<&Purpose> {
         self.operation.as_ref().map(|operation| &operation.purpose)

@@ -45,6 +45,7 @@ impl<M: Machine<()>> Bench<M> {
         let env = Env {
             now: self.now,
             random: &|_, _| 0.0,
+            has_outage: &|| false,
         };
         self.machine.handle(input, &env, &mut fx);
         fx.iter().filter_map(describe).collect()

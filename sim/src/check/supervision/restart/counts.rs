@@ -104,6 +104,11 @@ impl RestartCounts {
                 window.period = *period;
             }
             E::RestartScheduled {
+                delay,
+                in_window: 0,
+                ..
+            } if window.may_exempt(clocks, id.node, time, *delay) => {}
+            E::RestartScheduled {
                 child, in_window, ..
             } => window.restart(clocks, id, time, child, *in_window, findings),
             E::IntensityExceeded { in_window, .. } => {
@@ -157,6 +162,20 @@ impl Window {
             exceeded: None,
             stopping: false,
         }
+    }
+
+    /// Returns `true` if a restart may go uncounted, as during an outage of the store: the window
+    /// is full, and the restart is delayed until it is empty.
+    fn may_exempt(
+        &mut self,
+        clocks: &ClockTolerance,
+        node: NodeId,
+        time: u64,
+        delay: Duration,
+    ) -> bool {
+        self.exceeded.is_none()
+            && delay >= self.period
+            && self.count(clocks, node, time).max >= self.intensity as usize
     }
 
     /// Handles a scheduled restart.

@@ -57,6 +57,23 @@ fn restart_beyond_intensity_is_reported() {
 }
 
 #[test]
+fn uncounted_restart_needs_a_full_window_and_a_delay_of_one_period() {
+    let uncounted = |trace: Trace, process, delay| {
+        violated(
+            trace
+                .fail_child(1, "a", process)
+                .scheduled(1, "a", delay, 0),
+        )
+    };
+    assert!(uncounted(twice(), 4, 1_000).is_empty());
+    assert_eq!(
+        uncounted(twice(), 4, 999),
+        ["the_intensity_is_kept", "restarts_are_counted"]
+    );
+    assert_eq!(uncounted(tree(), 2, 1_000), ["restarts_are_counted"]);
+}
+
+#[test]
 fn restart_just_outside_window_is_not_counted() {
     let later = restart(twice().after(1), 4, 2);
     assert!(violated(later).is_empty());

@@ -40,6 +40,8 @@ fn predicate(renderer: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
             "exited as asked, was {}: {}", renderer.process(*process), exit(reason);
         E::ChildExited { process, reason, expected: false, .. } =>
             "exited unasked, was {}: {}", renderer.process(*process), exit(reason);
+        E::RestartScheduled { delay, in_window: 0, .. } =>
+            "to be restarted in {delay:?}, not counted during an outage of the store";
         E::RestartScheduled { delay, in_window, .. } =>
             "to be restarted in {delay:?}, {in_window} in the window";
         E::RestartCancelled { .. } => "will not be restarted, as asked";
