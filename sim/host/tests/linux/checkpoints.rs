@@ -109,6 +109,16 @@ async fn locked_row_and_lost_connection_fail_only_temporarily(store: &Postgres, 
     assert_eq!(load(store, "a", 7).await.unwrap(), "later");
 }
 
+async fn options_of_the_url_are_kept(admin: &Client) -> Checked {
+    let schema = format!("CREATE SCHEMA shop; SET search_path = shop; {TABLE}");
+    admin.batch_execute(&schema).await?;
+    let url = "postgresql://postgres@server?options=-c%20search_path%3Dshop";
+    let store = Postgres::new(url.parse()?, "accounts");
+    // The table in the default schema has rows.
+    assert_eq!(store.list("", 1).await.unwrap(), []);
+    Ok(())
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn client() -> Checked {
     let config: Config = "host=server user=postgres".parse()?;
@@ -127,7 +137,7 @@ async fn client() -> Checked {
     batch_fails_if_one_row_is_stale(&store).await;
     rows_are_listed_in_pages_by_key(&store).await;
     locked_row_and_lost_connection_fail_only_temporarily(&store, &admin).await;
-    Ok(())
+    options_of_the_url_are_kept(&admin).await
 }
 
 #[test]

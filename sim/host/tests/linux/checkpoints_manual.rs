@@ -35,8 +35,11 @@ pub(crate) struct Postgres {
 
 impl Postgres {
     pub(crate) fn new(mut config: Config, table: &'static str) -> Self {
-        // A locked row must not hold up the rest of its batch.
-        config.options("-c lock_timeout=3s -c statement_timeout=8s");
+        // A locked row must not hold up the rest of its batch. The URL's own options come last,
+        // so they take precedence.
+        let own = config.get_options().unwrap_or_default();
+        let options = format!("-c lock_timeout=3s -c statement_timeout=8s {own}");
+        config.options(options);
         Self {
             config,
             table,
