@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use steadfast_sim::TestError;
 use tokio::net::TcpListener;
-use tokio::tonic::{TcpIncoming, connect};
 use tonic::Code;
 use tonic::transport::{Endpoint, Server};
 use tonic_health::ServingStatus;
@@ -22,7 +21,7 @@ async fn serve(listener: TcpListener) -> Result<(), TestError> {
         .timeout(Duration::from_secs(5))
         .add_service(service);
     server
-        .serve_with_incoming(TcpIncoming::from(listener))
+        .serve_with_incoming(tokio::tonic::TcpIncoming::from(listener))
         .await?;
     Ok(())
 }
@@ -31,7 +30,7 @@ async fn call_server(address: String) -> Result<(), TestError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(Duration::from_secs(5))
         .timeout(Duration::from_secs(5));
-    let mut client = HealthClient::new(connect(&endpoint).await?);
+    let mut client = HealthClient::new(tokio::tonic::connect(&endpoint).await?);
     let request = |service: &str| HealthCheckRequest {
         service: service.to_owned(),
     };

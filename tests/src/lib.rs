@@ -92,3 +92,11 @@ struct ProcessHosts;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/test-files.md")]
 struct TestFiles;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/operating.md")]
+struct Operating;
+
+#[cfg(doctest)]
+#[doc = include_str!("fragments.md")]
+struct Fragments;
