@@ -30,6 +30,8 @@ const STRANGE_TEXT: &[u8] = b"\xa4\0\x7f?\0";
 const STRANGE_NUMBER: &[u8] = &[0xcb, 0xc0, 0x93, 0x4a, 0x45, 0x6d, 0x5c, 0xfa, 0xad];
 /// The limit of a [`ProbeBudget`]. Without one, an alias in a long list would take quadratic time.
 const PROBES_MAX: usize = 32;
+/// The number of different fields inside aliases that are probed although they are not suspect.
+const SAMPLES_MAX: usize = 128;
 /// The maximum number of fields that are only written, each counted once for each kind of struct.
 const UNREAD_MAX: usize = 256;
 
@@ -104,11 +106,13 @@ impl Prober<'_> {
         let lost_kinds = lost(before, after, |field| field.struct_kind);
         let lost_values = lost(before, after, |field| field.digest);
         let mut budgets = SortedMap::<_, ProbeBudget>::new();
+        let mut sampled = SortedSet::new();
         before.iter().rev().find(|field| {
+            // An alias changes the address of everything inside it. Those inner fields are only
+            // sampled, as long as structs of their kind have lost no field overall.
+            let is_orphan = !views[0].0.contains(&field.parent[0]);
             let is_suspect = |view: &usize| {
                 let (kept, lost) = &views[*view];
-                // An alias changes the address of everything inside it. Those inner fields are not
-                // suspect, as long as structs of their kind have lost no field overall.
                 lost.contains(&field.address[*view])
                     && (kept.contains(&field.parent[*view])
                         || *view == 0 && lost_kinds.contains(&field.struct_kind))
@@ -119,7 +123,11 @@ impl Prober<'_> {
                 let key = (view, field.name, field.struct_kind, is_value_lost);
                 budgets.entry(key).or_default().try_consume(field.tag)
             };
-            (0..VIEWS).filter(is_suspect).any(has_budget) && self.is_unread(field)
+            let is_probed = (0..VIEWS).filter(is_suspect).any(has_budget)
+                || is_orphan
+                    && sampled.len() < SAMPLES_MAX
+                    && sampled.insert((field.address[1], field.struct_kind));
+            is_probed && self.is_unread(field)
         })
     }
 }
