@@ -1,6 +1,7 @@
 //! Tests of the replicated store: the store contract in simulation and over loopback, and
 //! consensus under faults.
 
+mod backups;
 mod blocked_threads;
 mod clusters;
 mod contract;

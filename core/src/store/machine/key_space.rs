@@ -338,6 +338,13 @@ impl KeySpace {
         self.hash
     }
 
+    /// Removes all but the live versions. Unlike a compaction, it also removes the changes of the
+    /// current revision, so a watch must not start there.
+    pub(super) fn clear_history(&mut self) {
+        self.compact(self.revision.next());
+        self.compacted = self.revision;
+    }
+
     /// Returns the size of all versions, in bytes.
     pub(super) const fn total_bytes(&self) -> usize {
         self.live_bytes + self.history_bytes

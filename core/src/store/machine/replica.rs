@@ -53,6 +53,13 @@ impl Machine {
         }
     }
 
+    /// Removes everything that can hold deleted or overwritten data: the history and the cached
+    /// responses. The result must [skip revisions](Self::skip_revisions) before it serves watches.
+    pub(crate) fn retain_live_data(&mut self) {
+        self.keys.clear_history();
+        self.sessions.clear_responses();
+    }
+
     /// Returns `true` if any client has ever opened a session.
     pub(crate) const fn has_opened_session(&self) -> bool {
         self.sessions.opened() > 0

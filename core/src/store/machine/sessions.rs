@@ -119,6 +119,19 @@ impl Sessions {
         self.opened
     }
 
+    /// Discards all cached responses. A retry of their commands is then rejected.
+    pub(super) fn clear_responses(&mut self) {
+        for session in self.sessions.values_mut() {
+            if let Some(last) = session.answers.keys().next_back() {
+                *session = Arc::new(Session {
+                    answers: BTreeMap::new(),
+                    forgotten: session.forgotten.max(*last),
+                    used: session.used,
+                });
+            }
+        }
+    }
+
     pub(super) fn into_items(self) -> impl Iterator<Item = Item> {
         let head = Item::Sessions {
             opened: self.opened,

@@ -1,4 +1,5 @@
-//! Backups: the serialized state of a store at one revision.
+//! Backups: the live data of a store at one revision. Those of 0.1.4 and earlier also have the
+//! history and the cached responses, in the same format.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -23,6 +24,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::process::impl_into_exit_reason;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, StorageError};
 use crate::store::machine::{Assembler, Machine, Pieces, SnapshotError};
+use crate::store::raft::adapter::offload;
 use crate::store::raft::client::RaftEngine;
 use crate::store::raft::codec::{decode, encode};
 use crate::store::raft::identity::{Affiliation, ClusterId, Identity};
@@ -40,7 +42,7 @@ struct Header {
     revision: Revision,
 }
 
-/// A copy of a replicated store at one revision: its keys, leases and locks.
+/// A copy of a replicated store at one revision: its keys, leases and locks, without their history.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Backup {
     header: Header,
@@ -179,7 +181,8 @@ impl Backup {
         Ok(Self { header, machine })
     }
 
-    fn new(cluster: Option<ClusterId>, machine: Machine) -> Self {
+    fn new(cluster: Option<ClusterId>, mut machine: Machine) -> Self {
+        machine.retain_live_data();
         let revision = machine.revision();
         let header = Header { cluster, revision };
         Self { header, machine }
@@ -244,8 +247,13 @@ pub(crate) fn of_running(
         let machine = engine
             .with_state(true, limit, |state| state.machine.clone())
             .await?;
-        let cluster = engine.ready(deadline).await?.identity.get().cluster();
-        Ok(Backup::new(cluster, machine))
+        let replica = engine.ready(deadline).await?;
+        let cluster = replica.identity.get().cluster();
+        // Removing a long history would delay heartbeats.
+        let backup = replica.enter(offload(move || Backup::new(cluster, machine)));
+        // A handle of openraft must not outlive its run.
+        drop(replica);
+        backup.await.ok_or(Unavailable::NotRunning)
     })
 }
 
