@@ -10,6 +10,8 @@ pub(crate) struct Incidents {
     /// The texts that no incident has contained yet, and that one must.
     missing: Vec<&'static str>,
     forbidden: Vec<&'static str>,
+    /// The texts that are forbidden once an incident has contained them.
+    unique: Vec<&'static str>,
 }
 
 impl Incidents {
@@ -17,6 +19,12 @@ impl Incidents {
     pub(crate) fn with(mut self, text: &'static str) -> Self {
         self.missing.push(text);
         self
+    }
+
+    /// Requires exactly one incident that contains `text`.
+    pub(crate) fn once(mut self, text: &'static str) -> Self {
+        self.unique.push(text);
+        self.with(text)
     }
 
     /// Forbids incidents that contain `text`.
@@ -40,6 +48,8 @@ impl Checker for Incidents {
         if self.forbidden.iter().any(|text| what.contains(text)) {
             findings.violated("no_false_report", what.to_string());
         }
+        let seen = self.unique.iter().filter(|text| what.contains(**text));
+        self.forbidden.extend(seen);
     }
 
     fn finish(&mut self, findings: &mut Findings) {

@@ -21,6 +21,7 @@ mod on_tokio;
 mod outages;
 mod repair;
 mod roles;
+mod slow_disks;
 mod stalls;
 mod system;
 mod transfers;

@@ -38,7 +38,7 @@
 //! - **What a move to openraft 0.10 must preserve.** Its `VoteRequest` has a new field, and
 //!   postcard is positional. It can change the voters with one entry, but the spare vote of
 //!   `replication/ballot.rs` assumes joint consensus. The mark assumes that disk writes run one
-//!   at a time.
+//!   at a time. A vote request must be able to outlast the leader lease.
 //! - **Votes follow openraft's rule without exception.** `membership/rules.rs` restricts what a
 //!   leader appends instead.
 //! - **It runs on this crate's runtime**, including in simulations. The runtime provides

@@ -34,7 +34,8 @@ pub struct RaftOptions {
     /// responses from a quorum stops sending, so that another can be elected.
     pub heartbeat: Duration,
     /// The election timeout. A node that has no contact with a leader for 1 to 1.5 times
-    /// this duration starts an election if a majority would vote for it.
+    /// this duration starts an election if a majority would vote for it. It should be at least
+    /// four times the duration of an fsync. With slower disks, elections wait up to 40 times longer.
     pub election: Duration,
     /// The number of log entries after which a snapshot is taken. Above 8 MiB of data, a
     /// snapshot also waits until the log has grown by a quarter of that size.
@@ -225,8 +226,8 @@ impl RaftOptions {
             heartbeat_interval: millis(self.heartbeat),
             // Elections are started by `pre_vote`.
             enable_elect: false,
-            // openraft uses the minimum as its vote timeout and the maximum as the leader
-            // lease. A vote takes two disk writes, so its timeout is as long as openraft allows.
+            // openraft uses the maximum as the leader lease. The minimum, which must be lower, is
+            // its vote timeout; `replication/network.rs` replaces that.
             election_timeout_min: lease - 1,
             election_timeout_max: lease,
             // Snapshots and purges are started by `compaction`.
@@ -263,6 +264,11 @@ impl Timeouts {
     /// nodes rarely start at once.
     pub(crate) fn election_timeout(&self, random: u64) -> Duration {
         self.election + fraction(self.election / 2, random)
+    }
+
+    /// Returns the longest wait for a vote, and for the winner of an election to write to its disk.
+    pub(crate) fn vote(&self) -> Duration {
+        self.election * 40
     }
 
     /// Returns the delay after a failed pre-vote.

@@ -1,5 +1,6 @@
 //! Tasks, time and random numbers for openraft, from the current node.
 
+use std::cell::Cell;
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
@@ -88,21 +89,38 @@ impl Future for Sleep {
     }
 }
 
+thread_local! {
+    /// Whether the future that is being polled has called [`disable_timeout`].
+    static IS_TIMEOUT_DISABLED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Disables the innermost timeout that openraft has set for the calling future, which must then
+/// bound its own duration. openraft's configuration ties some timeouts to unrelated settings.
+pub(crate) fn disable_timeout() {
+    IS_TIMEOUT_DISABLED.set(true);
+}
+
 /// A future with a timeout. If both are ready, the future wins.
 pub(crate) struct WithTimeout<F> {
     work: Pin<Box<F>>,
-    timer: Sleep,
+    /// `None` after [`disable_timeout`].
+    timer: Option<Sleep>,
 }
 
 impl<F: Future> Future for WithTimeout<F> {
     type Output = Result<F::Output, TimedOut>;
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Poll::Ready(output) = self.work.as_mut().poll(context) {
-            return Poll::Ready(Ok(output));
+        let outer = IS_TIMEOUT_DISABLED.replace(false);
+        let polled = self.work.as_mut().poll(context);
+        if IS_TIMEOUT_DISABLED.replace(outer) {
+            self.timer = None;
         }
-        Pin::new(&mut self.timer)
-            .poll(context)
-            .map(|()| Err(TimedOut))
+        match &mut self.timer {
+            Some(timer) if polled.is_pending() => {
+                Pin::new(timer).poll(context).map(|()| Err(TimedOut))
+            }
+            Some(_) | None => polled.map(Ok),
+        }
     }
 }
 
@@ -196,7 +214,7 @@ impl AsyncRuntime for CurrentRuntime {
     ) -> WithTimeout<F> {
         WithTimeout {
             work: Box::pin(future),
-            timer: Self::sleep(duration),
+            timer: Some(Self::sleep(duration)),
         }
     }
 
@@ -206,7 +224,7 @@ impl AsyncRuntime for CurrentRuntime {
     ) -> WithTimeout<F> {
         WithTimeout {
             work: Box::pin(future),
-            timer: Self::sleep_until(deadline),
+            timer: Some(Self::sleep_until(deadline)),
         }
     }
 

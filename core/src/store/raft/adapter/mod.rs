@@ -12,7 +12,7 @@ mod current_runtime;
 mod tasks;
 mod types;
 
-pub(super) use async_runtime::RaftInstant;
+pub(super) use async_runtime::{RaftInstant, disable_timeout};
 pub(super) use current_runtime::{Host, Weight, WithRuntime, Work, current, discard, offload};
 pub(super) use tasks::Tasks;
 pub(super) use types::{

@@ -33,11 +33,13 @@ impl CheckQuorum {
 
     /// Returns `true` if the leader must not send now. `term` is the term that this node
     /// leads, if any; `since_ack` is the time since a quorum last responded in that term.
+    /// Slow disks postpone the first silence by `extension`.
     pub(crate) fn is_silent(
         &mut self,
         now: Timestamp,
         term: Option<u64>,
         since_ack: Option<Duration>,
+        extension: Duration,
     ) -> bool {
         let Some(term) = term else {
             self.leadership = None;
@@ -51,7 +53,7 @@ impl CheckQuorum {
             }
         };
         let without_quorum = now.since(since).min(since_ack.unwrap_or(Duration::MAX));
-        let periods = without_quorum.as_nanos() / self.period.as_nanos();
+        let periods = without_quorum.saturating_sub(extension).as_nanos() / self.period.as_nanos();
         !periods.is_multiple_of(3)
     }
 }
@@ -61,6 +63,7 @@ mod tests {
     use super::*;
 
     const ELECTION: Duration = Duration::from_millis(200);
+    const ZERO: Duration = Duration::ZERO;
 
     fn at(millis: u64) -> Timestamp {
         Timestamp::default() + Duration::from_millis(millis)
@@ -69,9 +72,9 @@ mod tests {
     /// Evaluates `is_silent` for a leader of term 3 at the given instants.
     fn silent(millis: &[u64], since_ack: impl Fn(u64) -> Option<u64>) -> Vec<bool> {
         let mut quorum = CheckQuorum::new(ELECTION);
-        assert!(!quorum.is_silent(at(0), Some(3), None));
+        assert!(!quorum.is_silent(at(0), Some(3), None, ZERO));
         let since_ack = |now| since_ack(now).map(Duration::from_millis);
-        let evaluate = |now: &u64| quorum.is_silent(at(*now), Some(3), since_ack(*now));
+        let evaluate = |now: &u64| quorum.is_silent(at(*now), Some(3), since_ack(*now), ZERO);
         millis.iter().map(evaluate).collect()
     }
 
@@ -92,10 +95,10 @@ mod tests {
     #[test]
     fn new_term_or_lost_leadership_resets_the_check() {
         let mut quorum = CheckQuorum::new(ELECTION);
-        assert!(!quorum.is_silent(at(0), Some(3), None));
-        assert!(quorum.is_silent(at(500), Some(3), None));
-        assert!(!quorum.is_silent(at(500), Some(4), None));
-        assert!(!quorum.is_silent(at(5_000), None, None));
-        assert!(!quorum.is_silent(at(5_001), Some(4), None));
+        assert!(!quorum.is_silent(at(0), Some(3), None, ZERO));
+        assert!(quorum.is_silent(at(500), Some(3), None, ZERO));
+        assert!(!quorum.is_silent(at(500), Some(4), None, ZERO));
+        assert!(!quorum.is_silent(at(5_000), None, None, ZERO));
+        assert!(!quorum.is_silent(at(5_001), Some(4), None, ZERO));
     }
 }

@@ -8,6 +8,9 @@
 //! A node that alone cannot reach the leader stays degraded for as long as that leader
 //! remains. After enough rejected pre-votes it therefore starts an election anyway, which a
 //! node connected to both may win. The required number of rejections doubles each time.
+//!
+//! A node that has observed slow disks also waits for its candidate or leader to finish writing;
+//! see `replication/disk_delay.rs`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -100,6 +103,10 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         let Some(since_leader) = replica.time_since_leader().await else {
             return ExitReason::Normal;
         };
+        let is_follower = |vote: Vote| vote.committed && vote.leader_id.node_id != replica.id();
+        if replica.log.vote().is_some_and(is_follower) {
+            replica.peers.disk_delay.forget_votes();
+        }
         // The winner sends its first heartbeat up to six fsyncs after this node's vote.
         let is_pending = |vote: Vote| !vote.committed && vote.leader_id.node_id != replica.id();
         let has_voted = replica.log.vote().is_some_and(is_pending);
@@ -117,8 +124,11 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
         let starts = match pre_vote(&replica).await {
             // This node may meanwhile have voted for another candidate, whose term it would
             // disrupt.
-            PreVote::Won => replica.time_since_leader().await >= Some(timeouts.election),
-            PreVote::Rejected => rejections.add(runtime.now()),
+            PreVote::Won => {
+                replica.time_since_leader().await >= Some(timeouts.election)
+                    && !waits_for_disks(&replica).await
+            }
+            PreVote::Rejected => !waits_for_disks(&replica).await && rejections.add(runtime.now()),
             PreVote::NoQuorum => false,
         };
         if !starts {
@@ -128,6 +138,36 @@ pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
             return ExitReason::Normal;
         }
     }
+}
+
+/// Returns `true` if slow disks can explain why the node that has this node's vote is not sending
+/// heartbeats. There is no wait for a node that is unreachable or has given up.
+async fn waits_for_disks(replica: &Replica) -> bool {
+    let extension = replica.peers.disk_delay.extension();
+    if extension.is_zero() {
+        return false;
+    }
+    let timeouts = replica.timeouts;
+    let latest = || (replica.log.vote(), replica.leadership.last_contact());
+    let before = latest();
+    if replica.time_since_leader().await >= Some(timeouts.election + extension) {
+        return false;
+    }
+    let Some(chosen) = replica.log.vote().map(|vote| vote.leader_id.node_id) else {
+        return false;
+    };
+    if chosen == replica.id() {
+        return true;
+    }
+    let pre_vote = request_pre_vote(replica, chosen, replica.last()).await;
+    let has_given_up = pre_vote.is_some_and(|(_, grant)| grant.is_some());
+    // Unlike a pre-vote, this request is served while openraft is blocked on the disk.
+    let probe = Request::InitialVoters;
+    let response = replica
+        .transport
+        .try_call(chosen, &probe, timeouts.heartbeat);
+    let is_reachable = response.await.is_some();
+    (is_reachable && !has_given_up) || latest() != before
 }
 
 /// Requests pre-votes from all voters.

@@ -1,7 +1,8 @@
-//! The periodic work of a node: marks, expiry of abandoned transfers, and settings.
+//! The periodic work of a node: marks, expiry of abandoned transfers, reports, and settings.
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::failure::Severity;
 use crate::process::ExitReason;
@@ -17,6 +18,20 @@ const ABANDONED_AFTER: u32 = 50;
 /// The timeout for one attempt to catch up with the leader, in election timeouts.
 const CATCH_UP_ELECTIONS: u32 = 25;
 
+/// A vote took longer than the election timeout to write.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the disk of {node} is too slow for the election timeout of {} ms: an fsync took {} ms during \
+     an election. This delays elections and writes, and can prevent them. Use a faster disk, or \
+     set `election_ms` (`RaftOptions::election`) to at least {} ms on all nodes",
+    .election.as_millis(), .fsync.as_millis(), .fsync.as_millis() * 4
+)]
+struct SlowDisk {
+    node: NodeId,
+    election: Duration,
+    fsync: Duration,
+}
+
 /// Runs the periodic work until the disk fails. `quota` is the configured one.
 pub(crate) async fn run(replica: Arc<Replica>, quota: Option<usize>) -> ExitReason {
     let Err(error) = maintain(&replica, quota).await;
@@ -27,10 +42,21 @@ async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible,
     let runtime = replica.runtime();
     let election = replica.timeouts.election;
     let mut is_halt_saved = false;
+    let mut is_disk_reported = false;
     let mut proposed = None;
     loop {
         runtime.sleep(election / 2).await;
         replica.peers.marks.catch_up().await?;
+        let fsync = replica.peers.marks.fsync_time_at_vote();
+        if fsync > election / 2 && !std::mem::replace(&mut is_disk_reported, true) {
+            let node = NodeId(replica.id());
+            let slow = SlowDisk {
+                node,
+                election,
+                fsync,
+            };
+            replica.node.failure(slow).report(Severity::Warning);
+        }
         let since = runtime.now() - election * ABANDONED_AFTER;
         replica.transport.buffers().expire(since);
         replica.incoming.expire(since);

@@ -25,7 +25,7 @@ use crate::store::raft::quorum::is_majority;
 use crate::store::raft::replica::{
     Candidates, Changes, Joining, Policy, Proposals, Replica, compaction, lease_expiry, proposals,
 };
-use crate::store::raft::replication::{Ballot, Followers, Leadership, Peers};
+use crate::store::raft::replication::{Ballot, DiskDelay, Followers, Leadership, Peers};
 use crate::store::raft::server::listener;
 use crate::store::raft::storage::SharedLog;
 use crate::store::raft::transport::Transport;
@@ -176,10 +176,11 @@ async fn assemble(
     let events = machine.events.clone();
     let snapshots = machine.files.clone();
     let incoming = machine.incoming.clone();
+    let timeouts = Timeouts::of(options);
     let peers = Peers {
         node: node.clone(),
         transport: Transport::new(node.clone(), requester, identity.clone(), options),
-        timeouts: Timeouts::of(options),
+        timeouts,
         silent: Arc::default(),
         leadership: leadership.clone(),
         log: opened.log.reader.clone(),
@@ -187,6 +188,7 @@ async fn assemble(
         marks: machine.marks.clone(),
         followers: Followers::default(),
         ballot: Ballot::default(),
+        disk_delay: DiskDelay::new(timeouts, machine.marks.clone()),
         piece_len: options.piece_len(),
     };
     let config = Arc::new(context.track_failure(options.config().validate())?);
@@ -216,7 +218,7 @@ async fn assemble(
         events,
         leadership,
         log: peers.log.clone(),
-        timeouts: peers.timeouts,
+        timeouts,
         peers,
     }))
 }
@@ -373,6 +375,7 @@ fn check_followers(
             since_ack = Some(Duration::ZERO);
         }
     }
-    let silent = quorum.is_silent(replica.runtime().now(), term, since_ack);
+    let extension = replica.peers.disk_delay.extension();
+    let silent = quorum.is_silent(replica.runtime().now(), term, since_ack, extension);
     replica.peers.silent.store(silent, Ordering::Release);
 }

@@ -183,11 +183,16 @@ impl Replica {
     /// Returns `None` if it no longer does: openraft never responds if another leader's snapshot
     /// has replaced the entry.
     pub(crate) async fn commit(&self, batch: Batch) -> Option<Written> {
-        let limit = self.timeouts.election * COMMIT_ELECTIONS;
+        let disk_delay = &self.peers.disk_delay;
+        let limit = self.timeouts.election * COMMIT_ELECTIONS + disk_delay.extension();
+        let began = self.runtime().now();
         let vote = self.log.vote();
         let mut written = pin!(self.raft.client_write(batch));
         loop {
             if let Ok(written) = timeout(self.runtime(), limit, written.as_mut()).await {
+                if written.is_ok() {
+                    disk_delay.committed(self.runtime().now().since(began));
+                }
                 return Some(written);
             }
             if self.log.vote() != vote || !self.is_leader() || !self.has_quorum() {

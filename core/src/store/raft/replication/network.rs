@@ -16,6 +16,7 @@ use openraft::raft::{
 use openraft::{EmptyNode, OptionalSend, Snapshot};
 
 use super::ballot::Ballot;
+use super::disk_delay::DiskDelay;
 use super::followers::Followers;
 use super::leadership::Leadership;
 use super::snapshot_sender::SnapshotTransfer;
@@ -23,7 +24,7 @@ use crate::failure::Severity;
 use crate::process::Node;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::{Clock, Identity as _, NodeId, Observer as _, RequestError};
-use crate::store::raft::adapter::{LogId, Types, Vote, current};
+use crate::store::raft::adapter::{LogId, Types, Vote, current, disable_timeout};
 use crate::store::raft::codec::encoded_len;
 use crate::store::raft::identity::Affiliation;
 use crate::store::raft::options::Timeouts;
@@ -52,6 +53,8 @@ pub(crate) enum PeerError {
     Regressed,
     #[error("the snapshot transfer was abandoned")]
     Abandoned,
+    #[error("the election has ended or timed out")]
+    ElectionOver,
 }
 
 /// A factory for peer clients, and the state that they share.
@@ -68,6 +71,7 @@ pub(crate) struct Peers {
     pub(crate) marks: MarkWriter,
     pub(crate) followers: Followers,
     pub(crate) ballot: Ballot,
+    pub(crate) disk_delay: DiskDelay,
     /// The size of the pieces of a snapshot, in bytes.
     pub(crate) piece_len: usize,
 }
@@ -162,6 +166,24 @@ impl Peers {
             last = runtime.now();
             // The transfer detects an unreachable node and a later vote by itself.
             drop(self.heartbeat(target, vote, None).await);
+        }
+    }
+
+    /// Returns `true` if this node's latest vote is that of an elected leader.
+    fn has_leader(&self) -> bool {
+        self.log.vote().is_some_and(|vote| vote.committed)
+    }
+
+    /// Waits until a leader is elected or the vote timeout has elapsed. A later candidacy does not
+    /// end the wait, because a late vote shows how long that one must last.
+    async fn election_over(&self) -> PeerError {
+        let runtime = self.node.runtime();
+        let deadline = runtime.now() + self.timeouts.vote();
+        loop {
+            runtime.sleep(self.timeouts.lease).await;
+            if self.has_leader() || runtime.now() >= deadline {
+                return PeerError::ElectionOver;
+            }
         }
     }
 
@@ -321,16 +343,14 @@ impl Peer {
     }
 
     /// Requests a vote, and withholds a granted one until the election is safe.
-    async fn request_vote(
-        &self,
-        rpc: VoteRequest<u32>,
-        limit: Duration,
-    ) -> Result<VoteResponse<u32>, PeerError> {
+    async fn request_vote(&self, rpc: VoteRequest<u32>) -> Result<VoteResponse<u32>, PeerError> {
         let peers = &self.peers;
         let runtime = self.peers.node.runtime();
         let vote = rpc.vote;
         let is_suspect = peers.log.is_suspect_for(rpc.last_log_id);
-        let request = Request::Vote(rpc, peers.leadership.replaces(runtime.now()));
+        let sent = runtime.now();
+        let request = Request::Vote(rpc, peers.leadership.replaces(sent));
+        let limit = peers.timeouts.vote();
         let envelope = peers
             .transport
             .call(self.target, &request, Metadata::default(), limit);
@@ -338,6 +358,9 @@ impl Peer {
         let Response::Vote(response) = envelope.response else {
             return Err(PeerError::UnexpectedResponse);
         };
+        if !peers.has_leader() {
+            peers.disk_delay.vote_received(runtime.now().since(sent));
+        }
         if response.vote_granted {
             let theirs = envelope
                 .metadata
@@ -373,7 +396,8 @@ fn to_rpc_error<E: std::error::Error>(error: PeerError, entries: usize) -> RaftR
         | PeerError::UnexpectedResponse
         | PeerError::Silent
         | PeerError::Regressed
-        | PeerError::Abandoned => Unreachable::new(&error).into(),
+        | PeerError::Abandoned
+        | PeerError::ElectionOver => Unreachable::new(&error).into(),
     }
 }
 
@@ -432,9 +456,12 @@ impl RaftNetwork<Types> for Peer {
     async fn vote(
         &mut self,
         rpc: VoteRequest<u32>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<u32>, RaftRpcError> {
-        let voted = self.request_vote(rpc, option.hard_ttl()).await;
+        // openraft's timeout is shorter than the leader lease, which a slow disk outlasts.
+        disable_timeout();
+        let over = async { Err(self.peers.election_over().await) };
+        let voted = first(self.request_vote(rpc), over).await;
         self.report_outcome(voted)
             .map_err(|error| to_rpc_error(error, 0))
     }

@@ -20,7 +20,7 @@ use crate::store::raft::transport::{
 /// The maximum number of requests served concurrently. Further requests are declined.
 const WORK_MAX: usize = 256;
 
-/// The request timeout, in election timeouts. No node waits longer for a response, and a
+/// The timeout of most requests, in election timeouts. No node waits longer for a response, and a
 /// stalled disk would block one indefinitely.
 const ELECTIONS_MAX: u32 = 5;
 
@@ -108,14 +108,16 @@ async fn respond(
     if own.is_suspect && metadata.is_none() {
         return None;
     }
-    let elections = if matches!(request, rpc::Request::Piece(_)) {
-        PIECE_ELECTIONS_MAX
+    let limit = if matches!(request, rpc::Request::Piece(_)) {
+        replica.timeouts.election * PIECE_ELECTIONS_MAX
+    } else if matches!(request, rpc::Request::Vote(..)) {
+        replica.timeouts.vote()
     } else {
-        ELECTIONS_MAX
+        replica.timeouts.election * ELECTIONS_MAX
     };
     let is_read = is_read(&request);
     let response = replica.handle_peer_request(theirs, request, metadata);
-    let response = timeout(runtime, replica.timeouts.election * elections, response).await;
+    let response = timeout(runtime, limit, response).await;
     let response = response.ok()??;
     let len = encoded_len(&response);
     let is_large = match metadata {

@@ -124,6 +124,10 @@ struct State {
     load: Load,
     /// Whether a voter is not responding, so that an entry may have no copy to spare.
     is_degraded: bool,
+    /// The durations of the last two writes of the file.
+    write_times: [Duration; 2],
+    /// The duration of an fsync when the latest vote was marked.
+    fsync_time_at_vote: Duration,
 }
 
 /// The writer of the mark file. Shared by the processes of one run.
@@ -179,10 +183,25 @@ impl MarkWriter {
         self.state.lock().is_degraded
     }
 
+    /// Returns the duration of an fsync on this node. A mark is small, so the bandwidth of the disk
+    /// does not matter. A single stall does not count.
+    pub(crate) fn fsync_time(&self) -> Duration {
+        let [earlier, last] = self.state.lock().write_times;
+        earlier.min(last)
+    }
+
+    /// Returns [`fsync_time`](Self::fsync_time) as of the latest vote of this run.
+    pub(crate) fn fsync_time_at_vote(&self) -> Duration {
+        self.state.lock().fsync_time_at_vote
+    }
+
     /// Marks a vote. It is durable when this returns.
     pub(crate) async fn voted(&self, vote: Vote) -> Result<(), StorageError> {
         self.edit(|mark| mark.vote = Some(vote));
-        self.flush().await
+        self.flush().await?;
+        let time = self.fsync_time();
+        self.state.lock().fsync_time_at_vote = time;
+        Ok(())
     }
 
     /// Marks a durable snapshot. The mark is durable when this returns.
@@ -276,13 +295,16 @@ impl MarkWriter {
         let mut bytes = Vec::new();
         record::encode(&mark, &mut bytes);
         let file_len = file_len.filter(|len| *len < FILE_LEN_MAX);
+        let began = self.runtime.now();
         if file_len.is_some() {
             self.runtime.append_synced(&self.file, &bytes).await?;
         } else {
             self.runtime.replace(&self.file, &bytes).await?;
             self.runtime.sync(&self.file).await?;
         }
+        let time = self.runtime.now().since(began);
         let mut state = self.state.lock();
+        state.write_times = [state.write_times[1], time];
         state.saved = Some(mark);
         state.file_len = Some(file_len.unwrap_or(0) + bytes.len());
         Ok(())

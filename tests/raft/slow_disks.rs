@@ -1,0 +1,194 @@
+//! Elections that need a node whose fsyncs are too slow for the election timeout.
+
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+use steadfast::store::RaftOptions;
+use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::{SimRuntime, Test, TestError, World};
+
+use crate::fixture::{
+    NODES, Replica, SimReplicas, ensure, make_leader, on_note, put, replica_of, simulation, status,
+};
+use crate::incidents::Incidents;
+
+const SECOND: Duration = Duration::from_secs(1);
+const FOREVER: Duration = Duration::from_secs(300);
+const CRASH: Fault = Fault::Crash { wipe_disk: false };
+
+/// The durations of an fsync, in milliseconds. The last is the documented limit.
+const FSYNCS: [u64; 3] = [120, 500, 1_000];
+
+/// The number of terms that may pass until a leader is stable.
+const TERMS_MAX: u64 = 6;
+
+const REPORT: &str = "is too slow for the election timeout of 200 ms";
+
+/// Returns the duration of an fsync in a run.
+fn fsync(seed: u64) -> Duration {
+    Duration::from_millis(FSYNCS[seed as usize % FSYNCS.len()])
+}
+
+/// Returns a fault of a disk that makes each synced append, which is two operations, take `fsync`.
+fn slow(fsync: Duration) -> Fault {
+    let max = fsync / 2;
+    let min = max * 9 / 10;
+    Fault::Delay(Delay::Uniform { min, max })
+}
+
+/// Returns a test with at least one seed for each of [`FSYNCS`].
+#[track_caller]
+fn for_each_fsync(name: &'static str) -> Test {
+    simulation(name, 0..3)
+        .seeds(0..steadfast_tests::few_or_all(3, 9))
+        .plan(|plan| plan.limits.safety = FOREVER)
+        .end_early()
+}
+
+/// Returns a test whose voters obey these notes: "slow" slows down the disks of `slow_nodes`,
+/// "cut n2" and "cut n3" isolate that node for a second, and "crash" ends n1.
+#[track_caller]
+fn cluster(name: &'static str, nodes: u32, slow_nodes: &'static [u32]) -> Test {
+    let boot = move |node: Node<SimRuntime>| async move {
+        let options = RaftOptions::new((1..=nodes).map(NodeId));
+        let replicas = node.runtime().shared_state::<SimReplicas>();
+        replicas.add(Replica::start(node, options).await?);
+        Ok::<(), TestError>(())
+    };
+    for_each_fsync(name)
+        .nodes(nodes)
+        .boot(boot)
+        .faults(move |seed| {
+            let disk = |node: &u32| Target::disk(NodeId(*node));
+            let disks = slow_nodes.iter().map(disk);
+            let disks = disks.map(|disk| on_note("slow", slow(fsync(seed)), disk, FOREVER));
+            let cut = Fault::Cut { in_flight: true };
+            let others = [
+                on_note("cut n2", cut, Target::Node(NODES[1]), SECOND),
+                on_note("cut n3", cut, Target::Node(NODES[2]), SECOND),
+                on_note("crash", CRASH, Target::Node(NODES[0]), FOREVER),
+            ];
+            disks.chain(others).collect()
+        })
+}
+
+/// Makes n1 the leader, and waits until all nodes have its log.
+async fn prepare(world: &World) -> Result<(), TestError> {
+    make_leader(world, NODES[0]).await?;
+    put(world, NODES[0], "before").await?;
+    world.sleep(SECOND / 2).await;
+    Ok(())
+}
+
+/// Returns the highest term of any node.
+fn term(world: &World) -> u64 {
+    let statuses = world.shared_state::<SimReplicas>().statuses().into_iter();
+    statuses.map(|(_, status)| status.term).max().unwrap_or(0)
+}
+
+/// Waits for a leader in a term after `before`. Checks that it needs few elections, and commits
+/// several writes.
+async fn check_election(world: &World, before: u64) -> Result<(), TestError> {
+    let replicas = world.shared_state::<SimReplicas>();
+    let limit = SECOND * 2 + fsync(world.plan().seed) * 30;
+    let leader = || {
+        let mut statuses = replicas.statuses().into_iter();
+        statuses.find_map(|(node, status)| {
+            let is_leading = status.leader == Some(node) && status.has_quorum;
+            (is_leading && status.term > before).then_some(node)
+        })
+    };
+    for _ in 0..3 {
+        let is_elected = world.until(limit, || leader().is_some()).await;
+        ensure!(is_elected, "no leader in term {}", term(world));
+        let raft = replica_of(world, leader().ok_or("no leader")?)?.raft;
+        raft.store().within(limit).put("after", "1").await?;
+    }
+    let terms = term(world) - before;
+    ensure!(terms <= TERMS_MAX, "{terms} terms passed");
+    Ok(())
+}
+
+/// Crashes the leader. A node that `cut` isolates misses its last write, and cannot be elected.
+async fn fail_over(world: World, cut: Option<&'static str>) -> Result<(), TestError> {
+    prepare(&world).await?;
+    if let Some(note) = cut {
+        world.note(note);
+        put(&world, NODES[0], "missed").await?;
+    }
+    let before = term(&world);
+    world.note("slow");
+    world.note("crash");
+    check_election(&world, before).await
+}
+
+#[test]
+fn vote_of_a_slow_node_is_awaited_and_its_disk_is_reported_once() {
+    let incidents = Incidents::default()
+        .once("the disk of n3 is too slow")
+        .with("`election_ms`")
+        .without("the disk of n2");
+    cluster("raft_slow_voter", 3, &[3])
+        .checker(move || incidents.clone())
+        .run(|world| fail_over(world, Some("cut n3")));
+}
+
+#[test]
+fn slow_node_with_the_longest_log_is_elected() {
+    cluster("raft_slow_candidate", 3, &[3]).run(|world| fail_over(world, Some("cut n2")));
+}
+
+#[test]
+fn slow_majority_elects_a_stable_leader() {
+    let fail_over = |world| fail_over(world, None);
+    cluster("raft_slow_majority", 3, &[2, 3]).run(fail_over);
+    cluster("raft_slow_majority_of_five", 5, &[3, 4, 5]).run(fail_over);
+    cluster("raft_slow_five", 5, &[2, 3, 4, 5]).run(fail_over);
+}
+
+#[test]
+fn cluster_of_slow_nodes_bootstraps() {
+    for_each_fsync("raft_slow_bootstrap")
+        .faults(|seed| {
+            let always = Duration::ZERO..FOREVER;
+            let slow =
+                |node| Episode::during(slow(fsync(seed)), Target::disk(node), always.clone());
+            NODES.map(slow).into()
+        })
+        .run(|world| async move { check_election(&world, 0).await });
+}
+
+#[test]
+fn slow_disks_do_not_extend_the_wait_for_a_crashed_leader() {
+    cluster("raft_slow_before_a_crash", 3, &[2, 3]).run(|world| async move {
+        prepare(&world).await?;
+        world.note("slow");
+        let store = replica_of(&world, NODES[0])?.raft.store().within(FOREVER);
+        let fsync = fsync(world.plan().seed);
+        for _ in 0..2 {
+            store.put("slow", "1").await?;
+            world.sleep(SECOND + fsync * 4).await;
+        }
+        let before = status(&world, NODES[0])?.term;
+        ensure!(before == term(&world), "the leader was replaced");
+        world.note("crash");
+        // A node shows a term once it has written its vote.
+        let has_begun = world.until(SECOND / 2 + fsync * 2, || term(&world) > before);
+        ensure!(has_begun.await, "no election has begun");
+        Ok(())
+    });
+}
+
+#[test]
+fn disk_within_the_documented_limit_is_not_reported() {
+    simulation("raft_disk_at_the_limit", 0..3)
+        .end_early()
+        .checker(|| Incidents::default().without(REPORT))
+        .faults(|_| {
+            let slow = slow(Duration::from_millis(50));
+            let slow = |node| Episode::during(slow, Target::disk(node), Duration::ZERO..FOREVER);
+            NODES.map(slow).into()
+        })
+        .run(|world| async move { check_election(&world, 0).await });
+}
