@@ -18,6 +18,17 @@ const OUTAGES: u32 = 4;
 /// The time for which clients write.
 const LENGTH: Duration = Duration::from_millis(2_500);
 
+/// The longest delay of a disk operation on each node, in milliseconds. A synced append is two
+/// operations, so a vote can outlast the election timeout. After a torn write, every vote is needed.
+const DISK_DELAYS: [[u64; 3]; 6] = [
+    [2, 5, 40],
+    [2, 5, 40],
+    [2, 5, 40],
+    [2, 5, 80],
+    [2, 5, 250],
+    [2, 80, 80],
+];
+
 /// Most appends span several pages.
 const LOAD: Load = Load {
     pause_max: 80,
@@ -44,7 +55,8 @@ fn plan(plan: &mut Plan) {
     plan.episodes = vec![throughout(Fault::TornTail, Target::All)];
     // Slow syncs leave unsynced data on several nodes at the same time. The slowest node
     // falls behind, and appends several entries at once.
-    for (node, millis) in shuffled_voters(&mut rng).into_iter().zip([2, 5, 40]) {
+    let delays = Rng::new(plan.seed, "disks").one_of(&DISK_DELAYS);
+    for (node, millis) in shuffled_voters(&mut rng).into_iter().zip(delays) {
         let max = Duration::from_millis(millis);
         let slow = Fault::Delay(Delay::Uniform { min: max / 2, max });
         plan.episodes.push(throughout(slow, Target::disk(node)));
