@@ -41,7 +41,7 @@ fn slow(fsync: Duration) -> Fault {
 #[track_caller]
 fn for_each_fsync(name: &'static str) -> Test {
     simulation(name, 0..3)
-        .seeds(0..steadfast_tests::few_or_all(3, 9))
+        .seeds(0..steadfast_tests::few_or_all(3, 12))
         .plan(|plan| plan.limits.safety = FOREVER)
         .end_early()
 }
@@ -99,14 +99,22 @@ async fn check_election(world: &World, before: u64) -> Result<(), TestError> {
             (is_leading && status.term > before).then_some(node)
         })
     };
-    for _ in 0..3 {
+    let mut writes = 0;
+    while writes < 3 {
         let is_elected = world.until(limit, || leader().is_some()).await;
         ensure!(is_elected, "no leader in term {}", term(world));
-        let raft = replica_of(world, leader().ok_or("no leader")?)?.raft;
-        raft.store().within(limit).put("after", "1").await?;
+        let node = leader().ok_or("no leader")?;
+        let store = replica_of(world, node)?.raft.store().within(limit);
+        // A write that a former leader forwards can time out on such disks.
+        let is_replaced = || status(world, node).is_ok_and(|status| status.leader != Some(node));
+        tokio::select! {
+            biased;
+            written = store.put("after", "1") => writes += written.map(|_| 1)?,
+            true = world.until(limit, is_replaced) => {}
+        }
+        let terms = term(world) - before;
+        ensure!(terms <= TERMS_MAX, "{terms} terms passed");
     }
-    let terms = term(world) - before;
-    ensure!(terms <= TERMS_MAX, "{terms} terms passed");
     Ok(())
 }
 
@@ -164,7 +172,10 @@ fn slow_disks_do_not_extend_the_wait_for_a_crashed_leader() {
     cluster("raft_slow_before_a_crash", 3, &[2, 3]).run(|world| async move {
         prepare(&world).await?;
         world.note("slow");
-        let store = replica_of(&world, NODES[0])?.raft.store().within(FOREVER);
+        let store = replica_of(&world, NODES[0])?
+            .raft
+            .store()
+            .within(SECOND * 30);
         let fsync = fsync(world.plan().seed);
         for _ in 0..2 {
             store.put("slow", "1").await?;

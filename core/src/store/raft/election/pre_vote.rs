@@ -161,12 +161,7 @@ async fn waits_for_disks(replica: &Replica) -> bool {
     }
     let pre_vote = request_pre_vote(replica, chosen, replica.last()).await;
     let has_given_up = pre_vote.is_some_and(|(_, grant)| grant.is_some());
-    // Unlike a pre-vote, this request is served while openraft is blocked on the disk.
-    let probe = Request::InitialVoters;
-    let response = replica
-        .transport
-        .try_call(chosen, &probe, timeouts.heartbeat);
-    let is_reachable = response.await.is_some();
+    let is_reachable = replica.reaches(chosen).await;
     (is_reachable && !has_given_up) || latest() != before
 }
 

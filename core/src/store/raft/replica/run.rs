@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
 use openraft::{EmptyNode, Instant as _, ServerState};
@@ -29,7 +30,7 @@ use crate::store::raft::replication::{Leadership, Peers};
 use crate::store::raft::semaphore::Semaphore;
 use crate::store::raft::state::SharedState;
 use crate::store::raft::storage::{Files, LogReader, SnapshotFiles};
-use crate::store::raft::transport::{RpcError, Transport};
+use crate::store::raft::transport::{Request, RpcError, Transport};
 use crate::sync::Mutex;
 
 /// The interval at which a leader that waits for a commit checks its quorum, in election
@@ -195,10 +196,31 @@ impl Replica {
                 }
                 return Some(written);
             }
-            if self.log.vote() != vote || !self.is_leader() || !self.has_quorum() {
+            if self.log.vote() != vote || !self.is_leader() {
+                return None;
+            }
+            // Followers do not respond while they write. On slow disks, the entries of retries
+            // would keep them writing, so that none is ever committed.
+            let may_wait = self.runtime().now().since(began) < self.timeouts.vote();
+            if !(self.has_quorum() || (may_wait && Box::pin(self.reaches_quorum()).await)) {
                 return None;
             }
         }
+    }
+
+    /// Returns `true` if a node responds to a request that does not wait for its disk.
+    pub(crate) async fn reaches(&self, node: u32) -> bool {
+        let probe = Request::InitialVoters;
+        let limit = self.timeouts.heartbeat;
+        node == self.id() || self.transport.try_call(node, &probe, limit).await.is_some()
+    }
+
+    async fn reaches_quorum(&self) -> bool {
+        let members = self.membership();
+        let probe = |voter| async move { self.reaches(voter).await.then_some(voter) };
+        let probes: Vec<_> = members.voter_ids().map(probe).collect();
+        let reached = join_all(probes).await.into_iter().flatten().collect();
+        is_majority(members.membership().get_joint_config(), &reached)
     }
 
     /// Starts an election. Returns `None` if openraft has stopped.
