@@ -26,10 +26,10 @@ enum Type {
     Size,
     /// An `Option<u64>`, which the next release reads as a `u64`, with 100 for `None`.
     Nullable,
-    Optional(Box<Type>),
-    List(Box<Type>),
+    Optional(Box<Self>),
+    List(Box<Self>),
     /// The next release has the opposite order, as a hash set may.
-    Set(Box<Type>),
+    Set(Box<Self>),
     Record(Vec<Field>, Input),
     /// An internally tagged enum.
     Tagged(Vec<Vec<Field>>),
@@ -84,9 +84,9 @@ enum Data {
     Number(u64),
     Text(String),
     Size(Size),
-    Optional(Option<Box<Data>>),
-    List(Vec<Data>),
-    Record(Vec<(&'static str, Data)>),
+    Optional(Option<Box<Self>>),
+    List(Vec<Self>),
+    Record(Vec<(&'static str, Self)>),
 }
 
 impl Default for Data {

@@ -151,7 +151,7 @@ data! {
     struct Pet { name: String }
     struct Plant { name: String }
     #[serde(untagged)] enum Owned { #[default] Neither, Pet(Pet), Plant(Plant) }
-    struct Chain { previous: Option<Box<Chain>> }
+    struct Chain { previous: Option<Box<Self>> }
     enum Door { #[default] #[serde(alias = "Ajar")] Open, Shut }
     enum Gate { #[default] Shut, Open }
     enum Status { #[default] #[serde(skip)] Charging, Paid, Refunded }

@@ -63,7 +63,7 @@ pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> 
     let reason = {
         let retired = shared.until(|view| view.role == Role::Retired);
         let exit_requested = context.exit_requested();
-        match either(either(exit_requested, retired), driver.serve()).await {
+        match either(either(exit_requested, retired), Box::pin(driver.serve())).await {
             Either::Left(Either::Left(reason)) => Some(reason),
             Either::Left(Either::Right(())) => None,
             Either::Right(never) => match never {},
