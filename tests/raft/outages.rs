@@ -145,6 +145,20 @@ fn workers_that_fail_together_outlast_a_lost_quorum() {
     }
 }
 
+#[test]
+fn worker_outlasts_a_store_that_only_another_node_has_found_full() {
+    cluster("filled_elsewhere", None).run(|world| async move {
+        let systems = systems_at(&world, SECOND * 3).await?;
+        fill(systems[0].store()?).await?;
+        world.sleep(SECOND).await;
+        let failing = ChildSpec::worker("failing", async |_: Context| Err::<(), _>("no tea"));
+        systems[1].supervisor()?.start_child(failing).await?;
+        let end = first_end(&world, &systems, OUTAGE).await;
+        ensure!(end.is_none(), "a node has ended: {end:?}");
+        Ok(())
+    });
+}
+
 /// Fills the store, and adds a worker that always fails without using it.
 async fn fail_with_a_full_store(builder: SystemBuilder) -> Result<System, TestError> {
     let system = builder.start().await?;

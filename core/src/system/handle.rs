@@ -494,6 +494,13 @@ impl Listener for System {
     /// A restart of the node would not repair the store, and could cost the quorum that the
     /// repair needs.
     fn has_outage(&self) -> bool {
+        // A worker can fail because of a write that another node has attempted.
+        #[cfg(feature = "raft")]
+        if let Some(status) = self.0.components.raft.as_ref().and_then(RaftStore::status)
+            && crate::store::is_full(status.bytes as u64, status.bytes_max as u64)
+        {
+            return true;
+        }
         self.store().is_ok_and(Store::has_outage)
     }
 }

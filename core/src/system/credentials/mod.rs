@@ -98,6 +98,7 @@ const NOT_A_SOURCE: &str =
 /// Returns the first setting for etcd's credentials that is invalid or contradicts another.
 pub(super) fn problem(config: &SystemConfig) -> Option<(&'static str, String)> {
     let is_plain = |endpoint: &String| endpoint.starts_with("http://");
+    let is_pem = |path: &PathBuf| path.to_string_lossy().contains("-----BEGIN");
     let has_plain_endpoint = matches!(&config.store, Some(StoreSettings::Etcd { endpoints })
         if endpoints.iter().any(is_plain));
     let (field, problem) = match (&config.etcd_user, &config.etcd_password, &config.etcd_tls) {
@@ -105,6 +106,22 @@ pub(super) fn problem(config: &SystemConfig) -> Option<(&'static str, String)> {
         (_, Some(SecretSource(Source::Invalid)), _) => ("etcd_password", NOT_A_SOURCE),
         (Some(_), None, _) => ("etcd_password", "is not set, but `etcd_user` is"),
         (None, Some(_), _) => ("etcd_user", "is not set, but `etcd_password` is"),
+        // The error of reading it would print the key.
+        (.., Some(tls))
+            if [
+                Some(&tls.authority),
+                tls.certificate.as_ref(),
+                tls.key.as_ref(),
+            ]
+            .into_iter()
+            .flatten()
+            .any(is_pem) =>
+        {
+            (
+                "etcd_tls",
+                "must have the paths of files, and not their contents",
+            )
+        }
         (.., Some(tls)) if tls.certificate.is_some() != tls.key.is_some() => (
             "etcd_tls",
             "must have both `certificate` and `key`, or neither",

@@ -383,6 +383,10 @@ fn invalid_settings_are_rejected_with_the_field_name() {
             "store = { engine = 'etcd', endpoints = ['http://a:1'] }\netcd_tls.authority = 'ca.pem'",
             "`etcd_tls` is set, but an endpoint in `store` starts with `http://`",
         ),
+        (
+            "etcd_tls = { authority = 'a', certificate = 'c', key = '-----BEGIN PRIVATE KEY' }",
+            "`etcd_tls` must have the paths of files",
+        ),
         ("quota_bytes = 0", "`quota_bytes` must not be zero"),
         ("http = 71800", "or a port up to 65535"),
         ("identity = 3", "unknown field `identity`"),
