@@ -1,7 +1,9 @@
 //! Elections that need a node whose fsyncs are too slow for the election timeout.
 
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::store::RaftOptions;
@@ -107,10 +109,11 @@ async fn check_election(world: &World, before: u64) -> Result<(), TestError> {
         let store = replica_of(world, node)?.raft.store().within(limit);
         // A write that a former leader forwards can time out on such disks.
         let is_replaced = || status(world, node).is_ok_and(|status| status.leader != Some(node));
-        tokio::select! {
-            biased;
-            written = store.put("after", "1") => writes += written.map(|_| 1)?,
-            true = world.until(limit, is_replaced) => {}
+        let write = pin!(store.put("after", "1"));
+        match select(write, pin!(world.until(limit, is_replaced))).await {
+            Either::Left((written, _)) => writes += written.map(|_| 1)?,
+            Either::Right((true, _)) => {}
+            Either::Right((false, write)) => writes += write.await.map(|_| 1)?,
         }
         let terms = term(world) - before;
         ensure!(terms <= TERMS_MAX, "{terms} terms passed");

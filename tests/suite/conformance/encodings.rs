@@ -247,7 +247,7 @@ async fn server(context: Context) -> Result<(), SystemError> {
             Request::Patch(reply) => reply.answer(PATCH),
             Request::Host(reply) => reply.answer(Host::example()),
             Request::Either(Either::Number(reply, _) | Either::Text(reply, _)) => {
-                reply.unwrap().answer(7)
+                reply.unwrap().answer(7);
             }
         }
     }
