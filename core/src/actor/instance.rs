@@ -45,8 +45,8 @@ pub(super) struct Shared<A> {
     pub(super) has_reported_unstored: AtomicBool,
     pub(super) idle_limit: Duration,
     pub(super) prepare: Option<Prepare<A>>,
-    /// The fingerprint of the first default state that [`is_default`](Self::is_default) created.
-    pub(super) first_default: OnceLock<Option<u128>>,
+    /// The values of the first default state that [`is_default`](Self::is_default) created.
+    pub(super) first_default: OnceLock<Option<u64>>,
 }
 
 impl<A: ClusterActor> Shared<A> {
@@ -56,20 +56,16 @@ impl<A: ClusterActor> Shared<A> {
         }
     }
 
-    /// Returns `true` if every default state has this fingerprint, as far as two of them show. One
+    /// Returns `true` if every default state has these values, as far as two of them show. One
     /// with a random ID or the time must be stored like any other state.
-    fn is_default(&self, state: u128) -> bool {
+    fn is_default(&self, state: u64) -> bool {
         let sample = || {
             let mut actor = A::default();
             self.prepare(&mut actor);
-            fingerprint(&actor)
+            Draft::new(&actor).ok().map(|draft| draft.values())
         };
         *self.first_default.get_or_init(sample) == Some(state) && sample() == Some(state)
     }
-}
-
-fn fingerprint(actor: &impl ClusterActor) -> Option<u128> {
-    Draft::new(actor).ok().map(|draft| draft.fingerprint())
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -391,7 +387,9 @@ impl<A: ClusterActor> Instance<A> {
     }
 
     fn fingerprint(&self) -> Option<u128> {
-        fingerprint(&self.actor)
+        Draft::new(&self.actor)
+            .ok()
+            .map(|draft| draft.fingerprint())
     }
 
     fn shape(&self) -> Shape {

@@ -30,8 +30,8 @@ const PROGRESS_MAX: u32 = 16;
 )]
 struct NearLimit(&'static str, Label, usize);
 
-/// Returns whether an instance without a stored state would start with this fingerprint.
-pub(super) type IsDefault = Box<dyn Fn(u128) -> bool + Send + Sync>;
+/// Returns whether an instance without a stored state would start with these [values](Draft::values).
+pub(super) type IsDefault = Box<dyn Fn(u64) -> bool + Send + Sync>;
 
 /// The reason why the store has no state, while that is the case.
 #[derive(Clone, Copy)]
@@ -89,13 +89,13 @@ impl Storage {
     }
 
     /// Returns `true` if the next instance would load this state without a conversion.
-    fn has_exactly(&self, fingerprint: u128) -> bool {
+    fn has_exactly(&self, fingerprint: u128, values: u64) -> bool {
         self.saved == Some(fingerprint)
             && match (self.layout, self.absence) {
                 (Some(layout), _) => layout == Layout::Current,
                 (None, Absence::New) => false,
-                (None, Absence::Unknown) => !self.has_caller && (self.is_default)(fingerprint),
-                (None, Absence::Deleted) => (self.is_default)(fingerprint),
+                (None, Absence::Unknown) => !self.has_caller && (self.is_default)(values),
+                (None, Absence::Deleted) => (self.is_default)(values),
             }
     }
 
@@ -174,7 +174,7 @@ impl<A: ClusterActor> ActorContext<A> {
         let draft = draft.map_err(boxed)?;
         let storage = self.storage();
         let fingerprint = draft.fingerprint();
-        if storage.has_exactly(fingerprint) {
+        if storage.has_exactly(fingerprint, draft.values()) {
             return Ok(Write::Unchanged);
         }
         let is_legacy = matches!(storage.layout, None | Some(Layout::Legacy));

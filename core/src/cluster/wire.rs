@@ -6,7 +6,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoding::{Body, Draft, Encoded, Form, Readers};
+use super::encoding::{Body, Draft, Encoded, Form, Readers, is_as_by_position};
 use super::error::{ReceiverError, Rejection};
 use super::message::{self, Encoding, LEN_MAX, Message, catch_errors};
 use super::remote_reply::{self, EncodedReply};
@@ -65,7 +65,8 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     value: &T,
     replies: usize,
 ) -> Result<Vec<u8>, Rejection> {
-    let encode = || join(draft(value, replies)?.encode(value, |_, _| false, Readers::All, LEN_MAX));
+    let encode =
+        || join(draft(value, replies)?.encode(value, is_as_by_position, Readers::All, LEN_MAX));
     remote_reply::encoding(encode).0
 }
 

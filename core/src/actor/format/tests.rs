@@ -143,6 +143,7 @@ data! {
     struct Quota { used: Size }
     struct Clamped { #[serde(deserialize_with = "at_most_nine")] level: u8 }
     struct Stamped { #[serde(serialize_with = "write_next_number")] saved_at: u64, debt: u64 }
+    struct Sealed(#[serde(serialize_with = "write_next_number")] u64);
     struct Numbered { debt: u64, #[serde(default = "next_number")] id: u64 }
     struct Folder { #[serde(skip_deserializing)] used: BTreeMap<String, u8>, files: Vec<Quota> }
     struct Decimal(#[serde(deserialize_with = "unsigned")] String);
@@ -509,4 +510,54 @@ fn deep_message_is_decoded_on_an_ordinary_stack() {
     };
     let body = wire::encode_named(&(0..4_000).fold(Chain::default(), link), 0).unwrap();
     assert!(wire::decode::<Chain>(&body, Encoding::Named).is_ok());
+}
+
+#[test]
+fn part_that_differs_each_time_is_stored_anywhere_and_excuses_no_neighbour() {
+    type Mixed = (
+        Vec<Result<Sealed, ()>>,
+        BTreeMap<IpAddr, Sealed>,
+        Vec<(Sealed, Size)>,
+    );
+    let by_address = BTreeMap::from([([10, 0, 0, 1].into(), Sealed(0))]);
+    let state: Mixed = (
+        vec![Ok(Sealed(0))],
+        by_address,
+        vec![(Sealed(0), Size(1_234))],
+    );
+    assert_eq!(reread::<Mixed>(state).unwrap().2[0].1, Size(1_234));
+    assert_refused(
+        encode(&State((Sealed(0), Clamped { level: 10 }))),
+        "another value",
+    );
+}
+
+#[test]
+fn converted_keys_of_a_large_map_take_a_bounded_number_of_probes() {
+    data!(
+        struct Counted(#[serde(deserialize_with = "lower_case")] String);
+    );
+    data!(
+        struct Index {
+            keys: BTreeMap<Counted, u8>,
+            #[serde(default = "next_number")]
+            id: u64,
+        }
+    );
+    let keys = BTreeMap::from_iter((0..600).map(|number| (format!("K{number}"), 1)));
+    assert_eq!(
+        reread::<Index>(json!({ "keys": keys })).unwrap().keys.len(),
+        600
+    );
+    // Each successful decoding has taken a number.
+    assert!(next_number() < 300);
+}
+
+#[test]
+fn message_that_normalizes_itself_is_sent_as_it_is_by_position() {
+    let body = wire::encode_named(&Clamped { level: 10 }, 0).unwrap();
+    assert_eq!(
+        wire::decode(&body, Encoding::Named),
+        Ok(Clamped { level: 9 })
+    );
 }

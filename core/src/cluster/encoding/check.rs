@@ -1,20 +1,20 @@
 //! The check that an encoding decodes to the value from which it was made.
 //!
 //! Usually the value and its decoded copy have equal [`Contents`]. A few differences do not come from
-//! the encoding, and are tolerated only in the fields that show their cause.
+//! the encoding, and are tolerated only in the places that show their cause.
+
+use std::borrow::Cow;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::body::{Encoded, Form, check_fields, for_comparison, from_named, to_named};
-use super::contents::{Contents, FieldIds, Tolerance};
+use super::contents::{Contents, FieldIds, Places, places};
 use super::fields;
 use super::shape::Shape;
-use crate::cluster::message::{self, catch_errors, truncated};
+use crate::cluster::message::{self, catch_errors};
 use crate::label::Label;
 
-/// The number of searches for fields that change by themselves. Each may see another clock advance.
-const SAMPLES_MAX: usize = 8;
 /// The number of copies among which two hash maps have different orders, except by a chance of 2^-64.
 const COPIES_MAX: usize = 64;
 
@@ -34,7 +34,6 @@ pub(super) struct Candidate {
 pub(super) struct Check<'a, T> {
     pub(super) value: &'a T,
     pub(super) contents: &'a Contents,
-    /// The readable form, from before any other encoding.
     pub(super) readable: &'a Result<Vec<u8>, Label>,
     pub(super) is_equivalent: IsEquivalent<T>,
     pub(super) len_max: usize,
@@ -44,30 +43,40 @@ pub(super) fn to_positional(value: &impl Serialize) -> Result<Vec<u8>, Label> {
     catch_errors(|| postcard::to_stdvec(value))
 }
 
+/// Returns `true` if the value would also become `copy` by position, so that the difference comes
+/// from its own `Deserialize`.
+pub(crate) fn is_as_by_position<T: Serialize + DeserializeOwned>(value: &T, copy: &T) -> bool {
+    let compare = || -> Result<bool, Label> {
+        let bytes = to_positional(value)?;
+        let other: T = for_comparison(|| message::decode(&bytes))?;
+        Ok(Contents::of(&other)?.has_values_of(&Contents::of(copy)?))
+    };
+    compare().unwrap_or(false)
+}
+
 impl<T: Serialize + DeserializeOwned> Check<'_, T> {
     /// Returns `None` if the MessagePack decodes to another value.
     pub(super) fn named(&self, form: Form) -> Result<Option<Candidate>, Label> {
-        let compact;
-        let named = match form {
-            Form::Readable => self.readable.as_ref().map_err(Label::clone)?,
-            Form::Compact => {
-                compact = to_named(self.value, form)?;
-                &compact
-            }
+        let encode = || to_named(self.value, form);
+        let decode = |bytes: &[u8]| for_comparison(|| from_named::<T>(bytes, form));
+        let mut named = match form {
+            Form::Readable => Cow::Borrowed(self.readable.as_deref().map_err(Label::clone)?),
+            Form::Compact => Cow::Owned(encode()?),
         };
-        let decode = || for_comparison(|| from_named::<T>(named, form));
-        let copy = decode()?;
+        let copy = decode(&named)?;
         let copied = Contents::of(&copy)?;
         if !self.contents.has_values_of(&copied) {
-            let comparison = check_fields(named, form, &copy)?;
+            let comparison = check_fields(&named, form, &copy)?;
             if let Some(name) = comparison.dropped {
                 return Err(format!("its field {name:?} would be dropped").into());
-            } else if !self.tolerates(&copy, comparison.unread, &decode)? {
-                return Ok(None);
+            }
+            match self.tolerated(&comparison.unread, &encode, &decode)? {
+                Some(bytes) => named = Cow::Owned(bytes),
+                None => return Ok(None),
             }
         }
         Ok(Some(Candidate {
-            encoded: Encoded::compress(form, named, self.len_max)?,
+            encoded: Encoded::compress(form, &named, self.len_max)?,
             is_reordered: self.contents.hides_order_from(&copied),
         }))
     }
@@ -78,71 +87,61 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
         if self.contents.traits.is_deep || Shape::of(self.value).ok()?.skipped.is_some() {
             return None;
         }
-        let bytes = to_positional(self.value)
-            .ok()
-            .filter(|bytes| bytes.len() <= self.len_max)?;
-        let decode = || for_comparison(|| message::decode::<T>(&bytes));
-        let copy = decode().ok()?;
+        let encode = || to_positional(self.value);
+        let decode = |bytes: &[u8]| for_comparison(|| message::decode::<T>(bytes));
+        let mut bytes = encode().ok()?;
+        let mut copy = decode(&bytes).ok()?;
         let copied = Contents::of(&copy).ok()?;
-        if !self.contents.has_values_of(&copied)
-            && !self.tolerates(&copy, FieldIds::new(), &decode).ok()?
-        {
-            return None;
+        if !self.contents.has_values_of(&copied) {
+            bytes = self.tolerated(&FieldIds::new(), &encode, &decode).ok()??;
+            copy = decode(&bytes).ok()?;
         }
-        Some(Candidate {
-            encoded: Encoded::positional(Some(Shape::of(&copy).ok()?.digest), bytes),
+        let digest = Shape::of(&copy).ok()?.digest;
+        (bytes.len() <= self.len_max).then(|| Candidate {
+            encoded: Encoded::positional(Some(digest), bytes),
             is_reordered: self.contents.hides_order_from(&copied),
         })
     }
 
-    /// Returns `true` if each difference of a copy has a harmless cause. `unread` has the fields that
-    /// the type only writes, and `decode` returns further copies.
-    fn tolerates(
+    /// Encodes the value again, and returns the bytes if each difference of their copy has a harmless
+    /// cause. `unread` has the fields that the type only writes.
+    fn tolerated(
         &self,
-        copy: &T,
-        unread: FieldIds,
-        decode: &dyn Fn() -> Result<T, Label>,
-    ) -> Result<bool, Label> {
-        if catch_errors(|| Ok::<_, Label>((self.is_equivalent)(self.value, copy)))? {
-            return Ok(true);
-        }
-        let mut tolerance = Tolerance {
-            fields: unread,
-            ignores_byte_order: false,
-        };
-        let are_equal = |one: &T, other: &T, tolerance: &Tolerance| -> Result<bool, Label> {
-            Ok(Contents::with(one, tolerance)?.has_values_of(&Contents::with(other, tolerance)?))
-        };
-        // A field differs even from itself if it serializes a clock, a nonce or a shared counter.
-        for _ in 0..SAMPLES_MAX {
-            if are_equal(self.value, copy, &tolerance)? {
-                return Ok(true);
-            }
-            let (Ok(earlier), Ok(now)) = (self.readable, to_named(self.value, Form::Readable))
-            else {
-                break;
-            };
-            match fields::changes(earlier, &now, &tolerance.fields)? {
-                None => break,
-                // No field contains the part that changes, so nothing is left to compare.
-                Some(changes) if changes.is_empty() => {
-                    return Ok(Contents::of(copy)?.traits.nested_nulls
-                        == self.contents.traits.nested_nulls);
-                }
-                Some(changes) => tolerance.fields.extend(changes.iter().map(|(id, _)| *id)),
-            }
+        unread: &FieldIds,
+        encode: &dyn Fn() -> Result<Vec<u8>, Label>,
+        decode: &dyn Fn(&[u8]) -> Result<T, Label>,
+    ) -> Result<Option<Vec<u8>>, Label> {
+        let before = places(self.value, unread);
+        let bytes = encode()?;
+        let copy = decode(&bytes)?;
+        let copied = places(&copy, unread);
+        // A place differs even from itself if it has a nonce, or a clock or a shared counter that
+        // has advanced at any time since the first sample.
+        let after = places(self.value, unread);
+        let differs = |other: &Places, place: &u64| before.get(place) != other.get(place);
+        let all = before.keys().chain(copied.keys());
+        let mut altered =
+            Vec::from_iter(all.filter(|it| differs(&copied, it) && !differs(&after, it)));
+        if altered.is_empty()
+            || catch_errors(|| Ok::<_, Label>((self.is_equivalent)(self.value, &copy)))?
+        {
+            return Ok(Some(bytes));
         }
         // A hash map that is serialized into a string has another order in some copies.
-        tolerance.ignores_byte_order = true;
-        if are_equal(self.value, copy, &tolerance)? {
-            tolerance.ignores_byte_order = false;
+        let shuffled = |places: &Places, place| places.get(place).map(|scalars| scalars.shuffled);
+        if altered
+            .iter()
+            .all(|it| shuffled(&before, *it) == shuffled(&copied, *it))
+        {
             for _ in 0..COPIES_MAX {
-                if !are_equal(copy, &decode()?, &tolerance)? {
-                    return Ok(true);
+                let other = places(&decode(&bytes)?, unread);
+                altered.retain(|place| other.get(*place) == copied.get(*place));
+                if altered.is_empty() {
+                    return Ok(Some(bytes));
                 }
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Describes how the value differs from the copy that its readable form decodes to.
@@ -161,14 +160,12 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
                         to_named(self.value, form).ok()?,
                         to_named(&copy, form).ok()?,
                     );
-                    Some(truncated(
-                        fields::changes(&before, &after, &unread).ok()??.first()?.1,
-                    ))
+                    fields::first_change(&before, &after, &unread)
                 });
             let part = field.map_or("a part of it".into(), |name| format!("its field {name:?}"));
             Ok(format!(
                 "{part} would decode to another value: look for a conversion, a rounded readable form \
-                 inside `flatten` or `tag`, or an `untagged` variant that an earlier one also fits; \
+                 together with `flatten` or `tag`, or an `untagged` variant that an earlier one also fits; \
                  for a state, `ClusterActor::is_equivalent` can accept the difference"
             )
             .into())

@@ -3,14 +3,15 @@
 //! Users' types need not implement `PartialEq`, so a value is compared with its decoded copy
 //! through these digests. They are never stored.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
 
 use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cluster::message::catch_errors;
-use crate::collections::SortedSet;
+use crate::collections::{SortedMap, SortedSet};
 use crate::label::Label;
 
 /// The nesting that fits on the stack of any thread, also in a debug build.
@@ -47,12 +48,45 @@ impl FieldId {
     }
 }
 
-/// The differences that a comparison overlooks.
-#[derive(Default)]
-pub(super) struct Tolerance {
-    pub(super) fields: FieldIds,
-    /// Whether the order within a string or bytes is ignored, because they may contain a hash map.
-    pub(super) ignores_byte_order: bool,
+/// The scalars of a value by their places, which shows where two values differ. A place is a hash of
+/// the way from the root, in which all elements of a sequence are alike.
+pub(super) type Places = SortedMap<u64, Scalars>;
+
+/// The sums of the digests of some scalars.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Scalars {
+    exact: u64,
+    /// Ignores the order within a string or bytes.
+    pub(super) shuffled: u64,
+}
+
+/// Returns the places of a value in both forms, without those in `ignored` fields.
+pub(super) fn places(value: &impl Serialize, ignored: &FieldIds) -> Places {
+    let mut places = Places::new();
+    for is_readable in [false, true] {
+        let walk = Walk {
+            is_readable: Cell::new(is_readable),
+            trace: Some((ignored, RefCell::default())),
+            ..Walk::default()
+        };
+        let walker = Walker {
+            walk: &walk,
+            room: DEPTH_MAX + 1,
+        };
+        // A type may support only one form.
+        if catch_errors(|| walker.part(value, is_readable.into())).is_ok() {
+            let leaves = walk
+                .trace
+                .into_iter()
+                .flat_map(|(_, leaves)| leaves.into_inner());
+            for (place, leaf) in leaves.flatten() {
+                let sums = places.entry(place).or_default();
+                sums.exact = sums.exact.wrapping_add(mix(leaf.exact));
+                sums.shuffled = sums.shuffled.wrapping_add(mix(leaf.shuffled));
+            }
+        }
+    }
+    places
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -85,16 +119,7 @@ pub(super) struct Contents {
 
 impl Contents {
     pub(super) fn of(value: &impl Serialize) -> Result<Self, Label> {
-        Self::with(value, &Tolerance::default())
-    }
-
-    pub(super) fn with(value: &impl Serialize, tolerance: &Tolerance) -> Result<Self, Label> {
-        let walk = Walk {
-            tolerance,
-            is_readable: Cell::new(false),
-            is_too_deep: Cell::new(false),
-            traits: Cell::default(),
-        };
+        let walk = Walk::default();
         let shallow = walk.both_forms(value, SHALLOW_DEPTH_MAX);
         if !walk.is_too_deep.take() {
             return shallow;
@@ -117,15 +142,25 @@ impl Contents {
         self.compact.order != other.compact.order && self.readable.order == other.readable.order
     }
 
+    /// Returns a hash of the data in any order.
+    pub(super) const fn values(&self) -> u64 {
+        mix(self.compact.values) ^ self.readable.values
+    }
+
     /// Returns a hash of the data and its order.
     pub(super) fn fingerprint(&self) -> u128 {
         (u128::from(self.compact.order) << 64) | u128::from(self.readable.order)
     }
 }
 
+/// A scalar and its place, unless it is ignored.
+type Leaf = Option<(u64, Scalars)>;
+
 /// The state of a walk over a whole value.
+#[derive(Default)]
 struct Walk<'a> {
-    tolerance: &'a Tolerance,
+    /// For [`places`], the fields to ignore and the scalars so far.
+    trace: Option<(&'a FieldIds, RefCell<Vec<Leaf>>)>,
     is_readable: Cell<bool>,
     is_too_deep: Cell<bool>,
     traits: Cell<Traits>,
@@ -232,12 +267,30 @@ struct Walker<'a> {
 }
 
 impl<'a> Walker<'a> {
+    /// Walks a part, for whose place `label` is one step.
     #[inline]
-    fn part<T: Serialize + ?Sized>(self, value: &T) -> Walked {
+    fn part<T: Serialize + ?Sized>(self, value: &T, label: u64) -> Walked {
         let Some(room) = self.room.checked_sub(1) else {
             return Err(self.too_deep());
         };
-        value.serialize(Self { room, ..self })
+        let first = self.leaf_count();
+        let part = value.serialize(Self { room, ..self })?;
+        if let Some((_, leaves)) = &self.walk.trace {
+            place(&mut leaves.borrow_mut(), first, part.digest.values, label);
+        }
+        Ok(part)
+    }
+
+    #[inline]
+    fn leaf_count(self) -> usize {
+        let trace = self.walk.trace.as_ref();
+        trace.map_or(0, |(_, leaves)| leaves.borrow().len())
+    }
+
+    /// Walks the content of a newtype, a variant or a `Some`.
+    #[inline]
+    fn wrapped<T: Serialize + ?Sized>(self, value: &T, label: u64) -> Walked {
+        Ok(self.part(value, label)?.under(label))
     }
 
     #[cold]
@@ -256,12 +309,14 @@ impl<'a> Walker<'a> {
     /// Returns a string or bytes. `exact` is their digest.
     #[inline]
     fn bytes(self, bytes: &[u8], exact: u64) -> Walked {
-        let mut part = Part::scalar(exact);
-        if self.walk.tolerance.ignores_byte_order {
+        if let Some((_, leaves)) = &self.walk.trace {
             let mixed = bytes.iter().map(|byte| mix(u64::from(*byte) + 1));
-            part.digest.values = mixed.fold(0, u64::wrapping_add);
+            let shuffled = mixed.fold(0, u64::wrapping_add);
+            leaves
+                .borrow_mut()
+                .push(Some((0, Scalars { exact, shuffled })));
         }
-        Ok(part)
+        Ok(Part::scalar(exact))
     }
 
     #[inline]
@@ -270,9 +325,22 @@ impl<'a> Walker<'a> {
         Ok(Container {
             walker: self,
             digest,
+            label,
             key: digest,
-            held: Vec::new(),
+            entries: Vec::new(),
         })
+    }
+}
+
+/// Adds a step to the places of the leaves from `first` on. A part without any is a leaf itself.
+#[cold]
+fn place(leaves: &mut Vec<Leaf>, first: usize, exact: u64, label: u64) {
+    if leaves.len() == first {
+        let shuffled = exact;
+        leaves.push(Some((0, Scalars { exact, shuffled })));
+    }
+    for (place, _) in leaves[first..].iter_mut().flatten() {
+        *place = mix(*place).wrapping_add(label);
     }
 }
 
@@ -356,16 +424,16 @@ impl<'a> Serializer for Walker<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Walked {
-        let part = self.part(value)?;
+        let part = self.wrapped(value, Kind::Some.seed())?;
         if part.is_null {
             self.walk.note(|traits| traits.nested_nulls += 1);
         }
-        Ok(part.under(Kind::Some.seed()))
+        Ok(part)
     }
 
     // The names of types count, because they tell the variants of an untagged enum apart.
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Walked {
-        Ok(self.part(value)?.under(name_digest(name)))
+        self.wrapped(value, name_digest(name))
     }
 
     fn serialize_unit_variant(self, name: &str, _: u32, variant: &str) -> Walked {
@@ -379,7 +447,7 @@ impl<'a> Serializer for Walker<'a> {
         variant: &str,
         value: &T,
     ) -> Walked {
-        let part = self.part(value)?.under(self.variant(name, variant));
+        let part = self.wrapped(value, self.variant(name, variant))?;
         Ok(Part {
             is_null: false,
             ..part
@@ -432,17 +500,19 @@ impl<'a> Serializer for Walker<'a> {
 struct Container<'a> {
     walker: Walker<'a>,
     digest: Digest,
+    /// The step to the place of the next part. It includes the position in a tuple.
+    label: u64,
     /// The key of the entry whose value is next.
     key: Digest,
-    /// The entries, if some may be ignored. That is known only after the last key.
-    held: Vec<(Digest, Digest)>,
+    /// For [`places`], each key with the leaves of its value.
+    entries: Vec<(u64, Range<usize>)>,
 }
 
 impl Container<'_> {
     /// Adds an element of a sequence. A sum ignores order, but unlike XOR it counts duplicates.
     #[inline]
     fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let Digest { values, order } = self.walker.part(value)?.digest;
+        let Digest { values, order } = self.walker.part(value, self.label)?.digest;
         self.digest.values = self.digest.values.wrapping_add(mix(values));
         self.digest.order = mix(self.digest.order).wrapping_add(order);
         Ok(())
@@ -451,7 +521,8 @@ impl Container<'_> {
     /// Adds a field of a tuple.
     #[inline]
     fn position<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let Digest { values, order } = self.walker.part(value)?.digest;
+        let Digest { values, order } = self.walker.part(value, self.label)?.digest;
+        self.label = self.label.wrapping_add(1);
         self.digest.values = mix(self.digest.values).wrapping_add(values);
         self.digest.order = mix(self.digest.order).wrapping_add(order);
         Ok(())
@@ -460,40 +531,34 @@ impl Container<'_> {
     /// Adds a named field, or an entry of a map.
     #[inline]
     fn entry<T: Serialize + ?Sized>(&mut self, key: Digest, value: &T) -> Result<(), Error> {
-        let value = self.walker.part(value)?.digest;
-        match self.walker.walk.tolerance.fields.is_empty() {
-            true => self.add(key, value),
-            false => self.held.push((key, value)),
+        let first = self.walker.leaf_count();
+        let value = self.walker.part(value, self.label ^ key.values)?.digest;
+        if self.walker.walk.trace.is_some() {
+            self.entries
+                .push((key.values, first..self.walker.leaf_count()));
         }
-        Ok(())
-    }
-
-    #[inline]
-    fn add(&mut self, key: Digest, value: Digest) {
         let add = |sum: u64, key, value: u64| sum.wrapping_add(mix(mix(key).wrapping_add(value)));
         self.digest.values = add(self.digest.values, key.values, value.values);
         self.digest.order = add(self.digest.order, key.order, value.order);
+        Ok(())
     }
 
+    /// Removes the leaves of ignored fields, which are known only after the last key.
     #[cold]
-    fn add_held(&mut self) {
-        let held = std::mem::take(&mut self.held);
-        let struct_kind = held
-            .iter()
-            .map(|(key, _)| key.order)
-            .fold(0, u64::wrapping_add);
-        for (key, value) in held {
-            let id = FieldId::new(struct_kind, key.order);
-            if !self.walker.walk.tolerance.fields.contains(&id) {
-                self.add(key, value);
+    fn ignore_fields(&self, ignored: &FieldIds, leaves: &mut [Leaf]) {
+        let keys = self.entries.iter().map(|(key, _)| *key);
+        let struct_kind = keys.fold(0, u64::wrapping_add);
+        for (key, range) in &self.entries {
+            if ignored.contains(&FieldId::new(struct_kind, *key)) {
+                leaves[range.clone()].fill(None);
             }
         }
     }
 
     #[inline]
-    fn finish(mut self) -> Walked {
-        if !self.held.is_empty() {
-            self.add_held();
+    fn finish(self) -> Walked {
+        if let Some((ignored, leaves)) = &self.walker.walk.trace {
+            self.ignore_fields(ignored, &mut leaves.borrow_mut());
         }
         let part = Part {
             digest: self.digest,
@@ -542,7 +607,7 @@ containers! {
     }
     SerializeMap {
         fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-            self.key = self.walker.part(key)?.digest;
+            self.key = self.walker.part(key, self.label)?.digest;
             Ok(())
         }
         fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {

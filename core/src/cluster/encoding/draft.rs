@@ -46,6 +46,11 @@ impl Draft {
         self.readable.as_deref().map_or(0, xxh3_128) ^ self.contents.fingerprint()
     }
 
+    /// Returns a hash that is the same for equal hash maps and sets.
+    pub(crate) const fn values(&self) -> u64 {
+        self.contents.values()
+    }
+
     pub(crate) fn shape(&self, value: &impl Serialize) -> Result<Shape, Label> {
         with_stack(self.contents.traits.is_deep, || Shape::of(value))
     }
@@ -139,14 +144,18 @@ impl Draft {
         len_max: usize,
     ) -> Result<Encoded<Vec<u8>>, Label> {
         let traits = self.contents.traits;
-        if traits.nested_nulls == 0 {
-            let named = with_stack(traits.is_deep, || to_named(value, Form::Compact))?;
-            Encoded::compress(Form::Compact, &named, len_max)
-        } else if traits.has_names || traits.is_deep {
-            // The caller could not check a digest, and would misread a changed type.
-            Err(NESTED_NULL.into())
-        } else {
-            Ok(Encoded::positional(None, to_positional(value)?))
+        let named = match traits.nested_nulls {
+            0 => with_stack(traits.is_deep, || to_named(value, Form::Compact))
+                .and_then(|named| Encoded::compress(Form::Compact, &named, len_max)),
+            _ => Err(NESTED_NULL.into()),
+        };
+        // The caller cannot check a digest, and would misread a type whose names have changed.
+        if named.is_ok() || traits.has_names || traits.is_deep {
+            return named;
         }
+        let bytes = to_positional(value)
+            .ok()
+            .filter(|bytes| bytes.len() <= len_max);
+        bytes.map_or(named, |bytes| Ok(Encoded::positional(None, bytes)))
     }
 }

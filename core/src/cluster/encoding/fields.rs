@@ -16,7 +16,7 @@
 //! not expect its value back, so that is left out of the comparison.
 
 use super::body::Layout;
-use super::contents::{FieldId, FieldIds};
+use super::contents::FieldIds;
 use super::scan::{self, Field, Order, VIEWS};
 use crate::cluster::message::truncated;
 use crate::collections::{SortedMap, SortedSet};
@@ -30,6 +30,8 @@ const STRANGE_TEXT: &[u8] = b"\xa4\0\x7f?\0";
 const STRANGE_NUMBER: &[u8] = &[0xcb, 0xc0, 0x93, 0x4a, 0x45, 0x6d, 0x5c, 0xfa, 0xad];
 /// The limit of a [`ProbeBudget`]. Without one, an alias in a long list would take quadratic time.
 const PROBES_MAX: usize = 32;
+/// The number of different names that are probed. More are the converted keys of a map.
+const NAMES_MAX: usize = 128;
 /// The number of different fields inside aliases that are probed although they are not suspect.
 const SAMPLES_MAX: usize = 128;
 /// The maximum number of fields that are only written, each counted once for each kind of struct.
@@ -107,6 +109,7 @@ impl Prober<'_> {
         let lost_values = lost(before, after, |field| field.digest);
         let mut budgets = SortedMap::<_, ProbeBudget>::new();
         let mut sampled = SortedSet::new();
+        let mut names = [SortedSet::new(), SortedSet::new()];
         before.iter().rev().find(|field| {
             // An alias changes the address of everything inside it. Those inner fields are only
             // sampled, as long as structs of their kind have lost no field overall.
@@ -127,7 +130,11 @@ impl Prober<'_> {
                 || is_orphan
                     && sampled.len() < SAMPLES_MAX
                     && sampled.insert((field.address[1], field.struct_kind));
-            is_probed && self.is_unread(field)
+            let names = &mut names[usize::from(is_value_lost)];
+            is_probed
+                && (names.contains(field.name)
+                    || names.len() < NAMES_MAX && names.insert(field.name))
+                && self.is_unread(field)
         })
     }
 }
@@ -149,36 +156,20 @@ fn lost<'a, K: Ord>(
     lost.map(|(key, _)| key).collect()
 }
 
-/// Returns the innermost fields that both have with different values.
-fn changed<'a, 'b>(before: &'a [Field<'b>], after: &[Field<'b>]) -> Vec<&'a Field<'b>> {
+/// Returns the first innermost field that both have with different values.
+fn changed<'a, 'b>(before: &'a [Field<'b>], after: &[Field<'b>]) -> Option<&'a Field<'b>> {
     let key = |field: &Field<'_>| (field.place(), field.digest);
     let lost_values = lost(before, after, key);
     let lost_places = lost(before, after, Field::place);
-    let mut fields = Vec::from_iter(before.iter().filter(|field| {
-        lost_values.contains(&key(field)) && !lost_places.contains(&field.place())
-    }));
-    let starts = SortedSet::from_iter(fields.iter().map(|field| field.start));
-    fields.retain(|field| starts.range(field.value.clone()).next().is_none());
-    fields
+    let mut fields = before.iter();
+    fields.find(|field| lost_values.contains(&key(field)) && !lost_places.contains(&field.place()))
 }
 
-/// Returns the innermost fields whose values differ, apart from `ignored` ones, or `None` if the
-/// values are equal.
-pub(super) fn changes<'a>(
-    before: &'a [u8],
-    after: &'a [u8],
-    ignored: &FieldIds,
-) -> Result<Option<Vec<(FieldId, &'a str)>>, Label> {
-    let digest = |bytes| scan::digest(bytes, Order::Ignored, ignored);
-    if digest(before)? == digest(after)? {
-        return Ok(None);
-    }
-    let (before, after) = (
-        scan::fields(before, ignored)?,
-        scan::fields(after, ignored)?,
-    );
-    let fields = changed(&before, &after).into_iter();
-    Ok(Some(fields.map(|field| (field.id(), field.name)).collect()))
+/// Returns the name of a field whose value differs, apart from `ignored` ones.
+pub(super) fn first_change(before: &[u8], after: &[u8], ignored: &FieldIds) -> Option<Label> {
+    let before = scan::fields(before, ignored).ok()?;
+    let after = scan::fields(after, ignored).ok()?;
+    Some(truncated(changed(&before, &after)?.name))
 }
 
 /// Compares stored bytes with their encoding after they were decoded. `decodes_alike` returns
@@ -213,7 +204,7 @@ pub(super) fn compare(
             scan::fields(encoded, unread)?,
         );
         let dropped = prober.dropped(&before, &after);
-        let Some(inner) = dropped.or_else(|| changed(&before, &after).first().copied()) else {
+        let Some(inner) = dropped.or_else(|| changed(&before, &after)) else {
             break;
         };
         // The outermost field that is only written explains all differences inside it.
