@@ -492,9 +492,14 @@ const BANS: &[Ban] = &[
             // The location from the panic hook, until the poll that panicked returns.
             "core/src/process/panic_location.rs",
             // The reply channels of one message, while it is encoded or decoded.
-            "core/src/process/mailbox/remote_reply.rs",
+            "core/src/cluster/remote_reply.rs",
             // The deadline of one call, while it is decoded.
             "core/src/cluster/messaging/caller.rs",
+            // The choice of one future to disable its timeout, during its poll.
+            "core/src/store/raft/adapter/async_runtime.rs",
+            // Tests whose `Deserialize` implementations need a context.
+            "core/src/actor/format/generated.rs",
+            "core/src/actor/format/tests.rs",
         ],
         reason: "core has no global state",
     },
