@@ -491,6 +491,7 @@ impl<A: ClusterActor> Instance<A> {
         }
         self.activity.steps.fetch_add(1, Ordering::Relaxed);
         self.storage().awaited = 0;
+        self.storage().has_caller = false;
         self.actor.stop(&mut self.runner.context).await?;
         self.activity.is_saved.store(false, Ordering::Relaxed);
         match self.runner.context.save {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::checkpoint::{Checkpoint, Database, guarded};
 use super::definition::{ActorResult, ClusterActor};
@@ -106,6 +107,11 @@ impl Item {
         }
     }
 
+    /// Returns a key that changes when an instance stores another state.
+    fn id(&self) -> (Label, Option<u64>) {
+        (self.key().clone(), self.state().map(xxh3_64))
+    }
+
     /// Returns the state, unless it is deleted or has moved.
     pub(super) fn state(&self) -> Option<&[u8]> {
         match self {
@@ -151,14 +157,14 @@ impl Surveyor {
             let failed = page
                 .iter()
                 .zip(results)
-                .filter_map(|(item, result)| Some((item.key().clone(), result.err()?)));
+                .filter_map(|(item, result)| Some((item.id(), result.err()?)));
             failures.extend(failed.take(FAILURES_MAX - failures.len()));
         }
         let mut report = StateReport::default();
         let mut cursor = Cursor::default();
         while let Some(page) = self.next_page(&mut cursor).await? {
             for item in page {
-                self.count(&item, failures.remove(item.key()), &mut report);
+                self.count(&item, failures.remove(&item.id()), &mut report);
                 // The store may run on the same thread.
                 yield_now().await;
             }
@@ -209,10 +215,12 @@ impl Surveyor {
         let (count, problem) = match layout {
             None => return,
             Some(Err(problem)) => (&mut report.unreadable, Some(problem)),
-            Some(Ok(_)) if self.must_move(item) => (&mut report.outdated, failure),
+            Some(Ok(_)) if self.must_move(item) || failure.is_some() => {
+                (&mut report.outdated, failure)
+            }
             Some(Ok(Layout::Legacy | Layout::Other)) => (&mut report.outdated, failure),
             Some(Ok(Layout::Positional)) => (&mut report.positional, None),
-            Some(Ok(Layout::Current | Layout::Reordered)) => (&mut report.current, None),
+            Some(Ok(Layout::Current | Layout::Similar)) => (&mut report.current, None),
         };
         *count += 1;
         if report.problems.len() < PROBLEMS_MAX {

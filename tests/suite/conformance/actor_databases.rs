@@ -1,18 +1,19 @@
 //! Cluster actors whose states are in a `CheckpointStore`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use steadfast::SystemBuilder;
 use steadfast::actor::{
-    ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore, ClusterActor as _,
+    Actor, ActorContext, ActorRef, ActorResult, ActorType, Checkpoint, CheckpointStore,
+    ClusterActor,
 };
 use steadfast::cluster::ChildError;
 use steadfast::coordination::FencingToken;
 use steadfast::runtime::{Clock as _, NodeId};
-use steadfast::store::{KeyRange, Read};
+use steadfast::store::{KeyRange, Read, Revision};
 use steadfast_sim::{SimRuntime, Test};
 
 use super::actor_states::{deploy, release, with_deployments};
@@ -326,4 +327,52 @@ fn conversion_moves_the_state_of_an_actor_that_is_passivated_meanwhile() {
         );
         Ok(())
     });
+}
+
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Sorted(BTreeSet<u8>);
+
+impl Actor for Sorted {
+    type Message = ();
+    type Reply = ();
+
+    async fn handle(&mut self, (): (), _: &mut ActorContext<Self>) -> ActorResult {
+        Ok(())
+    }
+}
+
+impl ClusterActor for Sorted {
+    const NAME: &str = "sorted";
+}
+
+#[test]
+fn conversion_of_only_the_order_is_stored_or_reported() {
+    let test = short("sorted", 60).nodes(1).end_early();
+    let settings = || ActorType::<Sorted>::new().checkpoints(Connection);
+    test.system(move |builder| builder.actors_with(settings()))
+        .run(async |world| {
+            let system = systems(&world).await.remove(0);
+            let database = world.shared_state::<Database>();
+            let row = Row {
+                version: (FencingToken(Revision(1)), 1),
+                state: Some(vec![2, 1, 0, 0x92, 9, 7]),
+            };
+            database.rows.lock().unwrap().insert("a".into(), row);
+            for (locked, outdated, last) in [("a", 1, 7), ("", 0, 9)] {
+                *database.locked.lock().unwrap() = locked;
+                let report = system
+                    .cluster()?
+                    .convert_states(Sorted::NAME, LIMIT * 3)
+                    .await?;
+                assert_eq!(
+                    (report.outdated, report.problems.len()),
+                    (outdated, outdated)
+                );
+                assert_eq!(
+                    database.rows.lock().unwrap()["a"].state.as_ref().unwrap()[5],
+                    last
+                );
+            }
+            Ok(())
+        });
 }

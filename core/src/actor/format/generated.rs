@@ -423,7 +423,7 @@ fn check(generator: &mut Generator, of: &Type) -> &'static str {
             match (value[0], layout) {
                 (FORMAT_V3, _) => "compact",
                 (_, Layout::Other) => "converted",
-                (_, Layout::Reordered) => "reordered",
+                (_, Layout::Similar) => "reordered",
                 _ => "current",
             }
         }

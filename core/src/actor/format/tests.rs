@@ -561,3 +561,11 @@ fn message_that_normalizes_itself_is_sent_as_it_is_by_position() {
         Ok(Clamped { level: 9 })
     );
 }
+
+#[test]
+fn value_that_differs_each_time_makes_a_state_outdated_only_beside_another_change() {
+    let value = encode(&State((Stamped::default(), FIRST))).unwrap();
+    let same = inspect::<State<(Stamped, First)>>(&value, Readers::All);
+    let renamed = inspect::<State<(Stamped, Renamed)>>(&value, Readers::All);
+    assert_eq!((same, renamed), (Ok(Layout::Similar), Ok(Layout::Other)));
+}

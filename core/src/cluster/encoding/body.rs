@@ -48,8 +48,9 @@ pub(crate) enum Body {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Layout {
     Current,
-    /// The same, but a sequence has another order. That may be a hash set or a conversion.
-    Reordered,
+    /// The same, except for the order of a sequence or a value that serializes differently each
+    /// time. That is normal for a hash set or a nonce, but may also hide a conversion.
+    Similar,
     /// Without field names, but with a digest of its type.
     Positional,
     /// Without either.
@@ -230,5 +231,12 @@ pub(crate) fn check_fields<T: Serialize + DeserializeOwned>(
         decode(bytes)
             .is_ok_and(|other| is_equal(&other) || !*is_repeatable && shape(&other) == shape(value))
     };
-    fields::compare(stored, &encoded, &decodes_alike)
+    let mut comparison = fields::compare(stored, &encoded, &decodes_alike)?;
+    if comparison.layout == Layout::Other {
+        let encodings = [&encoded[..], &to_named(value, form)?];
+        if fields::only_varies(stored, encodings, &comparison.unread)? {
+            comparison.layout = Layout::Similar;
+        }
+    }
+    Ok(comparison)
 }

@@ -172,6 +172,29 @@ pub(super) fn first_change(before: &[u8], after: &[u8], ignored: &FieldIds) -> O
     Some(truncated(changed(&before, &after)?.name))
 }
 
+/// Returns `true` if two encodings of one value differ, and do so in every field in which the stored
+/// bytes differ from them.
+pub(super) fn only_varies(
+    stored: &[u8],
+    [first, second]: [&[u8]; 2],
+    ignored: &FieldIds,
+) -> Result<bool, Label> {
+    let digest = |bytes| scan::digest(bytes, Order::Ignored, ignored);
+    if first == second || digest(first)? == digest(second)? {
+        return Ok(false);
+    }
+    let own = scan::fields(first, ignored)?;
+    let differing = |bytes| -> Result<SortedSet<u64>, Label> {
+        let other = scan::fields(bytes, ignored)?;
+        let key = |field: &Field<'_>| (field.place(), field.digest);
+        let both = lost(&own, &other, key)
+            .into_iter()
+            .chain(lost(&other, &own, key));
+        Ok(both.map(|(place, _)| place).collect())
+    };
+    Ok(differing(stored)?.is_subset(&differing(second)?))
+}
+
 /// Compares stored bytes with their encoding after they were decoded. `decodes_alike` returns
 /// whether other bytes decode to the same value.
 ///
@@ -195,7 +218,7 @@ pub(super) fn compare(
         };
         if are_equal(Order::Ignored)? {
             if !are_equal(Order::OfArrays)? {
-                result.layout = Layout::Reordered;
+                result.layout = Layout::Similar;
             }
             return Ok(result);
         }
