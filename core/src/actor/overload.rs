@@ -28,7 +28,8 @@ const SPEEDUP: u32 = 4;
 /// The factor by which a late reply raises the number of rejections in one turn.
 const GROWTH: usize = 8;
 /// The pause after a review of the mailbox for each of its messages, which bounds the overhead.
-const REVIEW_PAUSE: Duration = Duration::from_nanos(500);
+/// Meanwhile, each call is checked when its turn comes.
+const REVIEW_PAUSE: Duration = Duration::from_micros(25);
 
 /// The state of an actor that has recently rejected a call.
 #[derive(Default)]
@@ -38,8 +39,10 @@ pub(super) struct Overload {
     taken_at: Option<Timestamp>,
     /// The deadline of the message that was taken then.
     deadline: Timestamp,
-    /// The number of calls that one review may reject before they have expired.
+    /// The number of calls that one turn may reject before they have expired.
     allowance: usize,
+    /// The number that this turn has rejected.
+    spent: usize,
     emptied_at: Option<Timestamp>,
     rejected_at: Timestamp,
     review_at: Timestamp,
@@ -54,6 +57,7 @@ impl Overload {
     pub(super) fn taken(&mut self, now: Timestamp, deadline: Timestamp) {
         self.handled(now);
         self.deadline = deadline;
+        self.spent = 0;
         self.taken_at = Some(now);
         self.emptied_at = None;
     }
@@ -105,9 +109,18 @@ impl Overload {
 
     /// Returns a forecast for a review of the mailbox, if one is due.
     pub(super) fn forecast(&self, now: Timestamp, is_full: bool) -> Option<Forecast> {
-        if now < self.review_at {
-            return None;
-        }
+        (now >= self.review_at).then(|| self.predict(now, is_full))?
+    }
+
+    /// Returns `true` if the call whose turn has come must be rejected.
+    pub(super) fn rejects(&mut self, now: Timestamp, caller: &Caller, is_last: bool) -> bool {
+        let forecast = self.predict(now, false);
+        let is_rejected = forecast.is_some_and(|mut it| it.rejects(Some(caller), is_last));
+        self.spent += usize::from(is_rejected);
+        is_rejected
+    }
+
+    fn predict(&self, now: Timestamp, is_full: bool) -> Option<Forecast> {
         let pace = self.pace()?;
         let is_reliable = self.intervals.len() == SAMPLES_MAX && !self.has_sped_up();
         Some(Forecast {
@@ -119,7 +132,7 @@ impl Overload {
             },
             // The next handler may take twice as long as usual.
             replies_at: now + pace * 2,
-            allowance: self.allowance,
+            allowance: self.allowance.saturating_sub(self.spent),
             expired: 0,
             reviewed: 0,
             has_kept: false,
@@ -128,6 +141,7 @@ impl Overload {
 
     pub(super) fn reviewed(&mut self, now: Timestamp, forecast: &Forecast) {
         self.review_at = now + REVIEW_PAUSE * forecast.reviewed;
+        self.spent = self.spent.max(self.allowance - forecast.allowance);
         self.allowance = self.allowance.saturating_add(forecast.expired);
     }
 }
@@ -247,6 +261,16 @@ mod tests {
         let mut overload = after(4, 0);
         assert_eq!(kept(&mut overload, false, &[4_000, 5_000, 5_010]), [5_010]);
         assert_eq!(rejected(&mut overload), 2);
+    }
+
+    #[test]
+    fn calls_are_rejected_in_their_turn_within_the_same_allowance() {
+        let mut overload = after(4, 1);
+        assert_eq!(kept(&mut overload, false, &[5_010; 6]).len(), 1);
+        let caller = Caller::new(at(5_000), Duration::from_millis(10), None);
+        let rejections = [true, false, false, false, false];
+        let rejections = rejections.map(|is_last| overload.rejects(at(5_000), &caller, is_last));
+        assert_eq!(rejections, [false, true, true, true, false]);
     }
 
     #[test]

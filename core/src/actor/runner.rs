@@ -352,12 +352,15 @@ impl<A: Actor> Runner<A> {
         }
     }
 
-    /// Returns the responder for a call, or rejects the call if it has expired.
+    /// Returns the responder for a call, or rejects the call if it has expired or would be late.
     fn admit(&mut self, reply: Reply<Response<A>>, caller: &Caller) -> Option<Responder<A>> {
         // A local caller stops waiting at its deadline, which is cheaper to check than the clock.
-        if self.activity.is_some() || !reply.is_awaited() {
+        if self.activity.is_some() || self.overload.is_some() || !reply.is_awaited() {
             let now = self.context.runtime().now();
-            if now >= caller.deadline {
+            let overload = self.overload.as_mut().filter(|_| self.exit.is_none());
+            if now >= caller.deadline
+                || overload.is_some_and(|it| it.rejects(now, caller, self.mailbox.is_empty()))
+            {
                 self.overload.get_or_insert_default().rejected(now);
                 reply.answer(Err(NoResult::Overloaded));
                 return None;
