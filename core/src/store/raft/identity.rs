@@ -134,6 +134,8 @@ pub(crate) struct Identity {
 
 struct Inner {
     current: Mutex<Affiliation>,
+    /// The affiliation that this run has last made durable.
+    durable: Mutex<Option<Affiliation>>,
     is_changing: AtomicBool,
     /// Held during a write, so that rewriting the file cannot undo a change.
     writer: Semaphore,
@@ -161,6 +163,7 @@ impl Identity {
             file,
             inner: Arc::new(Inner {
                 current,
+                durable: Mutex::default(),
                 is_changing,
                 writer: Semaphore::default(),
             }),
@@ -202,6 +205,16 @@ impl Identity {
         self.write(self.get()).await
     }
 
+    /// Like [`persist`](Self::persist), unless this run has already written the affiliation.
+    pub(crate) async fn persist_once(&self) -> Result<(), StorageError> {
+        let _writer = self.inner.writer.acquire().await;
+        let current = self.get();
+        if *self.inner.durable.lock() == Some(current) {
+            return Ok(());
+        }
+        self.write(current).await
+    }
+
     /// Makes the file durable. The previous run may have ended between a write and its sync.
     pub(crate) async fn sync(&self) -> Result<(), StorageError> {
         self.storage.sync(&self.file).await
@@ -209,8 +222,11 @@ impl Identity {
 
     async fn write(&self, affiliation: Affiliation) -> Result<(), StorageError> {
         let bytes = file_format::encode(VERSION, &affiliation);
+        *self.inner.durable.lock() = None;
         self.storage.replace(&self.file, &bytes).await?;
-        self.sync().await
+        self.sync().await?;
+        *self.inner.durable.lock() = Some(affiliation);
+        Ok(())
     }
 
     /// Reads the file. Returns `None` if it does not exist.

@@ -107,7 +107,8 @@ pub(crate) async fn receive_part(
     // From here on, the files are a mixture of old and new data.
     if is_first {
         replica.identity.abandon(run);
-        replica.ok_or_report(replica.identity.persist().await)?;
+        // On a slow disk, this outlasts the sender's timeout. Its retry must find the work done.
+        replica.ok_or_report(replica.identity.persist_once().await)?;
     }
     let response = if let Request::Piece(piece) = part {
         let received = snapshot_receiver::receive(replica, *piece).await?;
