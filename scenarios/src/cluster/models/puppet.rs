@@ -154,6 +154,10 @@ pub(super) struct Model {
     state: State,
     stored: Option<State>,
     was_interrupted: bool,
+    /// Whether the actor has had an instance since a message activated it.
+    has_started: bool,
+    /// Whether a checkpoint of the default state leaves a missing state missing.
+    stays_deleted: bool,
 }
 
 impl Model {
@@ -169,12 +173,16 @@ impl Model {
             let entry = Entry::Start(resumed, self.state.clone());
             self.stage.journal.push(entry);
             let script = self.stage.starts.pop_front().unwrap_or_default();
+            // The hook has no caller, and an earlier instance may have deleted the state.
+            self.stays_deleted = std::mem::replace(&mut self.has_started, true);
             self.is_active = self.follow(&script).is_some();
+            self.stays_deleted = script.contains(&Step::Delete);
         }
     }
 
     /// Handles a message and all that follows from it. Returns `None` if the handler fails.
     pub(super) fn handle(&mut self, script: &[Step]) -> Option<State> {
+        self.has_started &= self.is_active;
         self.activate();
         self.stage.journal.push(Entry::Handle(self.state.clone()));
         let own = script.iter().filter(|step| **step == Step::SendSelf);
@@ -250,7 +258,9 @@ impl Model {
             }
         }
         let state = self.state.clone();
-        if let Some(save) = save {
+        self.stays_deleted |= save == Some(Step::Delete);
+        let is_skipped = self.stays_deleted && self.stored.is_none() && state.is_empty();
+        if let Some(save) = save.filter(|save| *save == Step::Delete || !is_skipped) {
             self.store((save == Step::Checkpoint).then(|| state.clone()));
         }
         Some(state)
