@@ -7,7 +7,7 @@ use steadfast_sim::{TestError, World};
 
 use crate::fixture::{NODES, ensure, leader, options, replica_of, simulation};
 
-/// Part of every key and value that is no longer live.
+/// Part of every key and value that is deleted or overwritten.
 const OBSOLETE: &str = "obsolete";
 
 fn check(backup: &Backup) -> Result<(), TestError> {

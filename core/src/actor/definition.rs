@@ -105,9 +105,9 @@ pub trait Actor: Sized + Send + 'static {
 /// [checkpoint](ActorContext::checkpoint).
 ///
 /// Messages and replies are encoded like a [`Message`](crate::cluster::Message), by default by
-/// position. A state has at most
-/// 128 KiB, and is stored with the names of its fields and variants, so these can be reordered, and
-/// a field with a default can be added. A node refuses a state with a field that it does not know.
+/// position. A state has at most 128 KiB, and is stored with the names of its fields and variants,
+/// so these can be reordered, and a field with a default can be added. A node refuses a state with
+/// a field that it does not know.
 ///
 /// # Examples
 ///

@@ -23,7 +23,7 @@ const SAMPLES_MAX: usize = 32;
 const RECOVERY: Duration = Duration::from_secs(10);
 /// The time without a message after which its pace is outdated.
 const IDLE_MAX: Duration = Duration::from_secs(1);
-/// The factor by which the last message before a pause must beat the pace to replace it.
+/// The factor by which the last message must beat the pace to make that unreliable.
 const SPEEDUP: u32 = 4;
 /// The factor by which a late reply raises the number of rejections in one turn.
 const GROWTH: usize = 8;

@@ -82,8 +82,8 @@ impl<T: Serialize + DeserializeOwned> Check<'_, T> {
     }
 
     pub(super) fn positional(&self) -> Option<Candidate> {
-        // A reader cannot tell in advance how much stack postcard needs. A skipped field shifts the
-        // later ones, even if this value happens to survive that.
+        // postcard does not record its depth, so a reader could not size its stack. A skipped field
+        // shifts the later ones, even if this value happens to survive that.
         if self.contents.traits.is_deep || Shape::of(self.value).ok()?.skipped.is_some() {
             return None;
         }

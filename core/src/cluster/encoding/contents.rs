@@ -91,7 +91,7 @@ pub(super) fn places(value: &impl Serialize, ignored: &FieldIds) -> Places {
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Digest {
-    /// Ignores the order of sequences, because serde does not tell a list from a hash set.
+    /// Ignores the order of sequences, because serde treats a list and a hash set alike.
     values: u64,
     /// Also depends on that order, but not on the order of a map.
     order: u64,
@@ -431,7 +431,7 @@ impl<'a> Serializer for Walker<'a> {
         Ok(part)
     }
 
-    // The names of types count, because they tell the variants of an untagged enum apart.
+    // The names of types count, because they distinguish the variants of an untagged enum.
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Walked {
         self.wrapped(value, name_digest(name))
     }

@@ -177,8 +177,8 @@ impl Deployment {
         }
     }
 
-    /// Returns the encodings for a state. One that is new or has version 1 of the format, which
-    /// `is_legacy` says, stays readable by release 0.1.3 while a host has that.
+    /// Returns the encodings for a state. `is_legacy` is set if it is new or has version 1 of the
+    /// format. It then stays readable by release 0.1.3 while a host has that.
     pub(crate) const fn readers(&self, is_legacy: bool) -> Readers {
         if self.has_old_host && is_legacy {
             Readers::Legacy
