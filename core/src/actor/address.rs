@@ -21,7 +21,7 @@ use crate::cluster::{
 };
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Address, ExitReason, Node, Reply};
+use crate::process::{Address, ExitReason, Loss, Node, Reply};
 use crate::runtime::audit::{FailureEvidence, Owner};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp};
 use crate::sync::{Latch, Mutex};
@@ -102,11 +102,11 @@ pub(super) fn reject<A: Actor>(
         && count > 0
     {
         let actor = actor();
+        node.lose(&actor, Loss::messages(count));
         node.runtime()
             .attest_failure(FailureEvidence::Concerns(actor.clone()));
         node.failure(Unhandled(actor, count))
             .report(Severity::Warning);
-        node.stopping().count(|losses| losses.messages += count);
     }
     count
 }

@@ -15,7 +15,7 @@ use super::runner::Runner;
 use super::spawned::Registration;
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Node, ProcessId};
+use crate::process::{Context, DurableMailbox, ExitReason, FullPolicy, Loss, Node, ProcessId};
 use crate::supervision::{
     Backoff, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit, Served,
 };
@@ -152,9 +152,9 @@ impl<A: Actor, F: Send + Sync> Stoppable for Shared<A, F> {
         if let Some(process) = instances.latest
             && let Some(path) = node.path(process)
         {
+            node.lose(&path, Loss::PROCESS);
             node.failure(StopTimedOut(path, limit))
                 .report(Severity::Error);
-            node.stopping().count(|losses| losses.processes += 1);
             node.kill(process);
         }
     }

@@ -532,6 +532,12 @@ impl Cluster {
             .is_some_and(Directory::is_isolated)
     }
 
+    /// Returns `true` if this node has child types.
+    pub(crate) fn runs_children(&self) -> bool {
+        let directory = self.0.directory.as_ref();
+        directory.is_some_and(|directory| !directory.child_types.is_empty())
+    }
+
     /// Hands over the children of this stopping node.
     pub(crate) async fn close(&self) {
         if let Some(directory) = &self.0.directory {

@@ -43,5 +43,5 @@ pub(crate) use mailbox::{QueueStatus, Waiting};
 pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
 pub use signal::{MonitorRef, Signal};
-pub(crate) use stop::{Losses, StopExtension, StopHook};
+pub(crate) use stop::{Completion, Extent, Loss, StopExtension, StopHook};
 pub(crate) use table::{Descendant, Link};

@@ -16,7 +16,7 @@ use super::control::{Control, Start};
 use super::current::current;
 use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::signal::MonitorRef;
-use super::stop::{Stop, StopHook};
+use super::stop::{Completion, Extent, Loss, Stop};
 use super::table::{Descendant, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
 use crate::collections::SortedSet;
@@ -24,9 +24,7 @@ use crate::event::{Event, ProcessEvent};
 use crate::failure::{Failure, FailureBook, FailureId, LogState, Severity};
 use crate::label::Label;
 use crate::runtime::audit::FailureEvidence;
-use crate::runtime::{
-    AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner, timeout,
-};
+use crate::runtime::{AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner};
 use crate::sync::{Mutex, RwLock};
 use crate::telemetry::{Reporter, spans};
 use crate::types::{ExitReason, IntoExit, ProcessId};
@@ -242,7 +240,8 @@ impl<R: Runtime> Node<R> {
     /// If the future is dropped, the node keeps rejecting new top-level processes and the
     /// remaining ones keep running. Call this method again to resume the shutdown.
     pub async fn stop(&self, limit: Duration) -> bool {
-        self.erased().stop_within(limit).await
+        let (completion, _) = self.erased().stop_extent(Extent::Node, limit).await;
+        completion != Completion::TimedOut
     }
 
     /// Returns the process of this node that is being polled.
@@ -427,7 +426,7 @@ impl<R: Runtime> Node<R> {
         })
     }
 
-    fn watch(
+    pub(super) fn watch(
         &self,
         process: ProcessId,
         watcher: fn(ReplySender<ExitReason>) -> Watcher,
@@ -511,7 +510,7 @@ impl<R: Runtime> Node<R> {
             self.failure(exit).report(Severity::Error);
         }
         if has_failed && control.must_finish() {
-            self.0.stop.count(|losses| losses.processes += 1);
+            self.erased().lose(&process, Loss::PROCESS);
         }
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
@@ -586,72 +585,10 @@ impl Drop for Unwatch {
     }
 }
 
-/// A guard that stops a top-level process if the stop's hook kills its own caller, so that the code
-/// that waits for that process can complete the stop.
-struct ExitOnDrop<'a> {
-    node: &'a Node,
-    /// `None` if the guard is disarmed.
-    root: Option<ProcessId>,
-}
-
-impl Drop for ExitOnDrop<'_> {
-    fn drop(&mut self) {
-        if let Some(root) = self.root {
-            self.node.exit(root, &ExitReason::SHUTDOWN);
-        }
-    }
-}
-
 /// Non-generic parts, compiled once for all runtime types.
 impl Node {
-    fn stop_within(self, limit: Duration) -> BoxFuture<'static, bool> {
-        Box::pin(async move {
-            let hook = self.0.stop.begin(limit);
-            self.table().close();
-            let mut orderly = true;
-            let mut roots = self.table().roots();
-            while let Some(root) = roots.pop() {
-                if let Some(hook) = &hook {
-                    let is_process = current(self.table_address()).is_some();
-                    let mut guard = ExitOnDrop {
-                        node: &self,
-                        root: is_process.then_some(root),
-                    };
-                    hook.before_stop(root, limit).await;
-                    guard.root = None;
-                }
-                self.0.stop.set_final();
-                orderly &= self.stop_root(root, limit).await;
-            }
-            self.0.stopped.store(true, Ordering::Release);
-            orderly
-        })
-    }
-
-    /// Stops one top-level process as a stop of the node would, but leaves the node usable.
-    pub(crate) async fn roll_back(&self, root: ProcessId, hook: &dyn StopHook, limit: Duration) {
-        let _rollback = self.0.stop.begin_rollback(limit);
-        hook.before_stop(root, limit).await;
-        self.0.stop.set_final();
-        self.stop_root(root, limit).await;
-    }
-
-    /// Stops a top-level process. Kills it and returns `false` if it exceeds `limit`, unless a
-    /// handover is in progress.
-    pub(crate) async fn stop_root(&self, root: ProcessId, limit: Duration) -> bool {
-        let mut exited = self.watch(root, Watcher::Stop);
-        self.exit(root, &ExitReason::SHUTDOWN);
-        let mut wait = limit;
-        while timeout(self.runtime(), wait, &mut exited).await.is_err() {
-            // A limit of zero must not make an extension spin.
-            wait = limit.max(Duration::from_millis(100));
-            if !self.0.stop.is_extended() {
-                self.kill(root);
-                exited.await;
-                return false;
-            }
-        }
-        true
+    pub(super) fn set_stopped(&self) {
+        self.0.stopped.store(true, Ordering::Release);
     }
 
     /// Inserts a process into the table. Returns its context and whether it is a system

@@ -1,21 +1,65 @@
-//! The state of a node's stop, and the losses that decide its result.
+//! The stop of a node, and the account of the work that it loses.
 
+use std::fmt::Display;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::runtime::BoxFuture;
+use super::node::Node;
+use super::table::Watcher;
+use crate::collections::SortedSet;
+use crate::label::Label;
+use crate::runtime::audit::{Evidence, FailureEvidence};
+use crate::runtime::{BoxFuture, Identity as _, timeout};
 use crate::sync::Mutex;
-use crate::types::ProcessId;
+use crate::types::{ExitReason, Member, ProcessId};
 
-/// The work that a node has lost since it began to stop.
+/// Accepted work that was neither done nor passed on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Losses {
-    /// The cluster children whose final state was not stored.
+pub(crate) struct Loss {
+    /// The cluster children with a change that was not stored.
     pub(crate) states: usize,
     /// The accepted messages that were not handled.
     pub(crate) messages: usize,
     /// The processes that failed or were killed before they had finished stopping.
     pub(crate) processes: usize,
+}
+
+impl Loss {
+    pub(crate) const NONE: Self = Self::messages(0);
+    pub(crate) const STATE: Self = Self {
+        states: 1,
+        ..Self::NONE
+    };
+    pub(crate) const PROCESS: Self = Self {
+        processes: 1,
+        ..Self::NONE
+    };
+
+    pub(crate) const fn messages(messages: usize) -> Self {
+        Self {
+            states: 0,
+            messages,
+            processes: 0,
+        }
+    }
+}
+
+/// The processes that a stop ends.
+pub(crate) enum Extent {
+    Node,
+    /// These top-level processes, oldest first. The node stays usable.
+    Trees(Vec<ProcessId>),
+}
+
+/// The way in which a stop has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Completion {
+    InTime,
+    /// A top-level process was killed.
+    TimedOut,
+    /// The next tree waits for the caller to exit, so the code that waits for that tree must
+    /// complete the stop.
+    Deferred,
 }
 
 /// The steps of a stop that do not follow the supervision trees.
@@ -27,9 +71,11 @@ pub(crate) trait StopHook: Send + Sync {
 #[derive(Default)]
 struct State {
     limit: Option<Duration>,
-    /// Whether the node itself stops, as opposed to a system whose start has failed.
+    /// Whether the stop has [`Extent::Node`], and so never ends.
     is_permanent: bool,
-    losses: Losses,
+    loss: Loss,
+    /// The children that `loss.states` counts. Each may fail several times.
+    lost_states: SortedSet<Label>,
     is_final: bool,
     hook: Option<Weak<dyn StopHook>>,
     extensions: usize,
@@ -47,20 +93,14 @@ impl Stop {
     }
 
     /// Starts to count losses, and returns the hook.
-    pub(super) fn begin(&self, limit: Duration) -> Option<Arc<dyn StopHook>> {
+    fn begin(&self, extent: &Extent, limit: Duration) -> Option<Arc<dyn StopHook>> {
         let mut state = self.0.lock();
         state.was_extended &= state.limit.is_some();
-        state.limit = Some(limit);
-        state.is_permanent = true;
+        match extent {
+            Extent::Node => (state.limit, state.is_permanent) = (Some(limit), true),
+            Extent::Trees(_) => state.limit = state.limit.or(Some(limit)),
+        }
         state.hook.as_ref()?.upgrade()
-    }
-
-    /// Begins a stop that ends when the guard is dropped, unless the node stops meanwhile.
-    pub(super) fn begin_rollback(&self, limit: Duration) -> Rollback<'_> {
-        let mut state = self.0.lock();
-        state.was_extended &= state.limit.is_some();
-        state.limit.get_or_insert(limit);
-        Rollback(self)
     }
 
     /// Returns the timeout of each step, if the stop has begun.
@@ -73,20 +113,17 @@ impl Stop {
         self.0.lock().is_final
     }
 
-    pub(super) fn set_final(&self) {
-        self.0.lock().is_final = true;
-    }
-
-    /// Adds to the losses, if the stop has begun. The caller reports their cause.
-    pub(crate) fn count(&self, add: impl FnOnce(&mut Losses)) {
+    /// Adds to the result of the stop, if that has begun.
+    fn count(&self, subject: &dyn Display, loss: Loss) {
         let mut state = self.0.lock();
-        if state.limit.is_some() {
-            add(&mut state.losses);
+        if state.limit.is_none() {
+            return;
         }
-    }
-
-    pub(crate) fn losses(&self) -> Losses {
-        self.0.lock().losses
+        if loss.states > 0 && state.lost_states.insert(subject.to_string().into()) {
+            state.loss.states += loss.states;
+        }
+        state.loss.messages += loss.messages;
+        state.loss.processes += loss.processes;
     }
 
     /// Suspends the timeout of the current step, for work that bounds its own duration.
@@ -96,22 +133,129 @@ impl Stop {
     }
 
     /// Returns `true` if a timeout that has just elapsed starts again.
-    pub(super) fn is_extended(&self) -> bool {
+    fn is_extended(&self) -> bool {
         let mut state = self.0.lock();
         std::mem::take(&mut state.was_extended) || state.extensions > 0
     }
 }
 
-/// A guard that ends the stop of a system whose start has failed.
-pub(super) struct Rollback<'a>(&'a Stop);
+impl Node {
+    /// Accounts for lost work. This is the only way into the result of a stop. The caller reports
+    /// the cause as an incident.
+    ///
+    /// `subject` is the path of a process, or a cluster child's `TYPE/NAME`.
+    pub(crate) fn lose(&self, subject: &dyn Display, loss: Loss) {
+        if loss == Loss::NONE {
+            return;
+        }
+        let runtime = self.runtime();
+        runtime.attest(|| {
+            Evidence::Failure(FailureEvidence::Lost {
+                by: Member {
+                    node: runtime.node(),
+                    incarnation: runtime.incarnation(),
+                },
+                subject: subject.to_string().into(),
+                states: loss.states,
+                messages: loss.messages,
+            })
+        });
+        self.stopping().count(subject, loss);
+    }
 
-impl Drop for Rollback<'_> {
+    /// Stops top-level processes one at a time, newest first, and returns what was lost since the
+    /// stop began.
+    pub(crate) fn stop_extent(
+        self,
+        extent: Extent,
+        limit: Duration,
+    ) -> BoxFuture<'static, (Completion, Loss)> {
+        Box::pin(async move {
+            let stop = self.stopping();
+            let hook = stop.begin(&extent, limit);
+            let _resume = Resume(stop);
+            let is_permanent = matches!(extent, Extent::Node);
+            let roots = match extent {
+                Extent::Node => {
+                    self.table().close();
+                    self.table().roots()
+                }
+                Extent::Trees(roots) => roots,
+            };
+            let mut completion = Completion::InTime;
+            for root in roots.into_iter().rev() {
+                if let Some(hook) = &hook {
+                    let mut guard = ExitOnDrop {
+                        node: &self,
+                        root: self.current_process().map(|_| root),
+                    };
+                    hook.before_stop(root, limit).await;
+                    guard.root = None;
+                }
+                stop.0.lock().is_final = true;
+                // The exit signal ends a caller that does not trap it. Any other would wait for itself.
+                let caller = self.calling_descendant(root);
+                if caller.is_some_and(|caller| caller.traps_exits) {
+                    self.exit(root, &ExitReason::SHUTDOWN);
+                    return (Completion::Deferred, stop.0.lock().loss);
+                }
+                if !self.stop_root(root, limit).await {
+                    completion = Completion::TimedOut;
+                }
+            }
+            if is_permanent {
+                self.set_stopped();
+            }
+            (completion, stop.0.lock().loss)
+        })
+    }
+
+    /// Stops a top-level process. Kills it and returns `false` if it exceeds `limit`, unless a
+    /// handover is in progress.
+    async fn stop_root(&self, root: ProcessId, limit: Duration) -> bool {
+        let mut exited = self.watch(root, Watcher::Stop);
+        self.exit(root, &ExitReason::SHUTDOWN);
+        let mut wait = limit;
+        while timeout(self.runtime(), wait, &mut exited).await.is_err() {
+            // A limit of zero must not make an extension spin.
+            wait = limit.max(Duration::from_millis(100));
+            if !self.stopping().is_extended() {
+                self.kill(root);
+                exited.await;
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// A guard that makes the node usable again after a stop, unless the node itself has stopped.
+struct Resume<'a>(&'a Stop);
+
+impl Drop for Resume<'_> {
     fn drop(&mut self) {
         let mut state = self.0.0.lock();
         if !state.is_permanent {
             state.limit = None;
-            state.losses = Losses::default();
+            state.loss = Loss::NONE;
+            state.lost_states.clear();
             state.is_final = false;
+        }
+    }
+}
+
+/// A guard that stops a top-level process if the stop's hook kills its own caller, so that the code
+/// that waits for that process can complete the stop.
+struct ExitOnDrop<'a> {
+    node: &'a Node,
+    /// `None` if the guard is disarmed.
+    root: Option<ProcessId>,
+}
+
+impl Drop for ExitOnDrop<'_> {
+    fn drop(&mut self) {
+        if let Some(root) = self.root {
+            self.node.exit(root, &ExitReason::SHUTDOWN);
         }
     }
 }

@@ -263,6 +263,17 @@ pub enum FailureEvidence {
     },
     /// The next incident concerns the process with this path, or the cluster child `TYPE/NAME`.
     Concerns(Label),
+    /// A node has accounted for work that it had accepted, and neither done nor passed on.
+    Lost {
+        /// The node.
+        by: Member,
+        /// The path or the ID of a process, or the cluster child `TYPE/NAME`.
+        subject: Label,
+        /// The number of states with a change that was not stored.
+        states: usize,
+        /// The number of messages.
+        messages: usize,
+    },
     /// The failure is about to be escalated, because a link has carried it.
     Linked {
         /// The failure.
@@ -349,7 +360,7 @@ impl AnyRuntime {
 
     /// Attests that the next incident concerns a cluster child.
     pub(crate) fn attest_concern(&self, child: &Key) {
-        let name = || format!("{}/{}", child.scope, child.name).into();
+        let name = || child.path().into();
         self.attest(|| Evidence::Failure(FailureEvidence::Concerns(name())));
     }
 }

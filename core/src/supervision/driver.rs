@@ -276,6 +276,11 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                     self.context.ready_with(ready);
                 }
             }
+            Effect::StartFailed(error) => {
+                if let Some(listener) = &self.listener {
+                    listener.on_failed_start(error);
+                }
+            }
             Effect::Exit(reason, error) => {
                 if let (Some(slot), Some(error)) = (&self.error, error) {
                     *slot.lock() = Some(error);
@@ -336,6 +341,15 @@ pub(crate) trait Listener: Send + Sync {
 
     /// Called immediately after each event is emitted.
     fn on_event(&self, context: &Context, event: &SupervisionEvent);
+
+    /// Returns `true` if the children that have started must keep running after a failed start,
+    /// until the supervisor receives an exit signal.
+    fn outlasts_failed_start(&self) -> bool {
+        false
+    }
+
+    /// Called when the supervisor begins to wait for that signal.
+    fn on_failed_start(&self, _error: StartError) {}
 
     /// Returns `true` while a service that the children depend on is down, so that their
     /// failures are expected.

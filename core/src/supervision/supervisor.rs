@@ -154,6 +154,7 @@ pub(super) async fn run_static(
     let handle = SupervisorRef::new(client);
     if let Some(listener) = &spec.listener {
         listener.on_start(&context, &handle);
+        machine.outlasts_failed_start = listener.outlasts_failed_start();
     }
     let driver = Driver::new(context, machine, receiver, StartInfo::new(handle), error);
     Box::pin(driver.listener(spec.listener).run()).await

@@ -1,33 +1,31 @@
 //! The builder that configures and starts a node.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::fmt;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::components::{Components, StartGuard};
+use super::components::Components;
 use super::config::{StartMode, StoreSettings, SystemConfig, merge_registry};
 use super::error::SystemError;
 use super::handle::System;
+use super::lifecycle::{self, Parts};
 use super::{etcd, store_checks};
 use crate::actor::{ActorType, AddActorType, ClusterActor};
 use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Message, Task};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit, Node};
 use crate::registry::RegistryConfig;
-use crate::runtime::{BoxFuture, Clock as _, Identity as _, Runtime};
+use crate::runtime::{Identity as _, Runtime};
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use crate::store::ClusterId;
 use crate::store::Store;
-use crate::supervision::{ChildSpec, StartError, Supervisor, SupervisorSpec};
-use crate::sync::{Either, either, join};
+use crate::supervision::{ChildSpec, SupervisorSpec};
 use crate::telemetry::spans::Propagator;
 use crate::types::{Keys, NodeId, Strategy};
 
@@ -417,9 +415,7 @@ impl SystemBuilder {
     ///
     /// Dropping the future kills the components already started.
     pub async fn start_on<R: Runtime>(self, node: &Node<R>) -> Result<System, SystemError> {
-        let never = std::future::pending::<Infallible>();
-        let Either::Right(system) = self.start_until(node.erased(), never).await?;
-        Ok(system)
+        lifecycle::start(self, node.erased()).await
     }
 
     /// Bootstraps a cluster in this node's data directory, which must be empty, and returns
@@ -452,45 +448,11 @@ impl SystemBuilder {
         super::offline::bootstrap(&self.config, Some(backup.as_ref())).await
     }
 
-    /// Starts the node, or returns the output of `interrupt` if that completes first.
-    ///
-    /// Cluster children may run before the application has started. From then on, an interrupted
-    /// node stops gracefully. An interrupt does not cut short the rollback of a failed start.
-    pub(super) fn start_until<'a, T: Send + 'a>(
-        mut self,
-        node: Node,
-        interrupt: impl Future<Output = T> + Send + 'a,
-    ) -> BoxFuture<'a, Result<Either<T, System>, SystemError>> {
-        Box::pin(async move {
-            let started_at = node.runtime().now();
-            let limit = self.config.stop_limit;
-            let mut interrupt = pin!(interrupt);
-            let mut guard = StartGuard {
-                node: node.clone(),
-                supervisor: None,
-            };
-            let components = Box::pin(self.start_components(&node, &mut guard));
-            let result = match either(interrupt.as_mut(), components).await {
-                Either::Right(Ok(system)) => self.start_application(system, interrupt).await,
-                Either::Right(Err(error)) => {
-                    guard.roll_back(limit).await;
-                    Err(error)
-                }
-                Either::Left(output) => guard.stop(limit).await.map(|()| Either::Left(output)),
-            };
-            guard.supervisor = None;
-            if let Ok(Either::Right(system)) = &result {
-                system.log_start(node.runtime().now().since(started_at));
-            }
-            result
-        })
-    }
-
     /// Starts the components that run none of the application's code.
-    async fn start_components(
+    pub(super) async fn start_components(
         &mut self,
         node: &Node,
-        guard: &mut StartGuard,
+        parts: &mut Parts,
     ) -> Result<System, SystemError> {
         let cluster = self.cluster(node.runtime().node());
         for add in &self.actor_types {
@@ -505,7 +467,7 @@ impl SystemBuilder {
             store_checks::refuse_unused_raft_data(node, &self.config).await?;
         }
         let store = self.store.take().map(|make| make(node));
-        let components = Components::start(node, &self.config, &cluster, store, guard).await?;
+        let components = Components::start(node, &self.config, &cluster, store, parts).await?;
         if let Some(coordinator) = &components.coordinator {
             let store = coordinator.store();
             let messaging = self.messaging.as_ref();
@@ -526,38 +488,11 @@ impl SystemBuilder {
         Ok(System::new(node.clone(), config, components, cluster))
     }
 
-    /// Starts the cluster supervisor and the application. Stops the system on failure or interrupt.
-    async fn start_application<T>(
-        self,
-        system: System,
-        interrupt: impl Future<Output = T>,
-    ) -> Result<Either<T, System>, SystemError> {
-        if let Some(spec) = self.messaging
-            && let Err(error) = system.start_cluster(spec).await
-        {
-            system.roll_back().await;
-            return Err(error);
-        }
-        let tree = self
-            .children
-            .into_iter()
-            .fold(self.tree, SupervisorSpec::child);
-        let tree = tree.listener(Arc::new(system.clone()));
-        let node = system.node().clone();
-        let mut application = pin!(Supervisor::start(&node, APPLICATION, tree));
-        match either(application.as_mut(), interrupt).await {
-            Either::Left(Ok(_)) => Ok(Either::Right(system)),
-            Either::Left(Err(error)) => {
-                system.roll_back().await;
-                Err(SystemError::start("application", error))
-            }
-            Either::Right(output) => match join(application, system.stop_and_end()).await {
-                (Ok(_) | Err(StartError::Exited(ExitReason::Shutdown(None))), stopped) => {
-                    stopped.map(|()| Either::Left(output))
-                }
-                (Err(error), _) => Err(SystemError::start("application", error)),
-            },
-        }
+    /// Returns the parts that run the application's code: the cluster supervisor's, and the tree.
+    pub(super) fn into_application(self, system: &System) -> (Option<ClusterSpec>, SupervisorSpec) {
+        let children = self.children.into_iter();
+        let tree = children.fold(self.tree, SupervisorSpec::child);
+        (self.messaging, tree.listener(Arc::new(system.clone())))
     }
 
     fn validate_messaging(&self) -> Result<(), SystemError> {

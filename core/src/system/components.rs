@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::config::{StoreSettings, SystemConfig};
 use super::error::SystemError;
-use super::handle::{ended, stop_result};
 #[cfg(feature = "raft")]
 use super::identity;
+use super::lifecycle::Parts;
 use super::{etcd, status, store_checks};
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::membership::MembershipConfig;
@@ -56,12 +56,12 @@ impl Components {
         config: &SystemConfig,
         cluster: &BTreeSet<NodeId>,
         store: Option<Store>,
-        guard: &mut StartGuard,
+        parts: &mut Parts,
     ) -> Result<Self, SystemError> {
         let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(RESTARTS_MAX, RESTART_PERIOD);
         let supervisor = Supervisor::start(node, SYSTEM, spec).await;
         let supervisor = supervisor.map_err(|error| SystemError::start("system", error))?;
-        guard.supervisor = Some(supervisor.clone());
+        parts.components = Some(supervisor.clone());
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
         node.set_extension(Arc::<Sources>::downgrade(&sources));
@@ -373,37 +373,4 @@ fn registry_config(
         .scopes
         .extend(scopes.map(|(scope, keys)| (scope.clone(), *keys)));
     registry
-}
-
-/// A guard that kills the system supervisor if the start is cancelled.
-pub(super) struct StartGuard {
-    pub(super) node: Node,
-    pub(super) supervisor: Option<SupervisorRef>,
-}
-
-impl StartGuard {
-    /// Stops the components that have started, and leaves the node usable.
-    pub(super) async fn roll_back(&self, limit: Duration) {
-        if let Some(supervisor) = &self.supervisor {
-            self.node.stop_root(supervisor.id(), limit).await;
-        }
-    }
-
-    /// Stops the node. Fails if a component fails meanwhile, or their supervisor has given up.
-    pub(super) async fn stop(&self, limit: Duration) -> Result<(), SystemError> {
-        let is_in_time = self.node.stop(limit).await;
-        stop_result(&self.node, is_in_time)?;
-        match &self.supervisor {
-            Some(supervisor) => ended(SYSTEM, supervisor.ended().await),
-            None => Ok(()),
-        }
-    }
-}
-
-impl Drop for StartGuard {
-    fn drop(&mut self) {
-        if let Some(supervisor) = &self.supervisor {
-            self.node.kill(supervisor.id());
-        }
-    }
 }

@@ -10,25 +10,25 @@ use super::builder::{APPLICATION, SystemBuilder};
 use super::components::{Components, SYSTEM};
 use super::config::SystemConfig;
 use super::error::SystemError;
+use super::lifecycle::{self, tree_result};
 use crate::actor::{self, Actor, ActorRef, ClusterActor, Spawned};
 use crate::cluster::{Cluster, ClusterSpec, Departure, Message};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
-use crate::process::{Address, Context, Losses, Node, ProcessId, StopHook};
+use crate::process::{Address, Context, Extent, Node, ProcessId, StopHook};
 use crate::registry::{Registration, Registry};
 use crate::runtime::{BoxFuture, Clock as _, Runtime};
 #[cfg(feature = "raft")]
 use crate::store::RaftStore;
 use crate::store::Store;
 use crate::supervision::{
-    ChildSpec, DynamicSupervisorRef, Listener, StartChildError, SupervisorRef,
+    ChildSpec, DynamicSupervisorRef, Listener, StartChildError, StartError, SupervisorRef,
 };
-use crate::sync::{Either, either};
-use crate::telemetry;
+use crate::sync::{Either, Latch, either};
+use crate::types::Key;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
-use crate::types::{ExitReason, Key};
 
 /// The name of the supervisor of spawned actors.
 const ACTORS: &str = "actors";
@@ -40,6 +40,8 @@ pub(super) struct Shared {
     cluster: Option<Cluster>,
     /// The application's top supervisor, once it is running.
     application: OnceLock<SupervisorRef>,
+    /// Set if its start fails while the workers that have started keep running.
+    failed_start: Latch<StartError>,
     /// The supervisor of spawned actors, once there is one.
     actors: OnceLock<DynamicSupervisorRef>,
     spawned: Arc<Spawned>,
@@ -115,6 +117,7 @@ impl System {
             components,
             cluster,
             application: OnceLock::new(),
+            failed_start: Latch::default(),
             actors: OnceLock::new(),
             spawned: Arc::default(),
         });
@@ -149,6 +152,10 @@ impl System {
     #[cfg(not(feature = "raft"))]
     const fn departure(&self) -> Option<Departure> {
         None
+    }
+
+    pub(super) async fn failed_start(&self) -> StartError {
+        self.0.failed_start.wait().await
     }
 
     /// Returns the system that started a node.
@@ -387,11 +394,11 @@ impl System {
     pub async fn ended(&self) -> Result<(), SystemError> {
         let system_ended = self.0.components.supervisor.ended();
         let Some(application) = self.0.application.get() else {
-            return ended(SYSTEM, system_ended.await);
+            return tree_result(SYSTEM, system_ended.await);
         };
         match either(application.ended(), system_ended).await {
-            Either::Left(reason) => ended(APPLICATION, reason),
-            Either::Right(reason) => ended(SYSTEM, reason),
+            Either::Left(reason) => tree_result(APPLICATION, reason),
+            Either::Right(reason) => tree_result(SYSTEM, reason),
         }
     }
 
@@ -402,43 +409,19 @@ impl System {
     ///
     /// Returns `true` if nothing was lost: every state is stored, every message that an actor or a
     /// cluster child had accepted is handled, and no process failed or was killed while it stopped.
+    ///
+    /// A worker may call this. It ends with the application, and the call returns before that only if
+    /// the worker traps exits. [`run`](SystemBuilder::run) then takes the remaining steps.
     pub async fn stop(&self) -> bool {
-        self.try_stop().await.is_ok()
-    }
-
-    /// Stops a system whose application has failed to start, and so has already exited, as
-    /// [`stop`](Self::stop) would. The node stays usable.
-    pub(super) async fn roll_back(&self) {
-        let root = self.0.components.supervisor.id();
-        let limit = self.0.config.stop_limit;
-        self.0.node.roll_back(root, &*self.0, limit).await;
-    }
-
-    /// Like [`stop`](Self::stop), but returns the losses.
-    pub(super) async fn try_stop(&self) -> Result<(), SystemError> {
-        self.__stop(self.0.config.stop_limit).await.1
-    }
-
-    /// Like [`try_stop`](Self::try_stop), but also fails if a tree has exceeded its intensity.
-    pub(super) async fn stop_and_end(&self) -> Result<(), SystemError> {
-        self.try_stop().await?;
-        self.ended().await?;
-        ended(SYSTEM, self.0.components.supervisor.ended().await)
+        self.__stop(self.0.config.stop_limit).await.1.is_ok()
     }
 
     /// Stops the node with `limit` in place of `stop_limit`. Returns whether it stopped in time, and
     /// the losses. For the simulator.
     #[doc(hidden)]
     pub async fn __stop(&self, limit: Duration) -> (bool, Result<(), SystemError>) {
-        let runtime = self.0.node.runtime();
-        let started_at = runtime.now();
-        telemetry::system::stopping(runtime);
-        let is_in_time = self.0.node.stop(limit).await;
-        let result = stop_result(&self.0.node, is_in_time);
-        #[cfg(feature = "tokio")]
-        super::production::close(&self.0.node).await;
-        telemetry::system::stopped(runtime, result.is_ok(), runtime.now().since(started_at));
-        (is_in_time, result)
+        let ending = lifecycle::stop(&self.0.node, Extent::Node, limit).await;
+        (ending.is_in_time(), ending.result())
     }
 }
 
@@ -451,36 +434,6 @@ fn required<T>(
     component.ok_or(SystemError::Missing { part, method })
 }
 
-/// Returns the result of a node's stop.
-pub(super) fn stop_result(node: &Node, is_in_time: bool) -> Result<(), SystemError> {
-    match node.stopping().losses() {
-        Losses {
-            states: 0,
-            messages: 0,
-            processes: 0,
-        } if is_in_time => Ok(()),
-        Losses {
-            states: 0,
-            messages: 0,
-            ..
-        } => Err(SystemError::UncleanStop),
-        Losses {
-            states, messages, ..
-        } => Err(SystemError::StateLost {
-            children: states,
-            messages,
-        }),
-    }
-}
-
-pub(super) fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
-    if matches!(reason, ExitReason::Normal | ExitReason::Shutdown(None)) {
-        Ok(())
-    } else {
-        Err(SystemError::GaveUp { tree, reason })
-    }
-}
-
 /// The application's supervisor holds this listener, which keeps the system alive for as
 /// long as the application's processes run.
 impl Listener for System {
@@ -490,6 +443,15 @@ impl Listener for System {
     }
 
     fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
+
+    /// Cluster children may need the workers until they have handed over.
+    fn outlasts_failed_start(&self) -> bool {
+        self.0.cluster.as_ref().is_some_and(Cluster::runs_children)
+    }
+
+    fn on_failed_start(&self, error: StartError) {
+        self.0.failed_start.set(error);
+    }
 
     /// A restart of the node would not repair the store, and could cost the quorum that the
     /// repair needs.

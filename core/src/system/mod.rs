@@ -37,6 +37,7 @@ mod etcd;
 mod handle;
 #[cfg(feature = "raft")]
 mod identity;
+mod lifecycle;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 mod offline;
 #[cfg(feature = "tokio")]

@@ -7,11 +7,12 @@ use super::builder::SystemBuilder;
 use super::config::SystemConfig;
 use super::error::SystemError;
 use super::handle::System;
+use super::lifecycle::close;
 use super::tls::TlsSettings;
 use crate::process::Node;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::{AddressError, TcpNetwork, TokioRuntime, termination_requested};
-use crate::sync::{Either, either, first};
+use crate::sync::{Either, either};
 
 impl SystemBuilder {
     /// Enables mutual TLS on connections to the other nodes of the cluster. Requires the
@@ -67,19 +68,16 @@ impl SystemBuilder {
             Either::Left(requested) => return requested,
             Either::Right(node) => node?,
         };
-        let system = match self.start_until(node.clone(), termination.as_mut()).await {
-            Ok(Either::Right(system)) => system,
-            Ok(Either::Left(requested)) => {
-                close(&node).await;
-                return requested;
-            }
-            Err(error) => {
-                close(&node).await;
-                return Err(error);
-            }
-        };
-        let ended = first(termination, system.ended()).await;
-        ended.and(system.stop_and_end().await)
+        let limit = self.config.stop_limit;
+        let mut requested = Ok(());
+        let signal = Box::pin(async {
+            requested = termination.await;
+            limit
+        });
+        let (_, result) = self.__run_on(&node, signal, &|_| {}).await;
+        // A failed start leaves the node open.
+        close(&node).await;
+        requested.and(result)
     }
 }
 
@@ -142,11 +140,4 @@ async fn listen(field: &'static str, host: &str) -> Result<TcpNetwork, SystemErr
         }
     }
     Err(SystemError::start("network", last_error))
-}
-
-/// Releases the data directory and the address of a stopped node.
-pub(super) async fn close(node: &Node) {
-    if let Some(runtime) = node.runtime().downcast_ref::<TokioRuntime>() {
-        runtime.close().await;
-    }
 }

@@ -119,6 +119,11 @@ impl Key {
             name: name.into(),
         }
     }
+
+    /// Returns `SCOPE/NAME`, which is the end of the path of a cluster child's process.
+    pub(crate) fn path(&self) -> String {
+        format!("{}/{}", self.scope, self.name)
+    }
 }
 
 impl fmt::Display for Key {

@@ -175,6 +175,10 @@ pub(crate) struct Letter {
 }
 
 impl Letter {
+    pub(super) fn key(&self) -> Key {
+        self.to.key().clone()
+    }
+
     pub(crate) fn new<M: Message>(
         to: Arc<dyn Destination>,
         member: Option<ProcessId>,

@@ -23,8 +23,8 @@ use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::cluster::jobs::WakeList;
 use crate::cluster::message;
 use crate::collections::{SortedMap, SortedSet};
-use crate::process::ProcessId;
 use crate::process::reply::{ReplySender, reply};
+use crate::process::{Loss, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{Clock as _, Identity as _, NodeId, Observer as _, Timestamp};
 use crate::sync::Mutex;
@@ -105,7 +105,7 @@ struct Turn<'a> {
     now: Timestamp,
     host: Option<ProcessId>,
     stopping: &'a SortedMap<ProcessId, Urgency>,
-    lost: &'a mut Vec<(NodeId, RemoteError)>,
+    lost: &'a mut Vec<(Key, NodeId, RemoteError)>,
 }
 
 impl Turn<'_> {
@@ -166,7 +166,7 @@ impl Queue {
     fn fail(&self, turn: &mut Turn<'_>, entry: Entry, error: RemoteError) {
         match entry.caller {
             Some(caller) => drop(caller.send(Err(error))),
-            None => turn.lost.push((self.node, error)),
+            None => turn.lost.push((entry.letter.key(), self.node, error)),
         }
     }
 
@@ -388,7 +388,7 @@ struct State {
     queues: SortedMap<QueueId, Queue>,
     woken: WakeList,
     timers: SortedSet<(Timestamp, QueueId)>,
-    lost: Vec<(NodeId, RemoteError)>,
+    lost: Vec<(Key, NodeId, RemoteError)>,
     last_number: u64,
     /// Whether the driver is running.
     is_open: bool,
@@ -441,8 +441,8 @@ impl State {
     }
 
     fn report_losses(&mut self, hub: &Hub, effects: &mut Effects) {
-        for (node, error) in self.lost.drain(..) {
-            hub.node.stopping().count(|losses| losses.messages += 1);
+        for (key, node, error) in self.lost.drain(..) {
+            hub.node.lose(&key.path(), Loss::messages(1));
             effects.lose_cast(node, error);
         }
     }
@@ -486,7 +486,7 @@ impl Outbox {
                     }
                     (None, Some(caller)) => drop(caller.send(Err(stopped()))),
                     (Some(_), None) => {}
-                    (None, None) => state.lost.push((queue.node, stopped())),
+                    (None, None) => state.lost.push((entry.letter.key(), queue.node, stopped())),
                 }
             }
         }

@@ -14,12 +14,12 @@ use super::tenure::HostSettings;
 use super::view::StoredRecord;
 use crate::cluster::message::truncated;
 use crate::cluster::messaging::{Endpoint, Lane, Urgency};
-use crate::collections::{SortedMap, SortedSet};
+use crate::collections::SortedMap;
 use crate::coordination::Session;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, reply};
-use crate::process::{Context, ExitReason, ProcessId, ProcessSpec, QueueStatus};
+use crate::process::{Context, ExitReason, Loss, ProcessId, ProcessSpec, QueueStatus};
 use crate::runtime::{Observer as _, Timestamp};
 use crate::store::{Revision, Value};
 use crate::telemetry::ChildChange;
@@ -102,8 +102,6 @@ pub(super) struct Instances<'a> {
     pub(super) by_key: SortedMap<Key, Instance>,
     /// The messages of failed instances, each for the start that follows on this host.
     pub(super) leftovers: SortedMap<Key, ((Revision, u64), Leftover)>,
-    /// The children whose state the stop of the node has lost. Each may fail several times.
-    lost: SortedSet<Key>,
     running: SortedMap<ProcessId, (Key, Arc<Endpoint>)>,
     /// The number of running instances that have a request to stop.
     pub(super) stopping: usize,
@@ -121,7 +119,6 @@ impl<'a> Instances<'a> {
             settings,
             by_key: SortedMap::new(),
             leftovers: SortedMap::new(),
-            lost: SortedSet::new(),
             running: SortedMap::new(),
             stopping: 0,
             has_declined: false,
@@ -332,18 +329,16 @@ impl<'a> Instances<'a> {
     /// Kills all instances, and returns the number whose state is lost.
     pub(super) fn kill_all(&mut self) -> usize {
         self.by_key.keys().for_each(|key| self.kill(key));
-        let instances = std::mem::take(&mut self.by_key).into_values();
-        let unsaved = instances.filter(Instance::is_unsaved).count();
-        self.count_losses(unsaved);
+        let unsaved = self.lose_unsaved();
+        self.by_key.clear();
         unsaved
     }
 
-    fn count_losses(&self, count: usize) {
-        self.settings
-            .hub()
-            .node
-            .stopping()
-            .count(|losses| losses.states += count);
+    fn lose_unsaved(&self) -> usize {
+        let node = &self.settings.hub().node;
+        let unsaved = self.by_key.iter().filter(|(_, it)| it.is_unsaved());
+        let lose = |(key, _): (&Key, _)| node.lose(&key.path(), Loss::STATE);
+        unsaved.map(lose).count()
     }
 
     /// Records the exit of a process, reports it if it is a failure, and returns its child.
@@ -367,9 +362,7 @@ impl<'a> Instances<'a> {
         let mailbox = endpoint.inlet.status();
         let unhandled = mailbox.dropped + mailbox.len;
         if unhandled > 0 {
-            hub.node
-                .stopping()
-                .count(|losses| losses.messages += unhandled);
+            hub.node.lose(&key.path(), Loss::messages(unhandled));
             self.report(
                 InstanceError::Unhandled(key.clone(), unhandled),
                 Severity::Warning,
@@ -388,9 +381,8 @@ impl<'a> Instances<'a> {
             termination,
             Termination::Failed(_) | Termination::Stopped(None)
         );
-        let is_stopping = hub.node.stopping().limit().is_some();
-        if is_stopping && is_interrupted && instance.has_state() && self.lost.insert(key.clone()) {
-            self.count_losses(1);
+        if is_interrupted && instance.has_state() {
+            hub.node.lose(&key.path(), Loss::STATE);
         }
         // Another node sends one message first, so its others may not have reached the mailbox.
         let is_located = endpoint.is_located.load(Ordering::Relaxed);
@@ -493,12 +485,7 @@ impl<'a> Instances<'a> {
 impl Drop for Instances<'_> {
     fn drop(&mut self) {
         let directory = &self.settings.directory;
-        self.count_losses(
-            self.by_key
-                .values()
-                .filter(|instance| instance.is_unsaved())
-                .count(),
-        );
+        self.lose_unsaved();
         directory.view.lock().changed = None;
         directory.changed.notify_all();
         for (key, _) in self.running.values() {

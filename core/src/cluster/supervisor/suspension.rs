@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::directory::Directory;
 use super::record::{LOST, SUSPENDED};
 use crate::failure::Severity;
+use crate::process::Loss;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Observer as _, timeout};
 use crate::store::{Consistency, KeyRange, Operation, Read, Reserve, Transaction};
 
@@ -75,7 +76,11 @@ pub(super) async fn keep_quorum(directory: &Directory, departure: &Departure) {
         marked + owners.filter(|owner| others.contains(owner)).count()
     };
     if lost > 0 {
-        node.stopping().count(|losses| losses.states += lost);
+        let loss = Loss {
+            states: lost,
+            ..Loss::NONE
+        };
+        node.lose(&"the children of other nodes", loss);
         node.failure(SuspensionError::Lost(lost))
             .report(Severity::Warning);
     }

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use super::coordinator_state::CoordinatorState;
 use super::error::SessionError;
@@ -191,6 +192,10 @@ async fn renew(
     }
 }
 
+/// The longest time for which a stopping session tries to revoke its lease. Without a quorum every
+/// attempt fails, and its supervisor kills it after 5 seconds.
+const LAST_REVOKE_MAX: Duration = Duration::from_secs(2);
+
 /// Revokes the lease, deleting all its keys. Retries until the store acknowledges it or the
 /// lease expires; a process that receives an exit signal stops earlier.
 async fn revoke(
@@ -218,7 +223,8 @@ async fn revoke(
             // The process is already exiting, so the signal's reason is ignored.
             drop(context.exit_requested().await);
         }
-        runtime.sleep(session.delay()).await;
+        let _extension = context.node().stopping().extend();
+        runtime.sleep(session.delay().min(LAST_REVOKE_MAX)).await;
         false
     };
     let rest = ended.deadline.since(started_at);

@@ -85,6 +85,8 @@ pub(super) enum Effect<F> {
     RecordLimitExceeded(Label),
     /// All initial children have started.
     Ready,
+    /// The first start has failed, and the supervisor waits for its exit signal.
+    StartFailed(StartError),
     /// Exit with this reason, and with the start error if there is one.
     Exit(ExitReason, Option<StartError>),
 }

@@ -33,6 +33,9 @@ pub(super) enum Purpose {
         Box<Termination>,
         Option<Reply<Result<(), TerminateChildError>>>,
     ),
+    /// The first start has failed. The children that have started keep running until the exit signal,
+    /// after which the supervisor shuts down with this error.
+    StartFailed(StartError),
     /// All children are stopped, then the supervisor exits.
     Shutdown(ExitReason, Option<StartError>),
 }
@@ -50,7 +53,11 @@ impl Purpose {
     /// Builds an error reply for the caller of an interrupted operation, if there is one.
     pub(super) fn abandon(self, error: CallError) -> Option<Response> {
         match self {
-            Self::Begin | Self::Restart | Self::StopSiblings | Self::Shutdown(..) => None,
+            Self::Begin
+            | Self::Restart
+            | Self::StopSiblings
+            | Self::StartFailed(_)
+            | Self::Shutdown(..) => None,
             Self::StartChild(reply) => Some(Response::new(reply, Err(error.into()))),
             Self::RestartGroup(reply) => Some(Response::new(reply, Err(error.into()))),
             Self::RestartChild(reply) => Some(Response::new(reply, Err(error.into()))),
@@ -76,6 +83,7 @@ impl Purpose {
             | Self::StopSiblings
             | Self::StartChild(_)
             | Self::RestartChild(_)
+            | Self::StartFailed(_)
             | Self::Shutdown(..) => None,
         }
     }

@@ -42,6 +42,8 @@ pub(crate) struct StaticMachine<F> {
     pub(super) waiting: VecDeque<StaticRequest<F>>,
     /// Whether due restarts run before queued calls. Alternates so that neither starves.
     restarts_next: bool,
+    /// See [`Purpose::StartFailed`].
+    pub(crate) outlasts_failed_start: bool,
 }
 
 impl<F: Clone> StaticMachine<F> {
@@ -59,6 +61,7 @@ impl<F: Clone> StaticMachine<F> {
             cancelled_start: None,
             waiting: VecDeque::new(),
             restarts_next: false,
+            outlasts_failed_start: false,
         }
     }
 
@@ -87,15 +90,17 @@ impl<F: Clone> StaticMachine<F> {
     }
 
     /// Interrupts the current operation, stops all children and exits.
-    pub(super) fn shut_down(
-        &mut self,
-        reason: ExitReason,
-        error: Option<StartError>,
-        fx: &mut Vec<Effect<F>>,
-    ) {
+    pub(super) fn shut_down(&mut self, reason: ExitReason, fx: &mut Vec<Effect<F>>) {
         if self.is_stopping() {
             return;
         }
+        let error = match self.purpose() {
+            Some(Purpose::StartFailed(error)) => Some(error.clone()),
+            _ => None,
+        };
+        let reason = error.as_ref().map_or(reason, |error| {
+            ExitReason::Shutdown(Some(error.to_string().into()))
+        });
         let abandoned = self.operation.take();
         let abandoned =
             abandoned.and_then(|operation| operation.purpose.abandon(CallError::Stopping));
@@ -117,7 +122,7 @@ impl<F: Clone> StaticMachine<F> {
 
     pub(super) fn stop_if_all_stopped(&mut self, fx: &mut Vec<Effect<F>>) {
         if self.flags.stop_when_all_ended && decision::all_stopped(&self.lifecycle.children) {
-            self.shut_down(ExitReason::SHUTDOWN, None, fx);
+            self.shut_down(ExitReason::SHUTDOWN, fx);
         }
     }
 
@@ -230,6 +235,10 @@ impl<F: Clone> StaticMachine<F> {
                 fx.push(Effect::Ready);
                 self.stop_if_all_stopped(fx);
             }
+            Purpose::StartFailed(_) => {
+                self.operation = Some(operation);
+                return false;
+            }
             Purpose::Restart => self.stop_if_all_stopped(fx),
             Purpose::RestartGroup(reply) => {
                 fx.push(Effect::respond(reply, Ok(())));
@@ -303,7 +312,7 @@ impl<F: Clone> StaticMachine<F> {
                 supervisor: self.lifecycle.supervisor,
                 child: label.clone(),
             }));
-            self.shut_down(ExitReason::SHUTDOWN, None, fx);
+            self.shut_down(ExitReason::SHUTDOWN, fx);
         } else if self.operation.is_none() {
             self.stop_if_all_stopped(fx);
         }
@@ -363,7 +372,7 @@ impl<F: Clone> StaticMachine<F> {
                     }
                     RestartDecision::SupervisorLimitExceeded => {
                         self.lifecycle.children.set_stopped(key);
-                        self.shut_down(ExitReason::SHUTDOWN, None, fx);
+                        self.shut_down(ExitReason::SHUTDOWN, fx);
                     }
                 }
             }
@@ -475,6 +484,7 @@ impl<F: Clone> StaticMachine<F> {
             | Purpose::RestartGroup(_)
             | Purpose::StopSiblings
             | Purpose::TerminateChild(..)
+            | Purpose::StartFailed(_)
             | Purpose::Shutdown(..) => {
                 self.operation = Some(operation);
                 return;
@@ -499,8 +509,12 @@ impl<F: Clone> StaticMachine<F> {
             Some(Purpose::Begin) => {
                 fx.push(Effect::Settle(failure, Handling::Escalate));
                 let error = StartError::ChildFailed { child, reason };
-                let reason = ExitReason::Shutdown(Some(error.to_string().into()));
-                self.shut_down(reason, Some(error), fx);
+                self.operation = Some(Operation::new(Purpose::StartFailed(error.clone())));
+                if self.outlasts_failed_start {
+                    fx.push(Effect::StartFailed(error));
+                } else {
+                    self.shut_down(ExitReason::SHUTDOWN, fx);
+                }
             }
             Some(Purpose::StartChild(_)) => {
                 fx.push(Effect::Settle(failure, Handling::ReturnToCaller));
@@ -528,6 +542,7 @@ impl<F: Clone> StaticMachine<F> {
                 Purpose::Restart
                 | Purpose::StopSiblings
                 | Purpose::TerminateChild(..)
+                | Purpose::StartFailed(_)
                 | Purpose::Shutdown(..),
             )
             | None => self.retry_start(key, failure, &reason, env, fx),
@@ -583,7 +598,7 @@ impl<F: Clone> StaticMachine<F> {
                 self.handle_final_exit(&policy, &label, child.last(), reason, fx);
             }
             RestartDecision::SupervisorLimitExceeded => {
-                self.shut_down(ExitReason::SHUTDOWN, None, fx);
+                self.shut_down(ExitReason::SHUTDOWN, fx);
             }
         }
     }
@@ -595,7 +610,7 @@ impl<F: Clone> Machine<F> for StaticMachine<F> {
     fn handle(&mut self, input: Input<Self::Call>, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         match input {
             Input::Begin => self.begin(fx),
-            Input::Exit(reason) => self.shut_down(reason, None, fx),
+            Input::Exit(reason) => self.shut_down(reason, fx),
             Input::Spawned(key, spawned) => {
                 if let Some(outcome) = self.lifecycle.spawned(key, spawned, env.now, fx) {
                     self.complete_start(key, outcome, env, fx);

@@ -67,6 +67,7 @@ fn describe(effect: &Effect<()>) -> Option<String> {
         Effect::Notify { to, from, .. } => Some(format!("notify {} of {}", to.local, from.local)),
         Effect::Respond(_) => Some("respond".to_owned()),
         Effect::Ready => Some("ready".to_owned()),
+        Effect::StartFailed(error) => Some(error.to_string()),
         Effect::Exit(reason, _) => Some(format!("exit {reason}")),
         Effect::Emit(_) | Effect::Settle(..) | Effect::RecordLimitExceeded(_) => None,
     }

@@ -235,7 +235,7 @@ impl Checker for ErrorAccounting {
                 self.settling = Some((*by, *panicking));
                 return;
             }
-            E::Concerns(_) => return,
+            E::Concerns(_) | E::Lost { .. } => return,
             E::Linked { failure, .. } | E::InTransit(failure) | E::Received(failure) => {
                 (failure.node, failure.incarnation)
             }
