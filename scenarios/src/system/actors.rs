@@ -4,14 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use steadfast::actor::{Actor, ActorContext, ActorRef, ActorResult, ClusterActor, MailboxLimit};
+use steadfast::Context;
+use steadfast::actor::{
+    Actor, ActorContext, ActorError, ActorRef, ActorResult, ClusterActor, MailboxLimit,
+};
 use steadfast::process::ProcessSpec;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::{Clock as _, Identity as _, Timestamp};
 
 use super::history::{self, Balances};
-use super::ledger::{ledger, simulator};
-use super::notes::{Excuse, Note, Program, Topic};
+use super::ledger::{account_for, ledger, simulator};
+use super::notes::{Excuse, MessageId, Note, Program, Topic};
 use super::programs::{Stamp, check_order, run_shape};
 use super::scripts::{Clerk, Script, Step, padding};
 use super::settings::is_second_release;
@@ -99,6 +102,8 @@ impl<'de> Deserialize<'de> for Wallet {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Order {
+    /// An order that has no caller.
+    Sent(MessageId, Box<Self>),
     Read,
     /// Adds one to both balances, with a checkpoint.
     Deposit,
@@ -135,7 +140,10 @@ impl Actor for Wallet {
     fn mailbox() -> MailboxLimit<Order> {
         let messages = if is_second_release() { 64 } else { 4 };
         MailboxLimit::messages(messages).bytes(30_000, |order| {
-            let Order::Stamped(_, padding) = order else {
+            let Order::Sent(_, order) = order else {
+                return 0;
+            };
+            let Order::Stamped(_, padding) = &**order else {
                 return 0;
             };
             padding.len()
@@ -212,6 +220,18 @@ impl Wallet {
         RegistryKey::new(Self::NAME, name)
     }
 
+    /// Sends an order to the cluster actor with this key, and accounts for it.
+    pub(super) async fn send(
+        context: &Context,
+        address: &ActorRef<Self>,
+        key: &str,
+        order: Order,
+    ) -> Result<(), ActorError> {
+        let id = ledger(context).lock().next_message();
+        let send = address.send(Order::Sent(id, Box::new(order)));
+        account_for(simulator(context), (Self::key(key), id), send).await
+    }
+
     fn name<'a>(&'a self, context: &'a ActorContext<Self>) -> &'a str {
         self.name.as_deref().unwrap_or_else(|| context.key())
     }
@@ -224,15 +244,19 @@ impl Wallet {
 
     async fn perform(&mut self, order: Order, context: &mut ActorContext<Self>) -> ActorResult {
         match order {
+            Order::Sent(id, order) => {
+                simulator(context).note(Note::Handles(id));
+                Box::pin(self.perform(*order, context)).await?;
+            }
             Order::Read => {}
             Order::Deposit => self.run(&[Step::Deposit], context).await?,
             Order::Tip => self.balances.total += 1,
             Order::Stamped(stamp, _) => check_order(context, stamp),
             Order::Pay(key) => {
                 // Two wallets may wait for room in each other's mailboxes.
-                let other = context.system()?.actor::<Self>(key)?;
+                let other = context.system()?.actor::<Self>(&key)?;
                 let other = other.within(Duration::from_millis(20));
-                drop(other.send(Order::Tip).await);
+                drop(Self::send(context, &other, &key, Order::Tip).await);
             }
             Order::Forward(key) => {
                 let other = context.system()?.actor::<Self>(key)?;

@@ -94,7 +94,8 @@ async fn perform(context: Context, system: System, settings: Settings, call: Cal
     let node = caller.system.node().clone();
     let process = caller.context.id();
     // The number of polls after which the call is cancelled.
-    let is_cancelled = !call.is_in_last_round && caller.rng.chance(0.25);
+    let may_be_cancelled = !call.is_in_last_round && !caller.settings.is_calm;
+    let is_cancelled = may_be_cancelled && caller.rng.chance(0.25);
     let polls_max = caller.rng.one_of(&[2, 6, 20]);
     let mut polls = is_cancelled.then(|| caller.rng.between(1, polls_max));
     let cancellations = [Cancellation::Drop, Cancellation::Kill, Cancellation::Panic];
@@ -144,7 +145,7 @@ impl Caller {
         simulator(&context).note(Note::Begins(topic.clone()));
         let mut rng = Rng::new(call.seed, "call");
         let mut limit = AMPLE;
-        if call.may_hurry && rng.chance(0.1) {
+        if call.may_hurry && !settings.is_calm && rng.chance(0.1) {
             limit = Duration::from_millis(rng.one_of(&[0, 1, 3, 10, 30]));
             simulator(&context).note(Note::Hurries);
         }

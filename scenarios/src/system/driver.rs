@@ -2,13 +2,13 @@
 //! power failure.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::System;
 use steadfast::actor::ClusterActor as _;
 use steadfast::cluster::ChildLocation;
 use steadfast::collections::{SortedMap, SortedSet};
-use steadfast::process::Node;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{ExtendedFault, Start};
@@ -17,15 +17,15 @@ use steadfast_sim::{Plan, TestError, World};
 use super::actors::Wallet;
 use super::caller::{self, CALL_MAX, CHANGE_IN_EFFECT, Call};
 use super::disturbances::RECOVERY;
-use super::ledger::Ledger;
-use super::node::NODE_STARTS;
+use super::ledger::{Ledger, member};
+use super::node::{Main, NODE_STARTS};
 use super::notes::{Excuse, Note, Topic};
 use super::plan::{BUSY_UNTIL, backlog_lead};
 use super::programs::{ACCOUNTS, NAMES, echo_name};
 use super::scripts::Script;
 use super::settings::{Deployment, Engine, Settings};
 use super::suspects::DELAY_MAX;
-use super::{operations, stops};
+use super::{calm, operations};
 use crate::common::{Handles, Mutex, Rng, invariants};
 
 invariants! {
@@ -47,6 +47,9 @@ const RECOVERIES_MAX: u32 = 10;
 /// The time within which the operator must be able to remove a node after the last fault.
 const REMOVAL_MAX: Duration = Duration::from_secs(30);
 
+/// The time within which a step of a calm plan must begin, and within which it must end.
+const STEP_MAX: Duration = Duration::from_secs(60);
+
 /// Returns the time by which the faults have ended, except those that a late event triggers.
 pub(super) fn faults_end(plan: &Plan) -> Duration {
     let points = ExtendedFault::FaultPoints.into();
@@ -63,7 +66,8 @@ pub(super) fn faults_end(plan: &Plan) -> Duration {
 
 /// Returns the time by which [`drive`] returns.
 pub(super) fn length_max(plan: &Plan) -> Duration {
-    faults_end(plan) + REMOVAL_MAX + RECOVERY * RECOVERIES_MAX + (RECOVERY + CALL_MAX) * 6
+    let steps = STEP_MAX * 2 * (calm::steps(plan).count() as u32 + 1);
+    faults_end(plan) + steps + REMOVAL_MAX + RECOVERY * RECOVERIES_MAX + (RECOVERY + CALL_MAX) * 6
 }
 
 pub(super) async fn drive(world: World) -> Result<(), TestError> {
@@ -80,7 +84,16 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
     // A learner would join again, and a node may be the only one that has the database.
     let is_removable =
         settings.learner.is_none() && settings.deployment != Deployment::AddsDatabase;
+    let mut steps_rng = Rng::new(plan.seed, "steps");
     let operate = async {
+        if settings.is_calm {
+            let voters = plan.topology.ids();
+            let voters = Vec::from_iter(voters.filter(|node| Some(*node) != settings.learner));
+            world.note(Note::Calm { voters });
+            let removes = has_raft && is_removable && plan.topology.nodes > 1;
+            let removed = (removes && steps_rng.chance(0.4)).then_some(node);
+            return take_steps(&world, removed, &mut steps_rng).await;
+        }
         if removes && is_removable {
             world.sleep_until(removal_at).await;
             remove(&world, node).await;
@@ -91,11 +104,43 @@ pub(super) async fn drive(world: World) -> Result<(), TestError> {
     futures_util::future::join(make_planned_calls(&world), operate).await;
     last_round(&world, &mut rng).await;
     survive_a_power_failure(&world).await;
-    if rng.chance(0.3) {
+    if rng.chance(0.3) || settings.is_calm {
         leave_a_backlog(&world, &mut rng).await;
     }
     world.shared_state::<Mutex<Ledger>>().lock().has_ended = true;
     Ok(())
+}
+
+/// Takes the operator's steps of a calm plan, each once all nodes are ready.
+async fn take_steps(world: &World, mut removed: Option<NodeId>, rng: &mut Rng) {
+    let ledger = world.shared_state::<Mutex<Ledger>>();
+    let is_ready = |id| {
+        let node = world.node(id).filter(|_| system(world, id).is_some());
+        node.is_some_and(|node| {
+            let ledger = ledger.lock();
+            ledger.ready.contains(&member(node.runtime())) && !ledger.is_stopping(node.runtime())
+        })
+    };
+    let are_ready = || members(world).into_iter().all(is_ready);
+    let mut stops = calm::steps(world.plan());
+    loop {
+        world.until(STEP_MAX, are_ready).await;
+        if !are_ready() {
+            let detail = "a node is not ready after the operator's step";
+            return world.note(Excuse::Nothing.complaint(NODE_RECOVERS, &Topic::LastRound, detail));
+        }
+        let pause = Duration::from_millis(rng.one_of(&[100, 500, 1_000, 3_000]));
+        world.sleep(pause).await;
+        leave_a_backlog(world, rng).await;
+        if let Some(node) = removed.take_if(|_| rng.chance(0.5)) {
+            remove(world, node).await;
+        } else if let Some(note) = stops.next() {
+            world.note(note.to_owned());
+            world.sleep(POLL_INTERVAL / 20).await;
+        } else {
+            return;
+        }
+    }
 }
 
 /// Returns whether a member is down or stopping.
@@ -171,20 +216,11 @@ async fn remove(world: &World, node: NodeId) {
 
 /// Stops a node, and returns when it has stopped or crashed.
 async fn stop_removed(world: &World, id: NodeId) {
-    let Some(node) = world.node(id) else { return };
-    let stop = async {
-        let Some(system) = system(world, id) else {
-            Node::stop(&node, PROPAGATION * 2).await;
-            return;
-        };
-        let stop = async {
-            let is_clean = System::stop(&system).await;
-            is_clean
-                .then_some(())
-                .ok_or_else(|| "it is not clean".to_owned())
-        };
-        stops::checked(node.runtime(), stop).await;
+    let mut running = Handles::<Arc<Main>>::running(world).into_iter();
+    let Some((_, main)) = running.find(|(node, _)| *node == id) else {
+        return;
     };
+    let stop = main.terminate(Settings::generate(world.plan()).stop_limit());
     let incarnation = world.incarnation(id);
     let watch = async {
         while world.is_up(id) && world.incarnation(id) == incarnation {
@@ -203,7 +239,9 @@ async fn last_round(world: &World, rng: &mut Rng) {
     };
     world.note(Note::Begins(Topic::LastRound));
     let nodes = members(world);
-    let anywhere = operations::names().into_iter();
+    let mut names = operations::names();
+    names.retain(|name| !calm::is_calm(world.plan()) || operations::CALM.contains(name));
+    let anywhere = names.into_iter();
     let all_operations = Vec::from_iter(anywhere.map(|action| (rng.one_of(&nodes), action)));
     let all_objects = Vec::from_iter(nodes.iter().map(|node| (*node, operations::EVERY_OBJECT)));
     let ledger = world.shared_state::<Mutex<Ledger>>();
@@ -327,11 +365,15 @@ async fn survive_a_power_failure(world: &World) {
     }
 }
 
-/// Keeps actors busy during the stop of all nodes, with which the run ends.
+/// Keeps actors busy during the stop that follows.
 async fn leave_a_backlog(world: &World, rng: &mut Rng) {
     let nodes = members(world);
     for node in &nodes {
-        let call = last_call(operations::BACKLOG, &nodes, rng);
+        let mut action = operations::BACKLOG;
+        if calm::is_calm(world.plan()) {
+            action = rng.one_of(&operations::BEFORE_A_STOP);
+        }
+        let call = last_call(action, &nodes, rng);
         if let Some(system) = system(world, *node) {
             caller::start(world, &system, call);
         }

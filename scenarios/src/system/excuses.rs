@@ -16,7 +16,7 @@ use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{Record, TraceEvent};
 
 use super::disturbances::{Disturbances, before};
-use super::misbehaviour::{Misbehaviour, NEXT_POLL_NANOS, path_of};
+use super::misbehaviour::{Misbehaviour, NEXT_POLL_NANOS};
 use super::notes::{Excuse, Note, Topic};
 use super::suspects::Suspects;
 
@@ -77,6 +77,10 @@ impl Excuses {
                 disturbances.include_accident(began),
                 "; no fault other than a graceful stop explains this",
             ),
+            Excuse::Crash(member) => (
+                disturbances.include_accident(began) || disturbances.has_crashed(member),
+                "; no fault other than a graceful stop explains this",
+            ),
             Excuse::Misbehaviour => (
                 disturbances.include_accident(began)
                     || self.misbehaviour.involved_at >= Some(began),
@@ -109,17 +113,8 @@ impl Excuses {
         } = note
             && let Some(remark) = self.missing_cause(now, &topic, excuse)
         {
-            let subject = match &topic {
-                Topic::Call(_, _, process) | Topic::Process(process) => {
-                    Some(Subject::Process(*process))
-                }
-                Topic::Child(child) => Some(Subject::Name(path_of(child))),
-                Topic::Start(node) | Topic::Stop(node) | Topic::Drain(node) => {
-                    Some(Subject::Node(*node))
-                }
-                Topic::Messages(_) | Topic::LastRound => None,
-            };
-            findings.violated_by(&invariant, format!("{topic}: {detail}{remark}"), subject);
+            let detail = format!("{topic}: {detail}{remark}");
+            findings.violated_by(&invariant, detail, topic.subject());
         }
     }
 
@@ -195,7 +190,8 @@ impl Checker for Excuses {
 
 #[cfg(test)]
 mod tests {
-    use steadfast::runtime::NodeId;
+    use steadfast::membership::Member;
+    use steadfast::runtime::{Incarnation, NodeId};
     use steadfast_sim::fault::{Episode, ExtendedFault, Fault, Target};
     use steadfast_sim::isolation::{Ending, on_fresh_thread};
     use steadfast_sim::trace::Capture;
@@ -239,6 +235,12 @@ mod tests {
     fn complaint_needs_a_recent_fault_of_its_class_and_its_nodes() {
         let crash = Fault::Crash { wipe_disk: false };
         let stop = ExtendedFault::Stop.into();
+        let incarnation = |number| {
+            Excuse::Crash(Member {
+                node: N1,
+                incarnation: Incarnation(number),
+            })
+        };
         for (excuse, fault, millis, expected) in [
             (Excuse::Disturbance, crash, 0, false),
             (Excuse::Disturbance, crash, 2_900, true),
@@ -252,6 +254,9 @@ mod tests {
             (Excuse::Accident, stop, 1_500, false),
             (Excuse::Accident, crash, 11_000, true),
             (Excuse::Accident, crash, 13_000, false),
+            (incarnation(1), crash, 13_000, true),
+            (incarnation(2), crash, 13_000, false),
+            (incarnation(1), stop, 1_500, false),
             (Excuse::Misbehaviour, stop, 1_500, false),
             (Excuse::Revocation, crash, 1_500, false),
             (Excuse::Nothing, crash, 1_500, false),

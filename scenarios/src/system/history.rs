@@ -7,7 +7,7 @@ use steadfast::coordination::FencingToken;
 use steadfast::process::ProcessId;
 
 use super::actors::Wallet;
-use super::ledger::{ledger, simulator};
+use super::ledger::{ledger, member_of, simulator};
 use super::notes::{Excuse, Note, Topic};
 use crate::common::invariants;
 
@@ -123,7 +123,8 @@ pub(super) fn check_start(context: &ActorContext<Wallet>, balances: Balances) {
         ),
         (
             is_lost && !before.may_lose,
-            Excuse::Accident,
+            // After several lost nodes, the start follows the crash by up to 20 seconds.
+            Excuse::Crash(member_of(before.process.unwrap_or(process))),
             LOSS_NEEDS_FAULT,
         ),
     ] {

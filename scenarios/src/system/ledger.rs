@@ -13,6 +13,7 @@ use steadfast::store::Revision;
 use steadfast_sim::SimRuntime;
 
 use super::history::History;
+use super::notes::{MessageId, Note};
 use super::programs::Stamp;
 use super::scripts::Script;
 use crate::common::Mutex;
@@ -26,6 +27,10 @@ pub(super) struct Ledger {
     pub(super) increments: (i64, i64),
     /// The number of calls that have started, and that are running.
     pub(super) calls: (u64, u64),
+    /// The number of messages that have received an ID.
+    messages: u64,
+    /// The incarnations that serve their names.
+    pub(super) ready: SortedSet<Member>,
     /// The numbers of the messages that were handled, by the call that sent them.
     pub(super) handled: SortedMap<u64, Vec<u64>>,
     /// The healthy cluster children, by name.
@@ -77,6 +82,11 @@ impl Ledger {
         handled.push(stamp.number);
     }
 
+    pub(super) const fn next_message(&mut self) -> MessageId {
+        self.messages += 1;
+        MessageId(self.messages)
+    }
+
     pub(super) fn is_stopping(&self, runtime: &SimRuntime) -> bool {
         let member = member(runtime);
         self.stopping.contains(&member) || self.rolling_back == Some(member)
@@ -104,4 +114,21 @@ pub(super) fn member(runtime: &SimRuntime) -> Member {
         node: runtime.node(),
         incarnation: runtime.incarnation(),
     }
+}
+
+pub(super) const fn member_of(process: ProcessId) -> Member {
+    Member {
+        node: process.node,
+        incarnation: process.incarnation,
+    }
+}
+
+/// Awaits the send of a message to a cluster child, and notes whether the child has accepted it.
+pub(super) async fn account_for<E>(
+    runtime: &SimRuntime,
+    (child, id): (RegistryKey, MessageId),
+    send: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    runtime.note(Note::Sends(id, member(runtime), child));
+    send.await.inspect(|()| runtime.note(Note::Accepted(id)))
 }

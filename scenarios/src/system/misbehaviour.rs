@@ -16,9 +16,12 @@ use super::notes::Program;
 /// The time within which a parent learns that its child was killed, which leaves no evidence.
 pub(super) const NEXT_POLL_NANOS: u64 = 100_000;
 
+/// The beginning of the path of every cluster child.
+pub(super) const CHILDREN: &str = "system/cluster/children/";
+
 /// Returns the path of the instances of a cluster child.
 pub(super) fn path_of(child: &RegistryKey) -> Label {
-    format!("system/cluster/children/{}/{}", child.scope, child.name).into()
+    format!("{CHILDREN}{}/{}", child.scope, child.name).into()
 }
 
 #[derive(Default)]

@@ -14,6 +14,8 @@
 //! | `actors.rs`, `scripts.rs`, `database.rs` | an actor, its random programs, and a database for its states |
 //! | `ledger.rs`, `history.rs` | what the nodes have been promised so far |
 //! | `notes.rs` | what the workload passes to the checkers |
+//! | `calm.rs` | the plans without accidents, and their checker, which accepts no excuse |
+//! | `losses.rs` | the checker that accounts for every accepted message and change |
 //! | `excuses.rs` | the checker that matches errors with their causes |
 //! | `disturbances.rs`, `misbehaviour.rs`, `suspects.rs` | those causes: faults, programs, and delayed starts |
 //! | `sources.rs`, `stops.rs`, `views.rs` | the checkers of returned errors, of the results of stops, and of the nodes' views of the store |
@@ -24,12 +26,14 @@
 
 mod actors;
 mod caller;
+mod calm;
 mod database;
 mod disturbances;
 mod driver;
 mod excuses;
 mod history;
 mod ledger;
+mod losses;
 mod misbehaviour;
 mod node;
 mod notes;
@@ -47,7 +51,9 @@ use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
+use self::calm::Calm;
 use self::excuses::Excuses;
+use self::losses::Losses;
 use self::sources::Sources;
 use self::stops::Stops;
 use self::views::Views;
@@ -63,9 +69,11 @@ pub(crate) const INVARIANT_NAMES: &[Names] = &[Names::new(
     &[
         actors::INVARIANTS,
         caller::INVARIANTS,
+        calm::INVARIANTS,
         driver::INVARIANTS,
         excuses::INVARIANTS,
         history::INVARIANTS,
+        losses::INVARIANTS,
         node::INVARIANTS,
         programs::INVARIANTS,
         sources::INVARIANTS,
@@ -86,7 +94,9 @@ pub(crate) fn scenario() -> Arc<dyn Scenario> {
     .ends_with_drive(true)
     .drive_must_end(true)
     .simulated_only("its nodes share one record of acknowledged operations")
+    .checker(Calm::default)
     .checker(Excuses::default)
+    .checker(Losses::default)
     .checker(Sources::default)
     .checker(Stops::default)
     .checker(Views::default)

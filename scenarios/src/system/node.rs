@@ -1,12 +1,14 @@
-//! The program of a node, which starts its system, watches it and stops it.
+//! The program of a node, which runs its system as `SystemBuilder::run` does.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use steadfast::process::{Node, ProcessSpec};
-use steadfast::runtime::{Clock as _, Identity as _};
+use steadfast::runtime::{Identity as _, Spawner as _, TaskHandle, timeout};
 use steadfast::supervision::ChildSpec;
-use steadfast::{Context, System, SystemBuilder};
+use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::{Plan, SimRuntime, TestError};
 
 use super::caller::AMPLE;
@@ -29,17 +31,95 @@ invariants! {
 /// The note at which the plan restarts a node whose application has failed to start.
 pub(super) const START_FAILED: &str = "the program exits";
 
+/// A value that is set once, and the tasks that wait for it.
+#[derive(Default)]
+struct Latch<T>(Mutex<(Option<T>, Vec<Waker>)>);
+
+impl<T: Copy> Latch<T> {
+    fn get(&self) -> Option<T> {
+        self.0.lock().0
+    }
+
+    fn set(&self, value: T) {
+        let mut state = self.0.lock();
+        state.0.get_or_insert(value);
+        let waiters = std::mem::take(&mut state.1);
+        drop(state);
+        waiters.into_iter().for_each(Waker::wake);
+    }
+
+    async fn wait(&self) -> T {
+        poll_fn(|task| {
+            let (value, waiters) = &mut *self.0.lock();
+            if !waiters.iter().any(|waiter| waiter.will_wake(task.waker())) {
+                waiters.push(task.waker().clone());
+            }
+            value.map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+}
+
+/// The main function of one incarnation. It is no process, because it stops all of them.
+pub(super) struct Main {
+    runtime: SimRuntime,
+    /// The termination signal, with the timeout of each step of the stop.
+    signal: Latch<Duration>,
+    /// Whether the stop was in time.
+    exit: Latch<bool>,
+}
+
+impl Main {
+    /// Sends the termination signal, and returns whether the node has stopped in time.
+    pub(super) async fn terminate(&self, limit: Duration) -> bool {
+        if self.signal.get().is_none() {
+            stops::begin(&self.runtime);
+            self.signal.set(limit);
+        }
+        self.exit.wait().await
+    }
+}
+
 pub(super) async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    let runtime = node.runtime();
+    let runtime = node.runtime().clone();
     let ledger = runtime.shared_state::<Mutex<Ledger>>();
     if ledger.lock().removed == Some(runtime.node()) {
         runtime.note(Note::Recovered(runtime.node()));
         return Ok(());
     }
-    let own = node.clone();
-    node.start(ProcessSpec::new("main"), async move |_| {
-        run(&own, &plan).await
-    })?;
+    let settings = Settings::generate(&plan);
+    let stop_limit = settings.stop_limit();
+    let is_calm = settings.is_calm;
+    let mut builder = settings.builder(&runtime, &plan);
+    if settings.engine == Engine::Etcd {
+        let store = start_etcd(&node, plan.topology.nodes).await?;
+        builder = builder.store_from(move |_| store.clone());
+    }
+    let main = Arc::new(Main {
+        runtime: runtime.clone(),
+        signal: Latch::default(),
+        exit: Latch::default(),
+    });
+    let signalled = Arc::downgrade(&main);
+    runtime.__stop_with(move |limit| {
+        let main = signalled.upgrade();
+        Box::pin(async move {
+            let Some(main) = main else { return true };
+            // After accidents, the stop at the end of the run must not time out without a quorum.
+            let ledger = main.runtime.shared_state::<Mutex<Ledger>>();
+            let is_extended = ledger.lock().has_ended && !is_calm;
+            let limit = if is_extended { limit } else { stop_limit };
+            main.terminate(limit).await
+        })
+    });
+    Handles::publish(&runtime, main.clone());
+    let task = runtime.spawn("main".into(), async move {
+        let is_in_time = run(&node, &plan, builder, &main).await;
+        // Only a stop ends the processes that a failed start has left running, such as etcd.
+        let limit = main.signal.wait().await;
+        main.exit.set(Node::stop(&node, limit).await && is_in_time);
+    });
+    Handles::<Arc<TaskHandle>>::publish(&runtime, Arc::new(task));
     Ok(())
 }
 
@@ -56,105 +136,80 @@ fn failing_worker(delay: Duration) -> ChildSpec {
     ChildSpec::worker("failing", body).acknowledged(AMPLE)
 }
 
-/// Starts the node's system, which waits for a quorum of the store.
-async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<System, TestError> {
+/// Publishes a system that has started, and spawns the actor that others call.
+fn publish(runtime: &SimRuntime, system: &System) {
+    Handles::publish(runtime, system.clone());
+    let own = system.clone();
+    // It is spawned first, so it stops after the actors that call it. Both fail only in a stop.
+    let spawn = async move |context: Context| {
+        if let Ok(clerk) = own.spawn(|| Clerk).await {
+            Handles::publish(simulator(&context), clerk);
+        }
+    };
+    let _ = system.node().start(ProcessSpec::new("setup"), spawn);
+}
+
+/// Runs the system until it has started and stopped, or the signal interrupts its start. Returns
+/// whether it has stopped in time.
+async fn run(node: &Node<SimRuntime>, plan: &Plan, builder: SystemBuilder, main: &Main) -> bool {
     let runtime = node.runtime();
-    let settings = Settings::generate(plan);
-    let mut builder = settings.builder(runtime, plan);
-    if settings.engine == Engine::Etcd {
-        let store = start_etcd(node, plan.topology.nodes).await?;
-        builder = builder.store_from(move |_| store.clone());
-    }
-    let topic = Topic::Start(runtime.node());
     let ledger = runtime.shared_state::<Mutex<Ledger>>();
-    loop {
+    let topic = Topic::Start(runtime.node());
+    let complain = |excuse: Excuse, invariant, detail: &dyn std::fmt::Display| {
+        runtime.note(excuse.complaint(invariant, &topic, detail));
+    };
+    while main.signal.get().is_none() {
         runtime.note(Note::Begins(topic.clone()));
         ledger.lock().starts += 1;
-        let must_fail = settings.failing_start == Some(ledger.lock().starts);
+        let must_fail = Settings::generate(plan).failing_start == Some(ledger.lock().starts);
         let mut builder = builder.clone();
         if must_fail {
             let delay = Rng::new(plan.seed, "failing start").time(Duration::ZERO, AMPLE / 2);
             builder = builder.child(failing_worker(delay));
         }
         let processes = node.process_count();
-        let started = SystemBuilder::start_on(builder, node).await;
+        let on_start = |system: &System| {
+            if must_fail {
+                complain(Excuse::Nothing, FAILED_START_IS_ERROR, &"it has succeeded");
+            }
+            publish(runtime, system);
+        };
+        let signal = Box::pin(main.signal.wait());
+        let (is_in_time, result) = SystemBuilder::__run_on(builder, node, signal, &on_start).await;
+        let Err(error @ SystemError::Start { .. }) = result else {
+            check_end(runtime, main, result).await;
+            return is_in_time;
+        };
+        let left = node.process_count().saturating_sub(processes);
+        if left > 0 {
+            let detail = format!("{left} of its processes still run");
+            complain(Excuse::Nothing, FAILED_START_CLEANS_UP, &detail);
+        }
         if must_fail {
             ledger.lock().rolling_back = None;
-        }
-        let left = node.process_count().saturating_sub(processes);
-        if started.is_err() && left > 0 {
-            let detail = format!("{left} of its processes still run");
-            let invariant = FAILED_START_CLEANS_UP;
-            runtime.note(Excuse::Nothing.complaint(invariant, &topic, detail));
-        }
-        match started {
-            Ok(system) if must_fail => {
-                let invariant = FAILED_START_IS_ERROR;
-                runtime.note(Excuse::Nothing.complaint(invariant, &topic, "it has succeeded"));
-                return Ok(system);
-            }
-            Ok(system) => return Ok(system),
-            Err(_) if must_fail => runtime.note(START_FAILED),
-            Err(error) => {
-                runtime.note(Excuse::Disturbance.complaint(NODE_STARTS, &topic, error));
-            }
+            runtime.note(START_FAILED);
+        } else {
+            complain(Excuse::Disturbance, NODE_STARTS, &error);
         }
         // A service manager starts the program again.
-        runtime.sleep(Duration::from_secs(1)).await;
+        let delay = Duration::from_secs(1);
+        let _ = timeout(runtime, delay, main.signal.wait()).await;
     }
+    true
 }
 
-/// Makes the simulator stop this node as SIGTERM would.
-fn stop_through_the_system(runtime: &SimRuntime, node: &Node<SimRuntime>) {
-    Handles::publish(runtime, node.clone());
-    let id = runtime.node();
-    let nodes = Arc::downgrade(&runtime.shared_state::<Handles<Node<SimRuntime>>>());
-    runtime.__stop_with(move |limit| {
-        let node = nodes.upgrade().and_then(|nodes| nodes.latest(id));
-        Box::pin(async move {
-            let Some(node) = node else { return true };
-            let runtime = node.runtime();
-            let Some(system) = Handles::<System>::own(runtime) else {
-                return node.stop(limit).await;
-            };
-            // The stop at the end of the run must not time out, even without a quorum.
-            let has_ended = runtime.shared_state::<Mutex<Ledger>>().lock().has_ended;
-            let limit = if has_ended {
-                limit
-            } else {
-                system.config().stop_limit
-            };
-            let mut is_in_time = true;
-            let stop = async {
-                let result;
-                (is_in_time, result) = System::__stop(&system, limit).await;
-                result.map_err(|error| error.to_string())
-            };
-            stops::checked(runtime, stop).await;
-            is_in_time
-        })
-    });
-}
-
-async fn run(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    let runtime = node.runtime();
-    stop_through_the_system(runtime, node);
-    let system = start(node, plan).await?;
-    Handles::publish(runtime, system.clone());
-    // It is spawned first, so it stops after the actors that call it. That fails only in a stop.
-    if let Ok(clerk) = system.spawn(|| Clerk).await {
-        Handles::publish(runtime, clerk);
+/// Checks the result of a run whose start has not failed.
+async fn check_end(runtime: &SimRuntime, main: &Main, result: Result<(), SystemError>) {
+    let topic = Topic::Stop(runtime.node());
+    if main.signal.get().is_none() {
+        let detail = format!("it has ended with {result:?}");
+        return runtime.note(Excuse::Nothing.complaint(KEEPS_RUNNING, &topic, detail));
     }
-    if let Err(error) = System::ended(&system).await {
-        // A stop kills what a fault delays beyond `stop_limit`.
-        let ledger = runtime.shared_state::<Mutex<Ledger>>();
-        let excuse = if ledger.lock().is_stopping(runtime) {
-            Excuse::Accident
-        } else {
-            Excuse::Nothing
-        };
-        let topic = Topic::Stop(runtime.node());
-        runtime.note(excuse.complaint(KEEPS_RUNNING, &topic, error));
+    // A stop kills a tree that a fault delays beyond `stop_limit`.
+    if let Some(system) = Handles::<System>::own(runtime)
+        && let Err(error) = System::ended(&system).await
+    {
+        runtime.note(Excuse::Accident.complaint(KEEPS_RUNNING, &topic, error));
     }
-    Ok(())
+    stops::end(runtime, result);
 }

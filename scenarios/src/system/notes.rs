@@ -11,7 +11,10 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
+use steadfast_sim::check::Subject;
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
+
+use super::misbehaviour::path_of;
 
 /// The subject of a complaint. A fault counts from the time at which it last began.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,6 +31,18 @@ pub(super) enum Topic {
     Stop(NodeId),
     Drain(NodeId),
     LastRound,
+}
+
+impl Topic {
+    /// Returns the subject whose records a report shows.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        match self {
+            Self::Call(_, _, process) | Self::Process(process) => Some(Subject::Process(*process)),
+            Self::Child(child) => Some(Subject::Name(path_of(child))),
+            Self::Start(node) | Self::Stop(node) | Self::Drain(node) => Some(Subject::Node(*node)),
+            Self::Messages(_) | Self::LastRound => None,
+        }
+    }
 }
 
 impl Display for Topic {
@@ -47,6 +62,16 @@ impl Display for Topic {
     }
 }
 
+/// Identifies a message within a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct MessageId(pub(super) u64);
+
+impl Display for MessageId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "message {}", self.0)
+    }
+}
+
 /// The cause that a complaint needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -60,6 +85,8 @@ pub(super) enum Excuse {
     Disturbance,
     /// Any fault except graceful stops, unless those leave etcd without a quorum.
     Accident,
+    /// An accident, or the crash of this incarnation, however long ago.
+    Crash(Member),
     /// An accident, or a misbehaving program.
     Misbehaviour,
     /// The operator has revoked the lease of a running host.
@@ -98,6 +125,10 @@ pub(super) enum Note {
         detail: String,
         excuse: Excuse,
     },
+    /// The plan is calm.
+    Calm {
+        voters: Vec<NodeId>,
+    },
     /// The nodes are the store's voters, and so hand over before its quorum ends.
     OwnStore,
     /// The operator takes a step that disturbs all nodes like a graceful stop.
@@ -124,6 +155,11 @@ pub(super) enum Note {
     /// An actor has begun its first message.
     NeedsStopHook(ProcessId),
     RanStopHook(ProcessId),
+    /// A node begins to send a message to a cluster child.
+    Sends(MessageId, Member, RegistryKey),
+    /// That send has succeeded.
+    Accepted(MessageId),
+    Handles(MessageId),
     /// This instance has lost changes or messages.
     Lost(ProcessId, String),
 }

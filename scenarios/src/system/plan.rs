@@ -11,7 +11,7 @@ use steadfast_sim::{Operation, Plan};
 
 use super::disturbances::RECOVERY;
 use super::settings::{Deployment, Engine, Settings};
-use super::{driver, node, operations};
+use super::{calm, driver, node, operations};
 use crate::common::{Rng, fault_profiles, generate_latency};
 
 /// The time until which faults and most calls begin.
@@ -19,6 +19,9 @@ pub(super) const BUSY_UNTIL: Duration = Duration::from_secs(8);
 
 /// A time that outlasts a stop which waits for the store.
 const STOP_MAX: Duration = Duration::from_secs(50);
+
+/// The share of calm plans among those that can be calm, which makes 40% of all plans.
+const CALM_SHARE: f64 = 0.58;
 
 /// The events that trigger faults.
 const EVENTS: [&str; 10] = [
@@ -41,17 +44,49 @@ pub(super) fn generate(plan: &mut Plan) {
     plan.limits.stop = Duration::from_secs(30);
     generate_latency(plan);
     let count = rng.one_of(&[30, 100, 200]).min(capacity(plan));
-    let nodes = plan.topology.nodes;
-    let actions = actions(&mut rng);
-    plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
-    plan.episodes = swarm(plan, &mut rng).draw(plan.seed, &plan.topology);
-    if Settings::generate(plan).engine != Engine::Memory {
-        add_restarts(plan, &mut rng);
+    let settings = Settings::generate(plan);
+    let can_be_calm = settings.engine != Engine::Etcd && !settings.has_small_quota();
+    if can_be_calm && Rng::new(plan.seed, "calm").chance(CALM_SHARE) {
+        add_calm_run(plan, count, &mut rng);
+    } else {
+        add_accidents(plan, count, &mut rng);
     }
-    gather_operations(plan, &mut rng);
+    plan.limits.safety = driver::length_max(plan);
+    if rng.chance(0.5) {
+        let fault = ExtendedFault::FaultPoints;
+        let time = Duration::ZERO..plan.limits.safety;
+        let points = Episode::during(fault.into(), Target::All, time);
+        plan.episodes.push(points);
+    }
+}
+
+fn add_calm_run(plan: &mut Plan, count: u64, rng: &mut Rng) {
+    // This store does not survive its node.
+    if Settings::generate(plan).engine != Engine::Memory {
+        plan.episodes = calm::stops(plan, rng);
+    }
+    let mut actions = operations::CALM.to_vec();
+    if rng.chance(0.5) {
+        actions = Vec::from_iter((0..3).map(|_| rng.one_of(&actions)));
+    }
+    let length = BUSY_UNTIL.max(Duration::from_secs(3) * plan.episodes.len() as u32);
+    let nodes = plan.topology.nodes;
+    plan.operations = rng.operations(count, length, nodes, &actions, u32::MAX.into());
+    plan.operations.insert(0, calm::mark());
+}
+
+fn add_accidents(plan: &mut Plan, count: u64, rng: &mut Rng) {
+    let nodes = plan.topology.nodes;
+    let actions = actions(rng);
+    plan.operations = rng.operations(count, BUSY_UNTIL, nodes, &actions, u32::MAX.into());
+    plan.episodes = swarm(plan, rng).draw(plan.seed, &plan.topology);
+    if Settings::generate(plan).engine != Engine::Memory {
+        add_restarts(plan, rng);
+    }
+    gather_operations(plan, rng);
     fault_profiles::limit_drift(&mut plan.episodes);
     if rng.chance(0.2) {
-        add_revocation(plan, &mut rng);
+        add_revocation(plan, rng);
     }
     // Calls continue at a lower rate until the system has recovered.
     let rest = driver::faults_end(plan) + RECOVERY / 2 - BUSY_UNTIL;
@@ -73,13 +108,6 @@ pub(super) fn generate(plan: &mut Plan) {
             },
             duration: Some(Duration::from_millis(100)),
         });
-    }
-    plan.limits.safety = driver::length_max(plan);
-    if rng.chance(0.5) {
-        let fault = ExtendedFault::FaultPoints;
-        let time = Duration::ZERO..plan.limits.safety;
-        let points = Episode::during(fault.into(), Target::All, time);
-        plan.episodes.push(points);
     }
 }
 

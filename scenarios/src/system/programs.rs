@@ -13,8 +13,8 @@ use steadfast_sim::TestError;
 
 use super::caller::AMPLE;
 use super::history::{LOSS_NEEDS_FAULT, NO_STALE_INSTANCE, STATE_INTACT};
-use super::ledger::{Account, ledger, simulator};
-use super::notes::{Excuse, Note, Program, Topic};
+use super::ledger::{Account, ledger, member, member_of, simulator};
+use super::notes::{Excuse, MessageId, Note, Program, Topic};
 use crate::common::panics::PanicOnDrop;
 use crate::common::{Rng, invariants};
 
@@ -184,7 +184,7 @@ pub(super) enum Request {
     /// Adds one to the balance, and replies with it.
     Deposit(Reply<u64>),
     /// A message whose order is checked, with padding.
-    Stamped(Stamp, Vec<u8>),
+    Stamped(MessageId, Stamp, Vec<u8>),
     /// Deposits in the named account, and replies whether that has succeeded.
     Forward(String, Reply<Result<u64, String>>),
     /// Makes the receiver send a message to itself.
@@ -281,7 +281,7 @@ fn open_account(context: &Context, child: &Child<Request, u64>) {
         } else {
             LOSS_NEEDS_FAULT
         };
-        complain(Excuse::Accident, invariant, account.balance);
+        complain(Excuse::Crash(member_of(last)), invariant, account.balance);
         runtime.note(Note::Lost(last, detail(account.balance)));
     }
     account.token = Some(child.token);
@@ -351,7 +351,10 @@ pub(super) async fn account(
                 update_account(&context, &name, |account| account.balance = child.state);
                 reply.answer(child.state);
             }
-            Request::Stamped(stamp, _) => check_order(&context, stamp),
+            Request::Stamped(id, stamp, _) => {
+                simulator(&context).note(Note::Handles(id));
+                check_order(&context, stamp);
+            }
             Request::Forward(other, reply) => {
                 let other = cluster.address(ACCOUNTS, other);
                 let call = other.call(AMPLE, Request::Deposit);
@@ -414,11 +417,16 @@ pub(super) async fn echo(context: Context) -> Result<(), TestError> {
             context.sleep(pause).await;
         }
     }
-    simulator(&context).note(Note::Recovered(context.runtime().node()));
+    let runtime = simulator(&context);
+    ledger(&context).lock().ready.insert(member(runtime));
+    runtime.note(Note::Recovered(runtime.node()));
     while let Next::Message(request) = Context::next(&context, &mut requests).await {
         match request {
             Request::Deposit(reply) => reply.answer(0),
-            Request::Stamped(stamp, _) => check_order(&context, stamp),
+            Request::Stamped(id, stamp, _) => {
+                simulator(&context).note(Note::Handles(id));
+                check_order(&context, stamp);
+            }
             Request::Work(time) => context.sleep(time).await,
             Request::Forward(..)
             | Request::Remind

@@ -109,6 +109,19 @@ impl Script {
         }
     }
 
+    /// Returns a healthy script that calls an inactive cluster actor once a stop is under way.
+    pub(super) fn calls_later(rng: &mut Rng, bounds: Bounds) -> Self {
+        let time = rng.time(bounds.stop_limit / 10, bounds.stop_limit / 2);
+        Self {
+            messages: vec![
+                vec![Step::Work(time)],
+                vec![Step::CallPeer],
+                vec![Step::Tip],
+            ],
+            ..Self::default()
+        }
+    }
+
     /// Ends its hooks and the rejections. Its actor may still have messages of it.
     pub(super) fn calm(&mut self) {
         *self = Self {

@@ -12,6 +12,7 @@ use steadfast::{System, SystemBuilder, SystemConfig};
 use steadfast_sim::{Plan, SimRuntime};
 
 use super::actors::Wallet;
+use super::calm;
 use super::database::Database;
 use super::ledger::{Ledger, member};
 use super::programs::{self, ACCOUNTS, GROUPS, NAMES, ROGUES, SINGLETON};
@@ -48,6 +49,7 @@ pub(super) fn is_second_release() -> bool {
 
 /// The choices that all nodes share.
 pub(super) struct Settings {
+    pub(super) is_calm: bool,
     pub(super) engine: Engine,
     config: SystemConfig,
     mailbox_len: usize,
@@ -93,7 +95,9 @@ impl Settings {
         let has_learner = rng.chance(0.4) && engine == Engine::Raft && nodes > 3;
         let failing_start = rng.between(1, u64::from(nodes) + 2);
         let has_failing_start = rng.chance(0.15) && engine != Engine::Memory;
+        let is_calm = calm::is_calm(plan);
         Self {
+            is_calm,
             engine,
             config,
             mailbox_len,
@@ -101,8 +105,12 @@ impl Settings {
             has_database,
             deployment,
             learner: has_learner.then_some(NodeId(nodes)),
-            failing_start: has_failing_start.then_some(failing_start),
+            failing_start: (has_failing_start && !is_calm).then_some(failing_start),
         }
+    }
+
+    pub(super) const fn stop_limit(&self) -> Duration {
+        self.config.stop_limit
     }
 
     pub(super) const fn has_small_quota(&self) -> bool {

@@ -1,5 +1,6 @@
 //! The check of a stop's result: a clean stop has lost nothing, and an unclean one has a cause.
 
+use steadfast::SystemError;
 use steadfast::collections::{SortedMap, SortedSet};
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::membership::Member;
@@ -8,7 +9,7 @@ use steadfast_sim::SimRuntime;
 use steadfast_sim::check::{Checker, Findings, Subject};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-use super::ledger::{Ledger, member};
+use super::ledger::{Ledger, member, member_of};
 use super::notes::{Excuse, Note, Topic};
 use crate::common::Mutex;
 
@@ -19,28 +20,23 @@ crate::common::invariants! {
         "a stop reports a loss only after a fault or a misbehaving program";
 }
 
-/// Awaits the stop of a node's system, and notes its result, unless the node was already stopping.
-pub(super) async fn checked(runtime: &SimRuntime, stop: impl Future<Output = Result<(), String>>) {
+/// Notes that a node has received the termination signal.
+pub(super) fn begin(runtime: &SimRuntime) {
     let member = member(runtime);
     let ledger = runtime.shared_state::<Mutex<Ledger>>();
-    let is_first = ledger.lock().stopping.insert(member);
-    if !is_first {
-        return drop(stop.await);
-    }
-    let topic = Topic::Stop(member.node);
-    runtime.note(Note::Begins(topic.clone()));
+    ledger.lock().stopping.insert(member);
+    runtime.note(Note::Begins(Topic::Stop(member.node)));
     runtime.note(Note::Stops(member));
-    runtime.note(match stop.await {
+}
+
+/// Notes the result of that stop.
+pub(super) fn end(runtime: &SimRuntime, result: Result<(), SystemError>) {
+    let member = member(runtime);
+    let topic = Topic::Stop(member.node);
+    runtime.note(match result {
         Ok(()) => Note::StoppedCleanly(member),
         Err(error) => Excuse::Misbehaviour.complaint(UNCLEAN_STOP_HAS_CAUSE, &topic, error),
     });
-}
-
-const fn member_of(process: ProcessId) -> Member {
-    Member {
-        node: process.node,
-        incarnation: process.incarnation,
-    }
 }
 
 /// Compares the clean stops with the losses, which may become known before or after them.

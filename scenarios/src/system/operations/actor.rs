@@ -107,7 +107,7 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     let address = wallet(caller, &key)?;
     let len = caller.rng.one_of(&[0, 20_000]);
     let work = Step::Work(Duration::from_millis(5));
-    address.send(Order::Run(vec![work])).await?;
+    ActorRef::send(&address, Order::Run(vec![work])).await?;
     if caller.rng.chance(0.5) {
         ActorRef::stop(&address).await?;
     }
@@ -117,7 +117,10 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
         number,
         is_concurrent: true,
     });
-    let sends = stamps.map(|stamp| ActorRef::send(&address, Order::Stamped(stamp, vec![0; len])));
+    let sends = stamps.map(|stamp| {
+        let order = Order::Stamped(stamp, vec![0; len]);
+        Wallet::send(&caller.context, &address, &key, order)
+    });
     join_all(sends)
         .await
         .into_iter()
@@ -157,7 +160,7 @@ pub(super) async fn overload(caller: &mut Caller) -> Outcome {
         };
         let order = Order::Serve(pace, stamp);
         if number.is_multiple_of(SEND_INTERVAL) {
-            hurried.send(order).await
+            Wallet::send(&caller.context, &hurried, &key, order).await
         } else {
             hurried.call(order).await.map(drop)
         }

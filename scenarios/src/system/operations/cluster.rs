@@ -17,6 +17,7 @@ use super::{Outcome, actor, store};
 use crate::common::invariants;
 use crate::system::actors::Wallet;
 use crate::system::caller::{CHANGE_IN_EFFECT, Caller, ERROR_EXPLAINED};
+use crate::system::ledger::{account_for, simulator};
 use crate::system::notes::{Excuse, Note, Topic};
 use crate::system::programs::{
     ACCOUNTS, Ending, FLAKY, GROUPS, NAMES, Ping, ROGUES, Request, SERVICES, SINGLETON, Shape,
@@ -75,7 +76,9 @@ async fn receiver(caller: &Caller, number: u64) -> Result<Address, TestError> {
 }
 
 fn last_receiver(caller: &Caller) -> u64 {
-    KEPT + caller.nodes.len() as u64
+    // A service is down while its node is.
+    let services = caller.nodes.len() * usize::from(!caller.settings.is_calm);
+    KEPT + services as u64
 }
 
 async fn any_receiver(caller: &mut Caller) -> Result<Address, TestError> {
@@ -175,28 +178,40 @@ pub(super) async fn stream(caller: &mut Caller) -> Outcome {
     let limit = caller.limit;
     let is_concurrent = caller.rng.chance(0.3);
     let len = caller.rng.one_of(&[0, 0, 100, 20_000]);
-    let mut messages = (0..).map(|number| {
+    let runtime = simulator(&caller.context).clone();
+    let ledger = caller.ledger.clone();
+    let send = async |index: usize, is_cast: bool| {
         let stamp = Stamp {
             call,
-            number,
+            number: index as u64,
             is_concurrent,
         };
-        Request::Stamped(stamp, vec![0; len])
-    });
+        let id = ledger.lock().next_message();
+        let message = Request::Stamped(id, stamp, vec![0; len]);
+        let send = async {
+            if is_cast {
+                ClusterAddress::cast(&address, limit, message).await
+            } else {
+                ClusterAddress::send(&address, limit, message).await
+            }
+        };
+        let child = match number.checked_sub(KEPT) {
+            None => RegistryKey::new(ACCOUNTS, number.to_string()),
+            Some(0) => RegistryKey::new(SINGLETON, SINGLETON),
+            Some(_) => return send.await,
+        };
+        account_for(&runtime, (child, id), send).await
+    };
     if caller.rng.chance(0.5) {
         address.send(limit, Request::Work(WORK)).await?;
     }
     let mut results = Vec::new();
     while results.len() < 12 {
         if is_concurrent {
-            let burst = messages.by_ref().take(4);
-            results.extend(join_all(burst.map(|message| address.send(limit, message))).await);
-        } else if let Some(message) = messages.next() {
-            results.push(if caller.rng.chance(0.5) {
-                ClusterAddress::send(&address, limit, message).await
-            } else {
-                ClusterAddress::cast(&address, limit, message).await
-            });
+            let burst = results.len()..results.len() + 4;
+            results.extend(join_all(burst.map(|index| send(index, false))).await);
+        } else {
+            results.push(send(results.len(), !caller.rng.chance(0.5)).await);
         }
         caller.linger().await;
     }

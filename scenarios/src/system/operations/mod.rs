@@ -30,6 +30,31 @@ pub(super) const BACKLOG: &str = "scripted.backlog";
 /// The operations that create an object, and check that it stays deleted.
 pub(super) const DELETIONS: [&str; 2] = ["actor.delete", "cluster.short_lived_child"];
 
+/// The operations of a calm plan. They need no particular node, and run no misbehaving program.
+pub(super) const CALM: [&str; 16] = [
+    "store.put",
+    "store.transact",
+    "store.transfer_leadership",
+    "cluster.call",
+    "cluster.call_all",
+    "cluster.forward",
+    "cluster.stream",
+    "cluster.short_lived_child",
+    "cluster.restart",
+    "cluster.drain",
+    "actor.call",
+    "actor.confirm",
+    "actor.stream",
+    "actor.delete",
+    "scripted.local",
+    "scripted.in_cluster",
+];
+
+/// The operations that leave work for a stop of a calm plan.
+pub(super) const BEFORE_A_STOP: [&str; 4] =
+    [BACKLOG, CALLS_LATER, "actor.stream", "cluster.stream"];
+const CALLS_LATER: &str = "scripted.calls_later";
+
 /// The operations that act as faults. The standard checkers verify less after them.
 pub(super) const REVOCATIONS: [&str; 2] = ["cluster.revoke_lease", "coordination.revoke_session"];
 
@@ -52,13 +77,17 @@ const OPERATIONS: &[(&str, Operation)] = operations! {
     cluster: call, call_all, forward, stream, short_lived_child, flaky, rogue, task, monitor,
         dispatch, restart, drain, call_every_object, revoke_lease;
     actor: call, confirm, stream, overload, flaky, delete, local;
-    scripted: local, in_cluster, broken_node, repair, convert, backlog, fill_the_store;
+    scripted: local, in_cluster, broken_node, repair, convert, backlog, calls_later, fill_the_store;
 };
 
 /// Returns the operations that may run at the same time.
 pub(super) fn names() -> Vec<&'static str> {
     let names = OPERATIONS.iter().map(|(name, _)| *name);
-    let special = [&[EVERY_OBJECT, FILL_THE_STORE, BACKLOG][..], &REVOCATIONS].concat();
+    let special = [
+        &[EVERY_OBJECT, FILL_THE_STORE, BACKLOG, CALLS_LATER][..],
+        &REVOCATIONS,
+    ]
+    .concat();
     names.filter(|name| !special.contains(name)).collect()
 }
 

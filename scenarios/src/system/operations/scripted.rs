@@ -52,7 +52,7 @@ async fn play(
         has_database: caller.settings.has_database,
         // A state that is too large is encoded again at each attempt to passivate it.
         may_grow: !caller.settings.has_small_quota() && caller.settings.idle_limit > SHORT_IDLE,
-        is_wild: !caller.is_in_last_round,
+        is_wild: !caller.is_in_last_round && !caller.settings.is_calm,
     };
     let script = draw(&mut caller.rng, bounds);
     let key = caller.own_name();
@@ -66,7 +66,12 @@ async fn play(
     let must_stop = caller.rng.chance(0.7);
     let run = async {
         for steps in script.messages {
-            address.send(Order::Run(steps)).await?;
+            let order = Order::Run(steps);
+            if is_local {
+                address.send(order).await?;
+            } else {
+                Wallet::send(&caller.context, &address, &caller.own_name(), order).await?;
+            }
         }
         if must_stop {
             address.stop().await?;
@@ -94,6 +99,11 @@ pub(super) async fn in_cluster(caller: &mut Caller) -> Outcome {
 
 pub(super) async fn backlog(caller: &mut Caller) -> Outcome {
     play(caller, false, Script::backlog).await
+}
+
+pub(super) async fn calls_later(caller: &mut Caller) -> Outcome {
+    let is_local = caller.rng.chance(0.5);
+    play(caller, is_local, Script::calls_later).await
 }
 
 /// Calls an actor that cannot start on one node, and so must be tried on another.
